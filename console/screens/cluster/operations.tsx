@@ -9,9 +9,7 @@ const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
   drain: 'Emptying',
   replace: 'Replacing',
   import: 'Importing into',
-  export: 'Exporting',
   restore: 'Restoring',
-  backup: 'Backing up',
 };
 
 export function Operations() {
