@@ -15,7 +15,7 @@ WORKDIR /app
 COPY --from=build /app/package.json ./
 COPY --from=build /app/node_modules node_modules
 COPY --from=build /app/dist dist
-RUN mkdir /data && chown 1000:1000 /data
+RUN mkdir /data /certs && chown 1000:1000 /data /certs
 # Data goes where a volume is mounted at /data. None is declared: every container that mounts none would leave one behind.
 USER 1000:1000
 ENTRYPOINT ["node", "dist/cli/main.js"]

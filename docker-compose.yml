@@ -13,6 +13,11 @@
 #
 # (`tidemark_` comes from the name of this folder.)
 #
+# TLS: the processes speak mutual TLS to each other, with a certificate that `certs` makes at the first start. The same ports serve https:// and
+# wss://. Plain connections are accepted too, until .env says TIDEMARK_ALLOW_PLAIN=no. Clients get the CA with
+#
+#   docker compose exec -T compute cat /certs/ca.crt > ca.crt
+#
 # Ports are published on 127.0.0.1 only. Settings: see .env.example.
 
 x-storage-node: &storage-node
@@ -31,43 +36,60 @@ x-storage-node: &storage-node
     timeout: 4s
     retries: 6
     start_period: 10s
+  depends_on:
+    certs: { condition: service_completed_successfully }
+
+x-tls-environment: &tls-environment
+  TIDEMARK_TLS_CERT: /certs/node.crt
+  TIDEMARK_TLS_KEY: /certs/node.key
+  TIDEMARK_CLUSTER_CA: /certs/ca.crt
+  TIDEMARK_ALLOW_PLAIN: ${TIDEMARK_ALLOW_PLAIN:-all}
 
 x-storage-environment: &storage-environment
+  <<: *tls-environment
   TIDEMARK_LISTEN: 0.0.0.0:7100
   TIDEMARK_DATA_DIR: /data
   TIDEMARK_JOURNAL_BYTES: ${TIDEMARK_JOURNAL_BYTES:-67108864}
   TIDEMARK_NODES: &nodes az1-a=az1@az1-a:7100,az1-b=az1@az1-b:7100,az2-a=az2@az2-a:7100,az2-b=az2@az2-b:7100,az3-a=az3@az3-a:7100,az3-b=az3@az3-b:7100
 
 services:
+  # Runs before the others, and ends. No other container sees the CA's key. Ten years, as nothing renews a certificate here but this.
+  certs:
+    image: tidemark:${TIDEMARK_VERSION:-0.1.0}
+    build: .
+    command: ["certs", "create", "--if-needed", "--dir=/certs", "--ca-key=/data/ca.key", "--days=3650", "--host=compute,compute-2,${TIDEMARK_TLS_HOSTS:-}"]
+    volumes: ["certs:/certs", "ca-key:/data"]
+    network_mode: none
+
   az1-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az1-a, TIDEMARK_AZ: az1 }
-    volumes: ["az1-a:/data"]
+    volumes: ["az1-a:/data", "certs:/certs:ro"]
     networks: [az1, backbone]
   az1-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az1-b, TIDEMARK_AZ: az1 }
-    volumes: ["az1-b:/data"]
+    volumes: ["az1-b:/data", "certs:/certs:ro"]
     networks: [az1, backbone]
   az2-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az2-a, TIDEMARK_AZ: az2 }
-    volumes: ["az2-a:/data"]
+    volumes: ["az2-a:/data", "certs:/certs:ro"]
     networks: [az2, backbone]
   az2-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az2-b, TIDEMARK_AZ: az2 }
-    volumes: ["az2-b:/data"]
+    volumes: ["az2-b:/data", "certs:/certs:ro"]
     networks: [az2, backbone]
   az3-a:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az3-a, TIDEMARK_AZ: az3 }
-    volumes: ["az3-a:/data"]
+    volumes: ["az3-a:/data", "certs:/certs:ro"]
     networks: [az3, backbone]
   az3-b:
     <<: *storage-node
     environment: { <<: *storage-environment, TIDEMARK_NODE_ID: az3-b, TIDEMARK_AZ: az3 }
-    volumes: ["az3-b:/data"]
+    volumes: ["az3-b:/data", "certs:/certs:ro"]
     networks: [az3, backbone]
 
   compute: &compute-node
@@ -78,10 +100,11 @@ services:
     init: true
     stop_grace_period: 30s
     environment: &compute-environment
+      <<: *tls-environment
       # MiB for what was made just now: with thousands of clients all of it is in use still when it is collected.
       NODE_OPTIONS: --max-semi-space-size=64
       TIDEMARK_COMPUTE_ID: compute-1
-      # Where the other compute node reaches it.
+      # Where the other compute node reaches it: by mutual TLS, whatever the scheme.
       TIDEMARK_ADVERTISE_URL: http://compute:8080
       TIDEMARK_HOST: 0.0.0.0
       TIDEMARK_PORT: "8080"
@@ -90,6 +113,7 @@ services:
       TIDEMARK_ALLOW_ORIGIN: ${TIDEMARK_ALLOW_ORIGIN:-}
       TIDEMARK_NODES: *nodes
     ports: ["127.0.0.1:${TIDEMARK_PUBLISHED_PORT:-8080}:8080"]
+    volumes: ["certs:/certs:ro"]
     networks: [backbone]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q ' 200 ' <&3"]
@@ -117,15 +141,19 @@ services:
 
   shell:
     image: tidemark:${TIDEMARK_VERSION:-0.1.0}
-    command: ["sql", "http://compute:8080"]
+    command: ["sql", "https://compute:8080"]
     environment:
       TIDEMARK_AUTH_TOKEN: ${TIDEMARK_AUTH_TOKEN:-}
+      NODE_EXTRA_CA_CERTS: /certs/ca.crt
+    volumes: ["certs:/certs:ro"]
     profiles: ["shell"]
     stdin_open: true
     tty: true
     networks: [backbone]
 
 volumes:
+  certs:
+  ca-key:
   az1-a:
   az1-b:
   az2-a:

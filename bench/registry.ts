@@ -30,6 +30,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,
   insights: async () => (await import('./suites/insights.ts')).insights,
+  tls: async () => (await import('./suites/tls.ts')).tls,
   idle: async () => (await import('./suites/idle.ts')).idle,
   memory: async () => (await import('./suites/memory.ts')).memory,
   timeline: async () => (await import('./suites/timeline.ts')).timeline,

@@ -92,6 +92,8 @@ export interface ClusterOptions {
   readonly computeNodes?: number;
   /** Of a cluster that is the suite's own; absent: one for each storage node. */
   readonly storageProcesses?: number;
+  /** More variables for every process of a cluster that is the suite's own. */
+  readonly env?: Readonly<Record<string, string>>;
   /** More flags of the compute node. */
   readonly computeArgs?: readonly string[];
   /** The suite's own in any case, and gone when it ends. */

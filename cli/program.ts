@@ -39,6 +39,7 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['snapshot'], load: async () => (await import('./commands/snapshot.ts')).addSnapshotCommand },
   { names: ['node'], load: async () => (await import('./commands/node.ts')).addNodeCommand },
   { names: ['keys'], load: async () => (await import('./commands/keys.ts')).addKeysCommand },
+  { names: ['certs'], load: async () => (await import('./commands/certs.ts')).addCertsCommand },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.ts')).addUpgradeCommand },
   { names: ['token'], load: async () => (await import('./commands/token.ts')).addTokenCommand },
   { names: ['scrub'], load: async () => (await import('./commands/scrub.ts')).addScrubCommand },

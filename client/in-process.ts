@@ -27,6 +27,9 @@ import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
 import { type ClientNode, type ClientSettings, InProcessClient } from './client.ts';
 import type { Client, VolumeOptions } from './types.ts';
+import { storageTlsVariables } from './local-cluster/tls-variables.ts';
+import { Tls } from '../src/adapters/tls/tls.ts';
+import { parseAllowPlain, plainWarning, type TlsOptions } from '../src/adapters/tls/options.ts';
 
 export interface OpenConfig {
   /** Storage nodes that run: `az1-a=az1@10.0.0.1:7100,…`, or the same as a list. */
@@ -41,6 +44,8 @@ export interface OpenConfig {
    * for each node).
    */
   readonly storageProcesses?: number;
+  /** For a cluster with mutual TLS. */
+  readonly tls?: OpenTls;
   /** Default `main`; a moment, read-only, as `main@-15m`. */
   readonly volume?: string;
   /** Make the volume when there is none of its name. `main` is always made. */
@@ -64,6 +69,15 @@ export interface OpenConfig {
   readonly commitTimeoutMs?: number;
   /** Default: says nothing. */
   readonly logger?: Logger;
+}
+
+/** Paths of PEM files, which are read again when they change. */
+export interface OpenTls {
+  readonly cert: string;
+  readonly key: string;
+  readonly clusterCa: string;
+  /** `all` while the cluster moves to TLS: processes without it are still spoken to. Default `no`. */
+  readonly allowPlain?: 'no' | 'all';
 }
 
 export interface StorageNodeAddress {
@@ -112,19 +126,34 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
       nextStep: 'Give nodes for storage nodes that run, or directory for ones of this machine.',
     });
   }
-  if (config.nodes !== undefined) return joinCluster(config, volume, nodeList(config.nodes), null);
-  const shared = await shareDirectory({
-    directory: config.directory ?? DEFAULT_DIRECTORY,
-    storageProcesses: config.storageProcesses,
-    commandPath: COMMAND_PATH,
-    env: process.env,
-  });
+  const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
+  const tls = tlsOptions === null ? null : await Tls.open(tlsOptions, config.logger ?? silentLogger);
+  let shared: SharedDirectory | null = null;
   try {
-    return await joinCluster(config, volume, shared.nodes, shared);
+    if (config.nodes !== undefined)
+      return await joinCluster(config, volume, nodeList(config.nodes), null, tls);
+    shared = await shareDirectory({
+      directory: config.directory ?? DEFAULT_DIRECTORY,
+      storageProcesses: config.storageProcesses,
+      commandPath: COMMAND_PATH,
+      env: { ...process.env, ...storageTlsVariables(tlsOptions) },
+    });
+    return await joinCluster(config, volume, shared.nodes, shared, tls);
   } catch (error) {
-    await shared.leave();
+    tls?.close();
+    await shared?.leave();
     throw error;
   }
+}
+
+function tlsOptionsOf(given: OpenTls): TlsOptions {
+  const { cert, key, clusterCa, allowPlain = 'no' } = { ...given };
+  if (![cert, key, clusterCa].every((path) => typeof path === 'string' && path !== '')) {
+    throw new TidemarkError('BAD_REQUEST', 'tls needs cert, key and clusterCa', {
+      nextStep: 'Give each as the path of a PEM file; `tidemark certs create` makes them.',
+    });
+  }
+  return { own: { cert, key }, clusterCa, forClients: null, allowPlain: parseAllowPlain(allowPlain) };
 }
 
 async function joinCluster(
@@ -132,12 +161,16 @@ async function joinCluster(
   volume: string,
   nodes: readonly ClusterNode[],
   shared: SharedDirectory | null,
+  tls: Tls | null,
 ): Promise<ClientNode> {
-  const listener = await listenForPeers(nodes[0]?.address ?? '');
+  const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
+  const warning = plainWarning(new URL(listener.url).hostname, tls);
+  if (warning !== null) config.logger?.log('warn', warning);
   const node = await ComputeNode.open({
     computeId: config.computeId ?? freshComputeId(),
     advertiseUrl: listener.url,
     nodes,
+    tls,
     dialBy,
     workerUrl: ENGINE_WORKER_URL,
     engineLimits: engineLimits(config),
@@ -171,6 +204,7 @@ async function joinCluster(
       await node.leave();
       await node.close();
       listener.close();
+      tls?.close();
       await shared?.leave();
     },
   };

@@ -8,7 +8,7 @@ import type { OpenConfig } from './in-process.ts';
 import type { Client } from './types.ts';
 
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
-export type { OpenConfig, StorageNodeAddress } from './in-process.ts';
+export type { OpenConfig, OpenTls, StorageNodeAddress } from './in-process.ts';
 export type {
   Client,
   InArgs,

@@ -55,6 +55,8 @@ import { type HowRouted, RoutedConnection } from './volumes/routed-connection.ts
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpHolderAccess } from './volumes/timelines/holder-access.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
+import type { Tls } from '../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
 export interface ComputeNodeOptions {
   /**
@@ -65,13 +67,15 @@ export interface ComputeNodeOptions {
   /** Where clients reach this node; told to others that ask for its volumes. */
   readonly advertiseUrl: string;
   readonly nodes: readonly ClusterNode[];
+  /** Towards storage nodes and other compute nodes. Absent: plain. */
+  readonly tls?: Tls | null;
   /** The way to a storage node; absent: gRPC. Benchmarks look at what goes over it. */
   readonly connect?: (node: ClusterNode, level: ProcessLevel) => StorageNodeClient;
   /**
    * The way to other compute nodes, by what shows them that this one belongs to the cluster. Absent: this one
    * serves only what it holds.
    */
-  readonly dialBy?: (secret: () => Promise<string>) => Dial;
+  readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null) => Dial;
   /** What it was started for, where that matters: clients can ask for such nodes. */
   readonly label?: string;
   /** The built engine worker. */
@@ -94,8 +98,8 @@ export interface ComputeNodeOptions {
   readonly logger: Logger;
 }
 
-const connectByGrpc = (node: ClusterNode, level: ProcessLevel): StorageNodeClient =>
-  new GrpcStorageNodeClient(node, level);
+/** Of a connection for questions to another compute node: it ends here long before it does there. */
+const IDLE_CONNECTION_MS = 4_000;
 
 export class ComputeNode {
   readonly #options: ComputeNodeOptions;
@@ -115,7 +119,7 @@ export class ComputeNode {
   /** For other compute nodes. */
   readonly peerDoor: PeerDoor;
   #secret: Promise<string> | null = null;
-  readonly #credentials: Credentials = async (life) => peerHeaders(await this.#clusterSecret(), life);
+  readonly #credentials: Credentials;
   /** Lists, adds, empties and replaces storage nodes. */
   readonly operations: NodeOperations;
   /** What the statements that run here take. */
@@ -136,7 +140,8 @@ export class ComputeNode {
    */
   static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
     const level = new ProcessLevel({ who: `compute node ${options.computeId}` });
-    const connect = (node: ClusterNode) => (options.connect ?? connectByGrpc)(node, level);
+    const connect = (node: ClusterNode) =>
+      options.connect?.(node, level) ?? new GrpcStorageNodeClient(node, level, options.tls);
     const nodes = new NodeClients(connect, options.nodes);
     try {
       const directory = await openDirectory({
@@ -194,8 +199,13 @@ export class ComputeNode {
       settings: directory.settings,
     });
     const secret = (): Promise<string> => this.#clusterSecret();
+    const { tls = null } = options;
+    this.#credentials = {
+      headersFor: async (life) => peerHeaders(await secret(), life),
+      agents: new PeerAgents(tls, { keepAlive: true, timeout: IDLE_CONNECTION_MS }),
+    };
     const dial =
-      options.dialBy?.(secret) ?? ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
+      options.dialBy?.(secret, tls) ?? ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
     this.#peers = new PeerLinks(dial, nodeTimers);
     this.#volumes = new OpenVolumes({
       ...environment,
@@ -521,6 +531,7 @@ export class ComputeNode {
     await this.#volumes.close();
     for (const link of [...this.#served]) link.close();
     await this.#peers.close();
+    this.#credentials.agents.close();
     await this.#engines.close();
     this.#links.close();
     this.#directory.close();

@@ -10,6 +10,7 @@ import type { DiskSpace } from '../src/messages/status.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { DEFAULT_JOURNAL_BYTES } from './adapters/journal.ts';
 import type { CoreLimits } from './core/seam/limits.ts';
+import type { Tls } from '../src/adapters/tls/tls.ts';
 
 export interface StorageNodeConfig {
   readonly nodeId: NodeId | string;
@@ -21,6 +22,8 @@ export interface StorageNodeConfig {
   readonly dataDir: string;
   /** Of the master keys: a new data directory is encrypted, an encrypted one needs them. Absent: there are none. */
   readonly keySource?: KeySource | null;
+  /** Mutual, with whoever connects and with its peers. Absent: plain. */
+  readonly tls?: Tls | null;
   /** The bootstrap nodes of the cluster, this one included. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
@@ -87,6 +90,7 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
     advertise: config.advertise ?? null,
     dataDir: config.dataDir,
     keySource: config.keySource ?? null,
+    tls: config.tls ?? null,
     nodes: config.nodes,
     journalBytes,
     processNodes: config.processNodes ?? 1,

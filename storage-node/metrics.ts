@@ -4,11 +4,14 @@
  */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { TidemarkError } from '../src/base/errors.ts';
 import { counter, gauge, prometheusText, type Sample } from '../src/base/prometheus.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { SegmentStatus, StatusReply } from '../src/messages/status.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
+import type { Tls } from '../src/adapters/tls/tls.ts';
+import { acceptTls } from '../src/adapters/tls/accept.ts';
 
 export interface MeasuredNode {
   readonly nodeId: NodeId;
@@ -29,8 +32,15 @@ const MICROS_PER_SECOND = 1_000_000;
 export async function serveMetrics(
   { host, port }: { readonly host: string; readonly port: number },
   nodes: readonly MeasuredNode[],
+  tls: Tls | null = null,
 ): Promise<MetricsServer> {
   const server = createServer((request, response) => {
+    if (tls !== null && !(request.socket instanceof TLSSocket) && !tls.admitPlain('client')) {
+      response
+        .writeHead(403, { 'content-type': 'text/plain' })
+        .end('This port takes only TLS: use https://.\n');
+      return;
+    }
     const isAsked = request.method === 'GET' && /^\/metrics(?:\?|$)/.test(request.url ?? '');
     if (!isAsked) {
       response.writeHead(404, { 'content-type': 'text/plain' }).end('There is GET /metrics here.\n');
@@ -38,9 +48,10 @@ export async function serveMetrics(
     }
     void readStatuses(nodes).then((statuses) => {
       response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' });
-      response.end(storageMetricsText(statuses));
+      response.end(storageMetricsText(statuses, tls));
     });
   });
+  const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const why =
@@ -57,6 +68,7 @@ export async function serveMetrics(
   return {
     port: (server.address() as AddressInfo).port,
     close: async () => {
+      acceptor?.close();
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));
       for (const { client } of nodes) client.close();
@@ -79,7 +91,7 @@ async function readStatuses(nodes: readonly MeasuredNode[]): Promise<readonly No
   );
 }
 
-export function storageMetricsText(readings: readonly NodeReading[]): string {
+export function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = null): string {
   const perNode = (pick: (status: StatusReply) => number | null): readonly Sample[] =>
     readings.flatMap(({ nodeId, az, status }): Sample[] => {
       const value = status === null ? null : pick(status);
@@ -104,6 +116,16 @@ export function storageMetricsText(readings: readonly NodeReading[]): string {
     counter('storage_cpu_seconds_total', 'Processor time of the process, with all nodes in it.', [
       [{}, (user + system) / MICROS_PER_SECOND],
     ]),
+    gauge(
+      'storage_certificate_expiry_seconds',
+      'When the first of its certificates expires, on the Unix clock; only with TLS.',
+      tls === null ? [] : [[{}, tls.expiryMs / 1_000]],
+    ),
+    counter(
+      'storage_plain_accepted_total',
+      'Connections and scrapes without TLS that --allow-plain let in.',
+      tls === null ? [] : [[{}, tls.plainAdmitted]],
+    ),
     gauge(
       'storage_memory_bytes',
       'Memory of the node: its part, where several share a process.',

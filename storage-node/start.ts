@@ -31,6 +31,8 @@ import { TableScrub } from './driver/table-scrub.ts';
 import { KeyKeeping } from './key-keeping.ts';
 import { keepHeapSmall } from './memory.ts';
 import { StoreFiles } from './store-files.ts';
+import { plainWarning } from '../src/adapters/tls/options.ts';
+import { parseHostPort } from '../src/register/node-list.ts';
 
 export interface RunningStorageNode {
   readonly nodeId: NodeId;
@@ -65,6 +67,7 @@ const MAX_RESTARTS = 5;
 export async function startStorageNode(config: StorageNodeConfig): Promise<RunningStorageNode> {
   const checked = checkConfig(config);
   checkSystem(checked.logger);
+  warnIfPlain(checked);
   if (config.onFatal === undefined) keepHeapSmall();
   const { keySource } = checked;
   const keys = keySource === null ? null : await readMasterKeys(keySource);
@@ -95,6 +98,13 @@ export async function startStorageNode(config: StorageNodeConfig): Promise<Runni
       }
     },
   };
+}
+
+function warnIfPlain({ listen, tls, logger }: CheckedConfig): void {
+  // No client comes to this port.
+  if (tls?.allowPlain === 'clients') return;
+  const warning = plainWarning(parseHostPort(listen, { allowPortZero: true }).host, tls);
+  if (warning !== null) logger.log('warn', warning);
 }
 
 /** Where the node is at home while its process runs. */
@@ -215,7 +225,7 @@ async function start(
   };
 
   let progress: StartProgress = { doneBytes: 0, totalBytes: 0 };
-  const starting = await listenWhileStarting(config.listen, () => progress);
+  const starting = await listenWhileStarting(config.listen, () => progress, config.tls);
   opened.push(async () => starting.close());
   const disk = await FileJournalDisk.open(directory.journalPath, config.journalBytes);
   opened.push(() => disk.close());
@@ -247,7 +257,7 @@ async function start(
   });
   await gauges.start();
   opened.push(async () => gauges.stop());
-  const peers = new PeerClients(nodeId, config.nodes, level);
+  const peers = new PeerClients(nodeId, config.nodes, level, config.tls);
   opened.push(async () => peers.close());
 
   const onStoreFault = ending(ends.onStoreFault);
@@ -284,7 +294,7 @@ async function start(
   });
 
   starting.close();
-  const server = await StorageNodeServer.listen(starting.address, driver, level);
+  const server = await StorageNodeServer.listen(starting.address, driver, level, config.tls);
   opened.push(() => server.close());
   // Only now anybody speaks to the node: the level has not moved since it was put together.
   const hearNoMore = level.onRisen(() => {

@@ -4,22 +4,24 @@
  */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { Agent, type IncomingMessage, request as httpRequest } from 'node:http';
+import type { Agent, IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ComputeNodeStatus } from '../../compute-node/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { WsTarget } from './ws.ts';
+import { agentOf, requestOf } from './request.ts';
 
 const SETTLE_LIMIT_MS = 300_000;
 const SETTLE_POLL_MS = 500;
 
 export class AdminDriver {
   readonly #target: WsTarget;
-  readonly #agent = new Agent({ keepAlive: true });
+  readonly #agent: Agent;
 
   constructor(target: WsTarget) {
     this.#target = target;
+    this.#agent = agentOf(target, { keepAlive: true });
   }
 
   async json<T>(method: string, path: string, body?: object): Promise<T> {
@@ -96,7 +98,7 @@ export class AdminDriver {
 
   #open(method: string, path: string, headers: Readonly<Record<string, string>>) {
     const { httpOrigin, authToken } = this.#target;
-    return httpRequest(`${httpOrigin}${path}`, {
+    return requestOf(this.#target)(`${httpOrigin}${path}`, {
       method,
       agent: this.#agent,
       headers: { ...headers, ...(authToken === null ? {} : { authorization: `Bearer ${authToken}` }) },

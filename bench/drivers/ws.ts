@@ -4,13 +4,16 @@
  * request at a time on each connection.
  */
 import { randomBytes } from 'node:crypto';
-import { request as httpRequest } from 'node:http';
+import type { Agent } from 'node:http';
 import type { Socket } from 'node:net';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { requestOf } from './request.ts';
 
 export interface WsTarget {
-  /** `http://host:port`; this driver speaks no TLS. */
+  /** `http://host:port`, or https. */
   readonly httpOrigin: string;
+  /** For WebSockets to an https origin whose CA Node.js does not know. */
+  readonly httpsAgent?: Agent;
   readonly volume: string;
   readonly authToken: string | null;
   /** Of the address that is connected to: `tidemark-consistency=…`. */
@@ -201,7 +204,8 @@ function upgrade(target: WsTarget): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const path = target.volume === 'main' ? '/' : `/${encodeURIComponent(target.volume)}`;
     const query = target.query === undefined ? '' : `?${target.query}`;
-    const request = httpRequest(`${target.httpOrigin}${path}${query}`, {
+    const request = requestOf(target)(`${target.httpOrigin}${path}${query}`, {
+      agent: target.httpsAgent,
       headers: {
         connection: 'Upgrade',
         upgrade: 'websocket',

@@ -10,22 +10,16 @@ import { ratio } from '../target.ts';
 import { contenderOf } from '../ways/crew.ts';
 import { libsqlWay } from '../ways/libsql.ts';
 import { openWays, WAYS } from '../ways/open.ts';
-import { anyId, fillTable } from '../workloads/rows.ts';
-import { prepareWorkload, type Workload, workloadContender } from '../workloads/workload.ts';
+import { anyId } from '../workloads/rows.ts';
+import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
+import { selects } from '../workloads/select.ts';
 
 const TABLE = 'bench_select';
 const ROWS = 10_000;
 const SELECT = `SELECT v FROM ${TABLE} WHERE id = ?`;
 const EMPTY = '@libsql/client, empty server';
 
-const workload: Workload = {
-  name: 'point select',
-  prepare: (client) => fillTable(client, TABLE, ROWS),
-  operation: (client) => async () => {
-    const rows = await client.run(SELECT, [anyId(ROWS)]);
-    if (rows !== 1) throw new Error(`a select found ${rows} rows, not 1`);
-  },
-};
+const workload = selects(TABLE, ROWS);
 
 export const select: Suite = {
   name: 'select',

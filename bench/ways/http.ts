@@ -2,7 +2,7 @@
  * Hrana over HTTP, `POST /v3/pipeline`, a kept connection for each client, bodies written as ready-made JSON
  * text.
  */
-import { Agent, request as httpRequest } from 'node:http';
+import type { Agent } from 'node:http';
 import type { WsTarget } from '../drivers/ws.ts';
 import {
   type Arg,
@@ -15,6 +15,7 @@ import {
   type SqlWay,
 } from './way.ts';
 import { argJson, countRows, type ExecuteResponse, readRows } from './ws.ts';
+import { agentOf, requestOf } from '../drivers/request.ts';
 
 export function httpWay(target: WsTarget): SqlWay {
   return {
@@ -26,10 +27,11 @@ export function httpWay(target: WsTarget): SqlWay {
 
 class HttpClient implements SqlClient {
   readonly #target: WsTarget;
-  readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  readonly #agent: Agent;
 
   constructor(target: WsTarget) {
     this.#target = target;
+    this.#agent = agentOf(target, { keepAlive: true, maxSockets: 1 });
   }
 
   async run(sql: string, args: readonly Arg[]): Promise<number> {
@@ -89,7 +91,7 @@ class HttpClient implements SqlClient {
     const path = volume === 'main' ? '' : `/${encodeURIComponent(volume)}`;
     const body = `{"baton":${JSON.stringify(baton)},"requests":[${requests}]}`;
     return new Promise((resolve, reject) => {
-      const request = httpRequest(
+      const request = requestOf(this.#target)(
         `${httpOrigin}${path}/v3/pipeline`,
         {
           method: 'POST',

@@ -16,7 +16,8 @@ import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
 import type { DatabaseFile } from './database-file.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
-import type { Target } from './target.ts';
+import { agentOf, type Target } from './target.ts';
+import { unreachable } from './unreachable.ts';
 
 export interface NodeReport {
   readonly nodeId: string;
@@ -308,6 +309,7 @@ export class AdminClient {
     const { httpOrigin, authToken } = this.#target;
     const send = httpOrigin.startsWith('https:') ? httpsRequest : httpRequest;
     return send(`${httpOrigin}${path}`, {
+      agent: agentOf(this.#target),
       method,
       headers: { ...headers, ...(authToken === null ? {} : { authorization: `Bearer ${authToken}` }) },
     });
@@ -321,14 +323,7 @@ export class AdminClient {
 
   #unreachable(cause: Error): TidemarkError {
     const why = 'code' in cause && cause.message === '' ? String(cause.code) : cause.message;
-    return new TidemarkError(
-      'UNAVAILABLE',
-      `no compute node answers at ${this.#target.httpOrigin} (${why})`,
-      {
-        cause,
-        nextStep: 'Start a cluster with `tidemark up`, or name the URL of a running one.',
-      },
-    );
+    return unreachable(this.#target.httpOrigin, why, cause);
   }
 }
 

@@ -4,7 +4,8 @@
  */
 import { WebSocket, type RawData } from 'ws';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../src/base/errors.ts';
-import type { Target } from './target.ts';
+import { agentOf, type Target } from './target.ts';
+import { unreachable } from './unreachable.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** A response holds one fetch of rows, which the server bounds; this only guards against nonsense. */
@@ -57,6 +58,7 @@ export class HranaSocket {
     const query = new URLSearchParams(params).toString();
     const path = target.volume === 'main' ? '/' : `/${encodeURIComponent(target.volume)}`;
     const socket = new WebSocket(`${target.wsOrigin}${path}${query === '' ? '' : `?${query}`}`, ['hrana3'], {
+      agent: agentOf(target),
       perMessageDeflate: false,
       maxPayload: MAX_RESPONSE_BYTES,
       handshakeTimeout: CONNECT_TIMEOUT_MS,
@@ -167,10 +169,7 @@ export class HranaSocket {
   }
 
   #unreachable(why: string, cause?: unknown): TidemarkError {
-    return new TidemarkError('UNAVAILABLE', `no compute node answers at ${this.#where} (${why})`, {
-      cause,
-      nextStep: 'Start a cluster with `tidemark up`, or name the URL of a running one.',
-    });
+    return unreachable(this.#where, why, cause);
   }
 
   #lost(code: number, reason: string): TidemarkError {

@@ -2,6 +2,7 @@
  * Where a command finds its compute node and volume: `http://host:port/volume` in any of the spellings that
  * clients use.
  */
+import type { Agent } from 'node:http';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 
@@ -18,10 +19,13 @@ export interface Target {
    */
   readonly volume: string;
   readonly authToken: string | null;
+  /** Knows which certificates to trust, where Node's defaults will not do. */
+  readonly httpsAgent?: Agent;
 }
 
-export function parseTarget(text: string, authToken: string | null): Target {
-  const url = parseUrl(text);
+/** With an `httpsAgent`, an address without a scheme means https. */
+export function parseTarget(text: string, authToken: string | null, httpsAgent?: Agent): Target {
+  const url = parseUrl(text, httpsAgent === undefined ? 'http' : 'https');
   const isSecure = secure(url);
   if (isSecure === null) {
     throw badUrl(text, `"${url.protocol.replace(':', '')}" is not a protocol of a compute node`);
@@ -36,6 +40,7 @@ export function parseTarget(text: string, authToken: string | null): Target {
     wsOrigin: `${isSecure ? 'wss' : 'ws'}://${url.host}`,
     volume,
     authToken: token === '' ? null : token,
+    ...(httpsAgent === undefined ? {} : { httpsAgent }),
   };
 }
 
@@ -47,7 +52,13 @@ const VOLUME_ALONE = /^(?!localhost$)[^@:/.]+(?:@.*)?$/s;
 
 /** `dev`, `main@-15m`: a volume or a moment of it at the compute node of `here`; anything else is a URL. */
 export function parsePlace(text: string, here: Target): Target {
-  return VOLUME_ALONE.test(text) ? withVolume(here, text) : parseTarget(text, here.authToken);
+  return VOLUME_ALONE.test(text)
+    ? withVolume(here, text)
+    : parseTarget(text, here.authToken, here.httpsAgent);
+}
+
+export function agentOf({ httpOrigin, httpsAgent }: Target): Agent | undefined {
+  return httpOrigin.startsWith('https:') ? httpsAgent : undefined;
 }
 
 /** The same compute node, another volume. */
@@ -76,9 +87,9 @@ export function checkVolume(name: string): void {
   });
 }
 
-function parseUrl(text: string): URL {
+function parseUrl(text: string, scheme: string): URL {
   // `localhost:8080/dev` and `127.0.0.1:8080` are what people type.
-  const spelled = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `http://${text}`;
+  const spelled = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `${scheme}://${text}`;
   try {
     return new URL(spelled);
   } catch (cause) {

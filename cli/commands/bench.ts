@@ -14,6 +14,7 @@ import { EXIT_FAILURE, EXIT_INTERRUPTED } from '../terminal/exit.ts';
 import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import { MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
 import { wholeNumber } from '../process/settings.ts';
+import { tlsVariables } from '../process/tls-settings.ts';
 
 interface BenchFlags {
   readonly only?: string;
@@ -132,7 +133,8 @@ class CommandHost implements BenchHost {
             ? (options.storageProcesses ?? MIN_STORAGE_NODES)
             : number(flags.storageProcesses, '--storage-processes'),
         commandPath: context.commandPath,
-        env: context.env,
+        // Plain unless the suite says otherwise, also on a machine whose own cluster has certificates.
+        env: { ...context.env, ...tlsVariables({}), ...options.env },
         withoutCompute: options.withoutCompute === true,
         computeNodes: options.computeNodes,
         computeArgs: options.computeArgs ?? [],

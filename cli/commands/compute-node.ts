@@ -19,6 +19,7 @@ import {
   wholeNumber,
   yesOrNo,
 } from '../process/settings.ts';
+import { HTTPS_SETTINGS, openTls, TLS_SETTINGS } from '../process/tls-settings.ts';
 
 const DEFAULT_HOST = '127.0.0.1';
 const DEFAULT_PORT = 8080;
@@ -60,6 +61,8 @@ const SETTINGS = {
     help: 'all storage nodes: az1-a=az1@host:7100,…',
     parse: parseNodeList,
   },
+  ...TLS_SETTINGS,
+  ...HTTPS_SETTINGS,
   authToken: {
     key: 'authToken',
     placeholder: 'TOKEN',
@@ -208,6 +211,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
         host: host ?? DEFAULT_HOST,
         port: port ?? DEFAULT_PORT,
         nodes: required(nodes, SETTINGS.nodes),
+        tls: await openTls(rest, logger),
         logger,
       };
       const { startComputeNode } = await import('../../compute-node/server/start.ts');

@@ -6,6 +6,9 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { addSharedFlags, resolveSharedSettings } from '../process/settings.ts';
+import { openMutualTls, TLS_SETTINGS, type TlsSettings } from '../process/tls-settings.ts';
 
 interface HealthFlags extends TargetFlags {
   readonly storageNode?: string;
@@ -15,7 +18,7 @@ interface HealthFlags extends TargetFlags {
 const TIMEOUT_MS = 3_000;
 
 export function addHealthCommand(program: Command, context: CliContext): void {
-  addTargetOptions(
+  const command = addTargetOptions(
     program.command('health').description('Ask a process whether it is well; exit code 0 or 1.'),
   )
     .option('--storage-node <HOST:PORT>', 'ask a storage node; without it, the compute node')
@@ -24,11 +27,12 @@ export function addHealthCommand(program: Command, context: CliContext): void {
       const answer =
         flags.storageNode === undefined
           ? await computeHealth(flags, context)
-          : await storageHealth(flags.storageNode);
+          : await storageHealth(flags.storageNode, resolveSharedSettings(TLS_SETTINGS, flags, context.env));
       context.stdout.write(
         flags.json === true ? `${JSON.stringify({ ok: true, ...answer })}\n` : `${answer.text}\n`,
       );
     });
+  addSharedFlags(command, TLS_SETTINGS);
 }
 
 async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{ readonly text: string }> {
@@ -38,11 +42,12 @@ async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{
   return { text: 'ready' };
 }
 
-async function storageHealth(address: string): Promise<{ readonly text: string }> {
+async function storageHealth(address: string, settings: TlsSettings): Promise<{ readonly text: string }> {
   parseHostPort(address);
   const { GrpcStorageNodeClient } = await import('../../src/adapters/grpc/client.ts');
   const { startProgressOf } = await import('../../src/adapters/grpc/starting-server.ts');
-  const client = new GrpcStorageNodeClient({ nodeId: address as NodeId, address });
+  const tls = await openMutualTls(settings, silentLogger);
+  const client = new GrpcStorageNodeClient({ nodeId: address as NodeId, address }, undefined, tls);
   try {
     const { nodeId, version, segments } = await client.call(
       'status',

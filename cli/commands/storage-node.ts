@@ -11,7 +11,6 @@ import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/re
 import { tellParent } from '../../client/local-cluster/notices.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { parseTarget } from '../client/target.ts';
 import { ENCRYPTION_SETTINGS, keySourceOf } from '../process/encryption-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { type Served, serve } from '../process/serve.ts';
@@ -25,6 +24,9 @@ import {
   text,
 } from '../process/settings.ts';
 import { errorBody } from '../terminal/exit.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { openMutualTls, TLS_SETTINGS } from '../process/tls-settings.ts';
+import { targetOf } from './target-options.ts';
 
 const SETTINGS = {
   nodeId: {
@@ -82,11 +84,12 @@ const SETTINGS = {
     help: 'where Prometheus finds its figures, at /metrics; default: nowhere',
     parse: checkedAddress({ allowPortZero: true }),
   },
+  ...TLS_SETTINGS,
   ...ENCRYPTION_SETTINGS,
   ...LOG_SETTINGS,
 } as const;
 
-type StorageNodeSettings = Settings<typeof SETTINGS>;
+type StorageNodeSettings = Settings<typeof SETTINGS> & { readonly tls: Tls | null };
 
 /** What one storage node can be told, and several cannot. */
 const OF_ONE = ['listen', 'advertise', 'join'] as const;
@@ -102,13 +105,14 @@ export function addStorageNodeCommand(program: Command, context: CliContext): vo
     const settings = resolveSettings(SETTINGS, flags, context.env);
     const [nodeId, ...others] = required(settings.nodeId, SETTINGS.nodeId) as [NodeId, ...NodeId[]];
     const logger = loggerOf(settings);
+    const withTls = async (log: Logger) => ({ ...settings, tls: await openMutualTls(settings, log) });
     if (others.length === 0) {
       const own = logger.with({ nodeId });
-      await serve('storage-node', own, () => serveOne(nodeId, settings, own, context));
+      await serve('storage-node', own, async () => serveOne(nodeId, await withTls(own), own, context));
     } else {
       const nodeIds = [nodeId, ...others];
       const shared = logger.with({ nodeId: nodeIds.join(',') });
-      await serve('storage-node', shared, () => serveSeveral(nodeIds, settings, logger));
+      await serve('storage-node', shared, async () => serveSeveral(nodeIds, await withTls(shared), logger));
     }
   });
 }
@@ -125,7 +129,7 @@ async function serveOne(
       : await askForNodes(settings.join, nodeId, settings, context);
   const { startStorageNode } = await import('../../storage-node/start.ts');
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
-  return serveWithMetrics(settings.metricsListen, nodes, [nodeId], async () => {
+  return serveWithMetrics(settings, nodes, [nodeId], async () => {
     const running = await startStorageNode({
       ...configOf(nodeId, settings, nodes, logger),
       dataDir: required(settings.dataDir, SETTINGS.dataDir),
@@ -144,8 +148,8 @@ async function askForNodes(
   settings: StorageNodeSettings,
   context: CliContext,
 ): Promise<readonly ClusterNode[]> {
-  const { nodesToJoin } = await import('../process/join.ts');
-  return nodesToJoin(parseTarget(url, context.env.TIDEMARK_AUTH_TOKEN ?? null), {
+  const { asMember, nodesToJoin } = await import('../process/join.ts');
+  return nodesToJoin(asMember(targetOf({}, context, url), settings.tls), {
     nodeId,
     az: required(settings.az, SETTINGS.az),
     address: required(settings.advertise ?? settings.listen, SETTINGS.listen),
@@ -190,7 +194,7 @@ async function serveSeveral(
         };
       }),
     );
-  return serveWithMetrics(settings.metricsListen, nodes, nodeIds, async () => {
+  return serveWithMetrics(settings, nodes, nodeIds, async () => {
     const host = await begin();
     return {
       ready: {
@@ -217,6 +221,7 @@ function configOf(
     listen: required(settings.listen ?? self?.address, SETTINGS.listen),
     nodes,
     keySource: keySourceOf(settings),
+    tls: settings.tls,
     logger,
     onProgress: tellProgress(nodeId),
     onShortage: (shortage) => tellParent({ nodeId, notice: { kind: 'shortage', shortage } }),

@@ -1,20 +1,39 @@
 /** The options by which commands find their compute node. */
+import { Agent } from 'node:https';
+import { rootCertificates } from 'node:tls';
 import type { Command } from 'commander';
+import { parseCertificates, readPem } from '../../src/adapters/tls/certificates.ts';
 import { DEFAULT_URL, parseTarget, type Target } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 
 export interface TargetFlags {
   readonly url?: string;
   readonly authToken?: string;
+  readonly tlsCa?: string;
+  /** Of commands that take a process's settings. */
+  readonly clusterCa?: string;
 }
 
 export function addTargetOptions(command: Command): Command {
   return command
     .option('--url <URL>', `compute node (TIDEMARK_URL; default ${DEFAULT_URL})`)
-    .option('--auth-token <TOKEN>', 'token that the compute node asks for (TIDEMARK_AUTH_TOKEN)');
+    .option('--auth-token <TOKEN>', 'token that the compute node asks for (TIDEMARK_AUTH_TOKEN)')
+    .option('--tls-ca <FILE>', 'private CA of its certificate; https is then the default (TIDEMARK_TLS_CA)');
 }
 
 export function targetOf(flags: TargetFlags, context: CliContext, url?: string): Target {
-  const text = url ?? flags.url ?? (context.env.TIDEMARK_URL || DEFAULT_URL);
-  return parseTarget(text, flags.authToken ?? context.env.TIDEMARK_AUTH_TOKEN ?? null);
+  const ca = trustedCas(flags, context);
+  const text = url ?? flags.url ?? (context.env.TIDEMARK_URL || new URL(DEFAULT_URL).host);
+  const token = flags.authToken ?? context.env.TIDEMARK_AUTH_TOKEN ?? null;
+  return parseTarget(text, token, ca === null ? undefined : new Agent({ ca }));
+}
+
+/** null: those that Node.js trusts. */
+function trustedCas(flags: TargetFlags, { env }: CliContext): string[] | null {
+  const read = (path: string): string[] => parseCertificates(path, readPem(path)).map(String);
+  const named = flags.tlsCa ?? env.TIDEMARK_TLS_CA;
+  if (named) return read(named);
+  // On a machine of the cluster. Its compute nodes may show clients a public certificate all the same.
+  const ofCluster = flags.clusterCa ?? env.TIDEMARK_CLUSTER_CA;
+  return ofCluster ? [...read(ofCluster), ...rootCertificates] : null;
 }

@@ -14,15 +14,20 @@ import {
   type EncryptionSettings,
   encryptionVariables,
 } from '../process/encryption-settings.ts';
-import { wholeNumber } from '../process/settings.ts';
+import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { pinnedAgent } from '../../src/adapters/tls/agents.ts';
+import { plainWarning } from '../../src/adapters/tls/options.ts';
+import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/tls-settings.ts';
 
 const DEFAULT_DATA = './tidemark-data';
 const DEFAULT_PORT = 8080;
 /** One that holds a volume, and fifteen that follow. */
 const MAX_COMPUTE_NODES = 16;
+const SHARED_SETTINGS = { ...TLS_SETTINGS, ...HTTPS_SETTINGS };
 
 interface UpFlags extends ShellFlags, Omit<EncryptionSettings, 'encryptionKey'> {
   readonly data?: string;
@@ -67,6 +72,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
       `${ENCRYPTION_SETTINGS.encryptionKeyCommand.help} (TIDEMARK_ENCRYPTION_KEY_COMMAND)`,
     )
     .option('--sql', 'open the SQL shell');
+  addSharedFlags(command, SHARED_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
 }
 
@@ -89,6 +95,10 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       nextStep: 'Leave out one of them.',
     });
   }
+  const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
+  const tls = await openTls(tlsSettings, silentLogger);
+  const warning = plainWarning(flags.host, tls);
+  if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
   const directory =
     flags.ephemeral === true
       ? mkdtempSync(join(tmpdir(), 'tidemark-'))
@@ -116,7 +126,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
           storageProcesses: storageProcesses ?? undefined,
           computeNodes: computeNodes ?? undefined,
           commandPath: context.commandPath,
-          env: { ...context.env, ...encryptionVariables(flags) },
+          env: { ...context.env, ...encryptionVariables(flags), ...tlsVariables(tlsSettings) },
           onEvent: (event) => reporter.onEvent(event),
         },
         (starting) => {
@@ -128,12 +138,20 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       stop.requested.then(() => null),
     ]);
     if (started === null) return;
-    reporter.ready(started.urls, flags.sql === true);
+    reporter.ready(
+      started.urls,
+      flags.sql === true,
+      tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
+    );
     if (flags.sql !== true) {
       await stop.requested;
       return;
     }
-    const target = parseTarget(connectUrl(started.url), context.env.TIDEMARK_AUTH_TOKEN ?? null);
+    const target = parseTarget(
+      connectUrl(started.url),
+      context.env.TIDEMARK_AUTH_TOKEN ?? null,
+      tls === null ? undefined : pinnedAgent(tls),
+    );
     const { runShellInteractive, runShellScript, stdinText } = await import('./sql.ts');
     if (isScript) {
       stop.leavesScriptToInterrupt();
@@ -253,7 +271,8 @@ class Reporter {
     }
   }
 
-  ready(urls: readonly string[], hasShell: boolean): void {
+  /** `ca`: the file that clients must trust. */
+  ready(urls: readonly string[], hasShell: boolean, ca: string | undefined): void {
     this.clearLine();
     this.isStarting = false;
     const { bold, dim } = this.context.style;
@@ -265,7 +284,9 @@ class Reporter {
     this.output.write(`  ${dim(`import { createClient } from '@libsql/client'`)}\n`);
     this.output.write(`  ${dim(`const db = createClient({ url: '${connect}' })`)}\n\n`);
     this.output.write(`  Console: ${connect}/-/\n\n`);
-    const hint = hasShell ? '' : ` Shell: tidemark sql ${connect}. Ctrl-C stops.`;
+    if (ca !== undefined) this.output.write(`  Programs trust it with NODE_EXTRA_CA_CERTS=${ca}\n\n`);
+    const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
+    const hint = hasShell ? '' : ` Shell: tidemark sql ${connect}${trust}. Ctrl-C stops.`;
     this.output.write(`Ready in ${seconds} s. Logs: ${join(this.directory, 'logs')}.${hint}\n`);
     this.disks(true);
   }

@@ -6,6 +6,18 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AdminClient } from '../client/admin.ts';
 import type { Target } from '../client/target.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../../src/adapters/tls/agents.ts';
+
+/** With a certificate, the compute node is asked by mutual TLS: nobody outside the cluster names the peers. */
+export function asMember(target: Target, tls: Tls | null): Target {
+  if (tls === null) return target;
+  const httpOrigin = target.httpOrigin.replace(
+    /^http:(.*?)(:\d+)?$/,
+    (_, host, port = ':80') => `https:${host}${port}`,
+  );
+  return { ...target, httpOrigin, httpsAgent: new PeerAgents(tls).for(new URL(httpOrigin)) };
+}
 
 /**
  * All storage nodes, the new one included; `cluster` is any compute node. Those that keep the cluster's own

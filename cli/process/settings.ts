@@ -74,13 +74,27 @@ export type Settings<D extends Definitions> = {
   readonly [K in keyof D]?: D[K] extends SettingDefinition<infer T> ? T : never;
 };
 
-export function addFlags(command: Command, definitions: Definitions): void {
+/** For commands that share some settings with the processes, but read no file of them. */
+export function addSharedFlags(command: Command, definitions: Definitions): void {
   for (const definition of Object.values(definitions)) {
     command.option(
       `--${flagOf(definition)} <${definition.placeholder}>`,
       `${definition.help} (${variableOf(definition)})`,
     );
   }
+}
+
+/** Of `addSharedFlags`: flags, then variables. Throws BAD_REQUEST. */
+export function resolveSharedSettings<D extends Definitions>(
+  definitions: D,
+  flags: object,
+  env: Readonly<Record<string, string | undefined>>,
+): Settings<D> {
+  return resolveSettings(definitions, { ...flags, config: '' }, env);
+}
+
+export function addFlags(command: Command, definitions: Definitions): void {
+  addSharedFlags(command, definitions);
   command.option(
     '--config <FILE>',
     'JSON file of settings, named like the flags in camelCase (TIDEMARK_CONFIG)',

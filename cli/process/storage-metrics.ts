@@ -4,10 +4,11 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { Served } from './serve.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
 
-/** Before the nodes start: that they do is told, too. `listen` undefined: nobody asks for figures. */
+/** Before the nodes start: that they do is told, too. Without `metricsListen` nobody asks for figures. */
 export async function serveWithMetrics(
-  listen: string | undefined,
+  { metricsListen: listen, tls }: { readonly metricsListen?: string; readonly tls: Tls | null },
   nodes: readonly ClusterNode[],
   nodeIds: readonly NodeId[],
   serve: () => Promise<Served>,
@@ -17,7 +18,12 @@ export async function serveWithMetrics(
   const own = nodes.filter(({ nodeId }) => nodeIds.includes(nodeId));
   const metrics = await serveMetrics(
     parseHostPort(listen, { allowPortZero: true }),
-    own.map((node) => ({ nodeId: node.nodeId, az: node.az, client: new GrpcStorageNodeClient(node) })),
+    own.map((node) => ({
+      nodeId: node.nodeId,
+      az: node.az,
+      client: new GrpcStorageNodeClient(node, undefined, tls),
+    })),
+    tls,
   );
   try {
     const { ready, close } = await serve();

@@ -19,6 +19,7 @@ import { isPortFreeBy } from './ports.ts';
 import type { ReadyLine } from './ready-line.ts';
 import { DEFAULT_STORAGE_PROCESSES, type StorageProcess, storageProcesses } from './storage-processes.ts';
 import { Supervisor, type SupervisorEvent } from './supervisor.ts';
+import { storageTlsVariables } from './tls-variables.ts';
 
 const STORAGE_HOST = '127.0.0.1';
 /** Children of a process that was killed need a moment to notice and let go of their ports. */
@@ -237,12 +238,16 @@ export class LocalCluster {
   private storageSpec({ name, nodes }: StorageProcess): ChildSpec {
     const directory = join(this.layout.directory, 'nodes');
     const [only] = nodes.length === 1 ? nodes : [];
-    return this.spec(name, [
+    const spec = this.spec(name, [
       'storage-node',
       `--node-id=${nodes.map(({ nodeId }) => nodeId).join(',')}`,
       `--data=${only === undefined ? directory : join(directory, only.nodeId)}`,
       `--nodes=${formatNodeList(this.nodes)}`,
     ]);
+    // A certificate without a CA of the cluster is for the compute nodes' clients alone.
+    return spec.env.TIDEMARK_CLUSTER_CA
+      ? spec
+      : { ...spec, env: { ...spec.env, ...storageTlsVariables(null) } };
   }
 
   private computeSpec(index: number, port: number): ChildSpec {

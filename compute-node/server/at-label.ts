@@ -36,14 +36,16 @@ export async function passToLabel(
 
 /** The same for a WebSocket that is to be. */
 export async function passSocketToLabel(
-  { findLabelled, member }: ServerContext,
+  { findLabelled, member, tls }: ServerContext,
   label: string,
   request: IncomingMessage,
   socket: Socket,
   head: Buffer,
 ): Promise<boolean> {
   const { secret } = await member();
-  return atOneOf(label, await findLabelled(label), (to) => passSocket(to, secret, request, socket, head));
+  return atOneOf(label, await findLabelled(label), (to) =>
+    passSocket(to, secret, tls, request, socket, head),
+  );
 }
 
 async function atOneOf(

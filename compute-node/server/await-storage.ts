@@ -9,6 +9,7 @@ import { type StartProgress, startProgressOf } from '../../src/adapters/grpc/sta
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { percentOf } from '../../src/base/format-bytes.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 const PAUSE_MS = 1_000;
 const STATUS_TIMEOUT_MS = 2_000;
@@ -23,6 +24,7 @@ export async function awaitStorage<T>(
   nodes: readonly ClusterNode[],
   attempt: () => Promise<T>,
   onWaiting: (who: string) => void,
+  tls: Tls | null = null,
 ): Promise<T> {
   let isLastTry = false;
   for (;;) {
@@ -30,7 +32,7 @@ export async function awaitStorage<T>(
       return await attempt();
     } catch (error) {
       if (!isTidemarkError(error, 'NO_QUORUM')) throw error;
-      const states = await Promise.all(nodes.map(stateOf));
+      const states = await Promise.all(nodes.map((node) => stateOf(node, tls)));
       const starting = nodes.flatMap(({ nodeId }, i) => {
         const state = states[i] as State;
         return typeof state === 'string' ? [] : [startingText(nodeId, state)];
@@ -49,8 +51,8 @@ function startingText(nodeId: string, { doneBytes, totalBytes }: StartProgress):
   return totalBytes === 0 ? nodeId : `${nodeId} ${percentOf(doneBytes, totalBytes)}`;
 }
 
-async function stateOf(node: ClusterNode): Promise<State> {
-  const client = new GrpcStorageNodeClient(node);
+async function stateOf(node: ClusterNode, tls: Tls | null): Promise<State> {
+  const client = new GrpcStorageNodeClient(node, undefined, tls);
   try {
     await client.call('status', { clusterId: '', onlyVolume: '-' }, { timeoutMs: STATUS_TIMEOUT_MS });
     return 'serves';

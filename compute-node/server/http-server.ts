@@ -33,11 +33,16 @@ import { ResponseBudget } from './hrana/response-budget.ts';
 import { parseRoute, type Route, type ServerPage } from './routes.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { refuseSocket, WsServer } from './ws-server.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { transportRefusal } from './require-tls.ts';
+import { acceptTls, type TlsAcceptor } from '../../src/adapters/tls/accept.ts';
 
 export interface HttpServerOptions {
   readonly host: string;
   /** 0: any free one. */
   readonly port: number;
+  /** Absent: plain. */
+  readonly tls?: Tls | null;
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
   /** Requests under `/-/`. Null: there are none. */
@@ -91,6 +96,8 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
 /** How long a WebSocket client may take to answer the closing handshake. */
 const CLOSE_HANDSHAKE_MS = 1_000;
 
+const PROBES: ReadonlySet<ServerPage> = new Set(['health', 'livez', 'readyz']);
+
 /** What Node says of a request that has not arrived within `requestTimeout`. */
 const LATE = 'ERR_HTTP_REQUEST_TIMEOUT';
 
@@ -99,6 +106,7 @@ class RunningServer implements HttpServer {
   readonly #context: ServerContext;
   readonly #member: () => Promise<ClusterMember>;
   readonly #server: Server;
+  readonly #acceptor: TlsAcceptor | null;
   readonly #wsServer: WsServer;
   readonly #console = new Console();
   /** The last of each connection. */
@@ -108,7 +116,7 @@ class RunningServer implements HttpServer {
 
   constructor(options: HttpServerOptions) {
     const { host, sessions, resolveVolume, auth, advertiseUrl, allowedOrigins, limits, logger } = options;
-    const { audit = null } = options;
+    const { audit = null, tls = null } = options;
     this.#options = options;
     const alone = loneMember();
     this.#member = options.member ?? (() => Promise.resolve(alone));
@@ -116,12 +124,13 @@ class RunningServer implements HttpServer {
       sessions,
       resolveVolume: audit === null ? resolveVolume : auditing(resolveVolume, audit),
       audit,
+      tls,
       limits,
       logger,
       httpStreams: new HttpStreams(sessions, this.#member),
       member: this.#member,
       findLabelled: options.findLabelled ?? (() => Promise.resolve([])),
-      passingOn: new PassingOn(this.#member, options.watchMember ?? (() => () => {})),
+      passingOn: new PassingOn(this.#member, options.watchMember ?? (() => () => {}), tls),
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
       origins: new Origins({ hasToken: auth !== null, host, advertiseUrl, allowed: allowedOrigins }),
       budget: new ResponseBudget(limits.maxBufferedResponseBytes),
@@ -140,9 +149,11 @@ class RunningServer implements HttpServer {
         void this.#answer(request, response);
       },
     );
+    this.#acceptor = tls === null ? null : acceptTls(this.#server, tls, 'http/1.1');
     this.#server.on('upgrade', (request, socket, head) => {
       const { acceptPeer } = this.#options;
-      if (this.#isClosing) refuseSocket(socket, closing());
+      const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
+      if (refusal !== null) refuseSocket(socket, refusal);
       else if (request.url === PEER_PATH && acceptPeer !== undefined)
         acceptPeer(request, socket as Socket, head);
       else this.#wsServer.upgrade(request, socket as Socket, head);
@@ -159,7 +170,7 @@ class RunningServer implements HttpServer {
   get url(): string {
     const { host } = this.#options;
     const shown = host === '0.0.0.0' || host === '::' ? 'localhost' : host.includes(':') ? `[${host}]` : host;
-    return `http://${shown}:${this.port}`;
+    return `${this.#context.tls?.scheme ?? 'http'}://${shown}:${this.port}`;
   }
 
   get webSockets(): number {
@@ -229,6 +240,10 @@ class RunningServer implements HttpServer {
     // The response knows already that it is to have no body.
     if (request.method === 'HEAD') request.method = 'GET';
     const route = parseRouteOf(request, response);
+    // Probes carry no token and learn nothing of the data; many of them speak no TLS.
+    const isProbe = route.kind === 'page' && PROBES.has(route.page);
+    const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
+    if (refusal !== null) throw refusal;
     if (route.kind === 'page') return this.#page(route.page, request, response);
     const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
     if (this.#console.answer(request, response, destination)) return;
@@ -316,6 +331,7 @@ class RunningServer implements HttpServer {
     this.#isClosing = true;
     const httpClosed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#server.closeIdleConnections();
+    this.#acceptor?.close();
     const late = lateAfter(this.#options.limits.closeTimeoutMs);
     await this.#wsServer.close(late.signal, CLOSE_HANDSHAKE_MS);
     await Promise.race([httpClosed, late.reached]);
@@ -364,7 +380,7 @@ function unreadable(error: NodeJS.ErrnoException): SessionError {
     : new SessionError(
         'BAD_REQUEST',
         `this is no HTTP request: ${error.message}`,
-        'connect with http:// or ws://; TLS is for a proxy in front',
+        'connect with http:// or ws://; for TLS the compute node needs --tls-cert and --tls-key',
       );
 }
 

@@ -2,10 +2,12 @@
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
 import type { ComputeNode } from '../node.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export function metricsText(
   node: ComputeNode,
   sessions: { readonly streams: number; readonly webSockets: number },
+  tls: Tls | null,
 ): string {
   const volumes = node
     .opened()
@@ -32,6 +34,16 @@ export function metricsText(
     gauge('memory_bytes', 'Memory of the process that is not swapped out.', [
       [{}, process.memoryUsage.rss()],
     ]),
+    gauge(
+      'certificate_expiry_seconds',
+      'When the first of its certificates expires, on the Unix clock; only with TLS.',
+      tls === null ? [] : [[{}, tls.expiryMs / 1_000]],
+    ),
+    counter(
+      'plain_accepted_total',
+      'Requests and WebSockets without TLS that --allow-plain let in.',
+      tls === null ? [] : [[{}, tls.plainAdmitted]],
+    ),
     gauge('streams', 'Client streams open.', [[{}, sessions.streams]]),
     gauge(
       'engines',

@@ -6,6 +6,9 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
 import { PEER_PATH } from '../peers/peer-key.ts';
 import { refuseSocket } from './ws-server.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { transportRefusal } from './require-tls.ts';
+import { acceptTls } from '../../src/adapters/tls/accept.ts';
 
 const LOOPBACK = '127.0.0.1';
 const CONNECT_TIMEOUT_MS = 1_000;
@@ -18,15 +21,19 @@ export interface PeerListener {
 }
 
 /** `towards`: a storage node, HOST:PORT; whoever reaches that from elsewhere reaches this process, too. */
-export async function listenForPeers(towards: string): Promise<PeerListener> {
+export async function listenForPeers(towards: string, tls: Tls | null): Promise<PeerListener> {
   const host = await ownAddressTowards(towards);
   const peers = new PeerServer();
   let door: PeerDoor | null = null;
   const server = createServer((_request, response) => response.writeHead(404).end());
   server.on('upgrade', (request, socket, head) => {
-    if (door !== null && request.url === PEER_PATH) void peers.accept(door, request, socket as Socket, head);
+    const refusal = transportRefusal(request, tls);
+    if (refusal !== null) refuseSocket(socket, refusal);
+    else if (door !== null && request.url === PEER_PATH)
+      void peers.accept(door, request, socket as Socket, head);
     else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this program serves no clients'));
   });
+  const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     server.listen(0, host, resolve);
@@ -34,12 +41,13 @@ export async function listenForPeers(towards: string): Promise<PeerListener> {
   server.unref();
   const { port } = server.address() as AddressInfo;
   return {
-    url: `http://${host.includes(':') ? `[${host}]` : host}:${port}`,
+    url: `${tls?.scheme ?? 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`,
     open: (opened) => {
       door = opened;
     },
     close: () => {
       server.close();
+      acceptor?.close();
       server.closeAllConnections();
     },
   };

@@ -13,6 +13,7 @@ import type { Origins } from './access/origins.ts';
 import type { ClusterMember } from './peers/member.ts';
 import type { PassingOn } from './peers/pass-on.ts';
 import type { ResponseBudget } from './hrana/response-budget.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export interface ServerContext {
   readonly sessions: Sessions;
@@ -21,6 +22,8 @@ export interface ServerContext {
   readonly findLabelled: FindLabelled;
   readonly passingOn: PassingOn;
   readonly resolveVolume: ResolveVolume;
+  /** null: plain. */
+  readonly tls: Tls | null;
   readonly auth: Auth;
   /** null: nobody asks for one. */
   readonly audit: AuditLog | null;

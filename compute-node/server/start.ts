@@ -28,6 +28,9 @@ import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';
 import { refuseSocket } from './ws-server.ts';
 import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
+import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
+import { parseHostPort } from '../../src/register/node-list.ts';
 
 export interface ComputeNodeConfig {
   readonly computeId: string;
@@ -40,6 +43,8 @@ export interface ComputeNodeConfig {
    */
   readonly advertiseUrl?: string;
   readonly nodes: readonly ClusterNode[];
+  /** Absent: plain. */
+  readonly tls?: Tls | null;
   /** The administrator's. Clients must show it, or a signed one; neither this nor `authKeys`: none is needed. */
   readonly authToken?: string;
   /** A file, or an address, of the public keys that sign tokens. */
@@ -87,7 +92,7 @@ export const DEFAULT_MAX_OPEN_VOLUMES = 64;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 
-export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes'>>): EngineLimits {
+export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls'>>): EngineLimits {
   return {
     pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
     maxTransactionBytes: config.maxTransactionBytes ?? 256 * MIB,
@@ -106,7 +111,8 @@ export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes'>>):
  * NO_QUORUM, WRONG_CLUSTER …
  */
 export async function startComputeNode(config: ComputeNodeConfig): Promise<RunningComputeNode> {
-  const { logger } = config;
+  const { logger, tls = null } = config;
+  warnIfPlain(config);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
   let isReady = false;
@@ -131,6 +137,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   const server = await startHttpServer({
     host: config.host,
     port: config.port,
+    tls,
     sessions,
     resolveVolume: async (name, how) => sessionsOf(opened(), name, how),
     admin: (request, response, passOn, client) =>
@@ -150,7 +157,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       if (node === null) refuseSocket(socket, starting());
       else void peerServer.accept(node.peerDoor, request, socket, head);
     },
-    metrics: () => metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }),
+    metrics: () => metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls),
     ready: () => (isReady ? { ready: true, reason: null } : { ready: false, reason: waitsFor }),
     version: `tidemark ${BUILD_VERSION}`,
     auth:
@@ -169,6 +176,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       computeId: config.computeId,
       advertiseUrl,
       nodes: config.nodes,
+      tls,
       dialBy,
       workerUrl: ENGINE_WORKER_URL,
       engineLimits: engineLimits(config),
@@ -199,10 +207,15 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   };
   let ready: ComputeNode;
   try {
-    ready = await awaitStorage(config.nodes, open, (who) => {
-      waitsFor = who;
-      logger.log('info', 'waiting', { for: who });
-    });
+    ready = await awaitStorage(
+      config.nodes,
+      open,
+      (who) => {
+        waitsFor = who;
+        logger.log('info', 'waiting', { for: who });
+      },
+      tls,
+    );
     isReady = true;
   } catch (error) {
     await server.close();
@@ -223,6 +236,14 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       await audit?.close();
     },
   };
+}
+
+function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): void {
+  const warning = plainWarning(host, tls);
+  if (warning !== null) logger.log('warn', warning);
+  if (tls?.isMutual === false && !nodes.every(({ address }) => isLoopback(parseHostPort(address).host))) {
+    logger.log('warn', 'without --cluster-ca, TLS is for clients only: traffic to storage nodes is plain');
+  }
 }
 
 /** Variables of the environment that are there may still be empty. */

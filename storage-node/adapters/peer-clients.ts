@@ -8,6 +8,7 @@ import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 interface Learned {
   readonly address: string;
@@ -16,15 +17,15 @@ interface Learned {
 
 export class PeerClients {
   readonly #self: NodeId;
-  readonly #level: ProcessLevel;
+  readonly #connect: (node: ClusterNode) => GrpcStorageNodeClient;
   readonly #configured = new Map<NodeId, GrpcStorageNodeClient>();
   readonly #learned = new Map<NodeId, Learned>();
 
-  constructor(self: NodeId, configured: readonly ClusterNode[], level: ProcessLevel) {
+  constructor(self: NodeId, configured: readonly ClusterNode[], level: ProcessLevel, tls: Tls | null) {
     this.#self = self;
-    this.#level = level;
+    this.#connect = (node) => new GrpcStorageNodeClient(node, level, tls);
     for (const node of configured) {
-      if (node.nodeId !== self) this.#configured.set(node.nodeId, new GrpcStorageNodeClient(node, level));
+      if (node.nodeId !== self) this.#configured.set(node.nodeId, this.#connect(node));
     }
   }
 
@@ -39,7 +40,7 @@ export class PeerClients {
       const known = this.#learned.get(nodeId);
       if (known?.address === address) continue;
       known?.client.close();
-      this.#learned.set(nodeId, { address, client: new GrpcStorageNodeClient(node, this.#level) });
+      this.#learned.set(nodeId, { address, client: this.#connect(node) });
     }
   }
 

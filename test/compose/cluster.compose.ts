@@ -20,7 +20,7 @@ const port = process.env.TIDEMARK_PUBLISHED_PORT ?? '18080';
 const url = `http://127.0.0.1:${port}`;
 const secondPort = process.env.TIDEMARK_SECOND_PUBLISHED_PORT ?? '18081';
 const secondUrl = `http://127.0.0.1:${secondPort}`;
-const environment = {
+const environment: NodeJS.ProcessEnv = {
   ...process.env,
   TIDEMARK_SECOND_PUBLISHED_PORT: secondPort,
   TIDEMARK_PUBLISHED_PORT: port,
@@ -223,6 +223,37 @@ describe('the compose file', () => {
     await writeFile(file, new Uint8Array(await response.arrayBuffer()));
     expect(await run('sqlite3', [file, 'PRAGMA integrity_check; SELECT count(*) FROM city;'])).toBe(
       'ok\n4100',
+    );
+    await rm(folder, { recursive: true });
+  });
+
+  it('serves TLS beside plain connections, and TLS alone when told so', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'tidemark-compose-'));
+    const ca = join(folder, 'ca.crt');
+    await writeFile(ca, await compose('exec', '-T', 'compute', 'cat', '/certs/ca.crt'));
+    const sql = 'SELECT count(*) FROM city';
+    const byTls = () =>
+      run('curl', [
+        '-sS',
+        '--cacert',
+        ca,
+        '-d',
+        JSON.stringify({ stmt: { sql } }),
+        `https://127.0.0.1:${port}/v1/execute`,
+      ]);
+    expect(await byTls()).toContain('4100');
+    environment.TIDEMARK_ALLOW_PLAIN = 'no';
+    await compose('up', '-d');
+    await ready();
+    expect((await get('/-/status')).status).toBe(403);
+    expect(await byTls()).toContain('4100');
+    expect(await compose('run', '--rm', '-T', 'shell', 'sql', 'https://compute:8080', '-e', sql)).toContain(
+      '4100',
+    );
+    const health = ['node', 'dist/cli/main.js', 'health'];
+    expect(await compose('exec', '-T', 'compute', ...health)).toBe('ready');
+    expect(await compose('exec', '-T', 'az1-a', ...health, '--storage-node', 'az2-a:7100')).toContain(
+      'is up',
     );
     await rm(folder, { recursive: true });
   });

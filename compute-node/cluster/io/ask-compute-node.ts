@@ -1,16 +1,22 @@
 /** One compute node asks another through its administration interface (admin.ts). JSON carries both ways. */
 import type { IncomingMessage } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeHolder } from './holder.ts';
+import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** Whom the request is meant for, percent-encoded. */
 const MEANT_HEADER = 'tidemark-compute-id';
 
 /**
- * What a question to that life of a compute node carries, to show that it comes from one of the same cluster.
+ * How a question shows that it comes from a compute node of the same cluster.
  * What a client may ask was judged where it came in.
  */
-export type Credentials = (life: string) => Promise<Readonly<Record<string, string>>>;
+export interface Credentials {
+  /** For that life of the one who is asked. */
+  headersFor(life: string): Promise<Readonly<Record<string, string>>>;
+  readonly agents: PeerAgents;
+}
 
 export interface Question {
   /** Begins with `/-/`. */
@@ -26,21 +32,25 @@ export async function askComputeNode(
   { computeId, url }: Pick<VolumeHolder, 'computeId' | 'url'>,
   { path, body, credentials, timeoutMs }: Question,
 ): Promise<unknown> {
-  let response: Response;
+  let response: IncomingMessage;
   let answer: unknown;
   try {
     const signal = AbortSignal.timeout(timeoutMs);
-    response = await fetch(`${url}${path}`, {
+    const request = credentials.agents.request(new URL(`${url}${path}`), {
       method: body === null ? 'GET' : 'POST',
       headers: {
         [MEANT_HEADER]: encodeURIComponent(computeId),
         ...(body === null ? {} : { 'content-type': 'application/json' }),
-        ...(await inTime(credentials(computeId), signal)),
+        ...(await inTime(credentials.headersFor(computeId), signal)),
       },
-      ...(body === null ? {} : { body: JSON.stringify(body) }),
       signal,
     });
-    answer = await response.json();
+    const answered = new Promise<IncomingMessage>((resolve, reject) => {
+      request.on('response', resolve).on('error', reject);
+    });
+    request.end(body === null ? undefined : JSON.stringify(body));
+    response = await inTime(answered, signal);
+    answer = await json(response);
   } catch (cause) {
     throw new TidemarkError(
       'UNAVAILABLE',
@@ -48,7 +58,7 @@ export async function askComputeNode(
       { cause, nextStep: 'Start it with --advertise-url URL, where the other compute nodes reach it.' },
     );
   }
-  if (response.ok) return answer;
+  if ((response.statusCode ?? 500) < 300) return answer;
   const { code, message, nextStep } = answer as {
     code: ErrorCode;
     message: string;
@@ -57,7 +67,7 @@ export async function askComputeNode(
   throw new TidemarkError(code, messageAlone(message, nextStep), nextStep == null ? {} : { nextStep });
 }
 
-/** Without a quorum nobody can tell the cluster's secret. */
+/** Without a quorum nobody can tell the cluster's secret, and a request heeds no signal during a handshake. */
 function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });

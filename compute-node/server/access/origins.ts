@@ -10,6 +10,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
+import { TLSSocket } from 'node:tls';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
 
@@ -50,7 +51,7 @@ export class Origins {
   checkVolumeRequest(request: IncomingMessage): void {
     if (this.#hasToken || this.#allowed.has(ANY) || isOfProgram(request)) return;
     const { host, origin } = request.headers;
-    this.#checkHost(host);
+    this.#checkHost(request);
     if (origin === undefined || this.#isOwn(origin, host)) return;
     // Whoever serves pages on the user's own machine could come without a browser.
     if (LOOPBACK_PAGE.test(origin) || this.#allowed.has(origin)) return;
@@ -67,7 +68,7 @@ export class Origins {
   checkAdminRequest(request: IncomingMessage): void {
     if (isOfProgram(request)) return;
     const { host, origin } = request.headers;
-    if (!this.#hasToken && !this.#allowed.has(ANY)) this.#checkHost(host);
+    if (!this.#hasToken && !this.#allowed.has(ANY)) this.#checkHost(request);
     if (origin === undefined ? !isOfOtherSite(request) : this.#isOwn(origin, host)) return;
     const pages = origin === undefined ? 'other sites' : shown(origin);
     throw new SessionError(
@@ -81,11 +82,12 @@ export class Origins {
     return origin === this.#own || hostIn(origin) === host?.toLowerCase();
   }
 
-  #checkHost(host: string | undefined): void {
+  #checkHost({ headers: { host }, socket }: IncomingMessage): void {
     // Browsers always send one.
     if (host === undefined) return;
     const name = nameIn(host.toLowerCase());
     if (isIPv4(name) || PRIVATE_NAME.test(name) || this.#names.has(name)) return;
+    if (socket instanceof TLSSocket && socket.getX509Certificate()?.checkHost(name) !== undefined) return;
     throw new SessionError(
       'FORBIDDEN',
       `this compute node does not know itself by the name ${shown(name)}`,

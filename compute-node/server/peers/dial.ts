@@ -1,21 +1,27 @@
 /** Opens links to other compute nodes, at the address where their clients reach them. */
+import type { IncomingMessage } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { rest } from '../../../src/adapters/guest.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from '../../peers/messages.ts';
 import { type Dial, PeerUnreachable } from '../../peers/links.ts';
 import { PEER_PATH, peerHeaders } from '../../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './socket-channel.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
 /** Nobody listens there any more. */
 const NOBODY = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
-export function dialBy(secret: () => Promise<string>): Dial {
-  return async (peer) => connect(peer, peerHeaders(await secret(), peer.computeId));
+export function dialBy(secret: () => Promise<string>, tls: Tls | null): Dial {
+  const agents = new PeerAgents(tls, {}, HANDSHAKE_TIMEOUT_MS);
+  return async (peer) => connect(peer, agents, peerHeaders(await secret(), peer.computeId));
 }
 
 function connect(
   peer: Peer,
+  agents: PeerAgents,
   headers: Readonly<Record<string, string>>,
 ): Promise<PeerChannel<ToHolder, FromHolder>> {
   if (!URL.canParse(peer.url) || !/^https?:/.test(peer.url)) {
@@ -26,6 +32,7 @@ function connect(
   return new Promise((resolve, reject) => {
     const socket = new WebSocket(url, {
       headers,
+      agent: agents.for(url),
       handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       maxPayload: MAX_PEER_MESSAGE_BYTES,
       perMessageDeflate: false,
@@ -37,11 +44,16 @@ function connect(
       reject(new PeerUnreachable(peer, NOBODY.has(error.code ?? ''), error));
     });
     // Somebody else is there now: another life of it, or another server altogether.
-    socket.once('unexpected-response', (request, response) => {
+    socket.once('unexpected-response', async (request, response) => {
+      const hasEnded = response.statusCode !== 503;
+      const why = hasEnded ? null : await reasonIn(response);
       request.destroy();
-      reject(
-        new PeerUnreachable(peer, response.statusCode !== 503, new Error(`status ${response.statusCode}`)),
-      );
+      reject(new PeerUnreachable(peer, hasEnded, new Error(why ?? `status ${response.statusCode}`)));
     });
   });
+}
+
+async function reasonIn(refusal: IncomingMessage): Promise<string | null> {
+  const body = (await json(refusal).catch(() => null)) as { readonly message?: unknown } | null;
+  return typeof body?.message === 'string' ? body.message : null;
 }

@@ -3,20 +3,15 @@
  * reads slowly, or hangs up, does so to the node that answers. The client was let in here; the other node
  * trusts whoever shows that it belongs to the cluster, and passes nothing on again.
  */
-import {
-  Agent,
-  type ClientRequest,
-  type IncomingMessage,
-  request as httpRequest,
-  type ServerResponse,
-} from 'node:http';
-import { Agent as TlsAgent, request as httpsRequest } from 'node:https';
+import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { nameOfLife } from '../../cluster/compute-life.ts';
 import { type AccessClient, type Caller, tellClient } from '../access/caller.ts';
 import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;
 /** Of a client that sends; an upload may take as long as its bytes keep coming. */
@@ -70,11 +65,14 @@ export class NodeGone extends Error {
 export class PassingOn {
   readonly #member: () => Promise<ClusterMember>;
   readonly #watch: Watch;
-  readonly #agents = { 'http:': new Agent({ keepAlive: true }), 'https:': new TlsAgent({ keepAlive: true }) };
+  readonly #keptAlive: PeerAgents;
+  readonly #usedOnce: PeerAgents;
 
-  constructor(member: () => Promise<ClusterMember>, watch: Watch) {
+  constructor(member: () => Promise<ClusterMember>, watch: Watch, tls: Tls | null = null) {
     this.#member = member;
     this.#watch = watch;
+    this.#keptAlive = new PeerAgents(tls, { keepAlive: true });
+    this.#usedOnce = new PeerAgents(tls);
   }
 
   /** Resolves when the client has the answer, or is gone. Rejects NodeGone while nothing was answered. */
@@ -100,14 +98,16 @@ export class PassingOn {
   }
 
   close(): void {
-    for (const agent of Object.values(this.#agents)) agent.destroy();
+    this.#keptAlive.close();
+    this.#usedOnce.close();
   }
 
   /** null: the client is gone. `isAgain`: the other node may have had the request before. */
   #ask(passed: PassedOn, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
     const { to, client, body, request, response } = passed;
     const url = new URL(targetOf(request), to.url);
-    const begin = url.protocol === 'https:' ? httpsRequest : httpRequest;
+    // What cannot be sent again has a connection that was never idle.
+    const agents = body === null ? this.#usedOnce : this.#keptAlive;
     const headers: Record<string, string> = { ...peerHeaders(secret, to.life), [CLIENT]: tellClient(client) };
     for (const name of body === null ? [...PASSED_HEADERS, ...BODY_HEADERS] : PASSED_HEADERS) {
       const value = request.headers[name];
@@ -116,23 +116,18 @@ export class PassingOn {
     if (body !== null) headers['content-length'] = String(body.byteLength);
     return new Promise((resolve, reject) => {
       let isConnected = false;
-      const asked = begin(url, {
-        method: request.method ?? 'GET',
-        headers,
-        // What cannot be sent again has a connection that was never idle.
-        agent: body !== null && this.#agents[url.protocol as 'http:' | 'https:'],
-      });
+      const asked = agents.request(url, { method: request.method ?? 'GET', headers });
+      const onConnected = (): void => {
+        isConnected = true;
+        if (body === null) sendOn(request, asked);
+      };
       asked.on('socket', (socket) => {
-        isConnected = !socket.connecting;
-        if (isConnected) return;
+        if (!socket.connecting) return onConnected();
         const late = setTimeout(
           () => asked.destroy(new Error('it takes no connections')),
           CONNECT_TIMEOUT_MS,
         );
-        socket.once('connect', () => {
-          isConnected = true;
-          if (body === null) sendOn(request, asked);
-        });
+        socket.once('connect', onConnected);
         for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
       });
       const stop = this.#watch(to, () => asked.destroy(new Error('it is silent')));

@@ -1,21 +1,22 @@
 /** Passes a client's WebSocket on to another compute node, from its first request to its end. */
-import { type IncomingMessage, request as httpRequest } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
 import { CONNECT_TIMEOUT_MS, NodeGone, targetOf } from './pass-on.ts';
 import { peerHeaders } from '../../peers/peer-key.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** Resolves once both speak to each other. Rejects NodeGone: `socket` is as it was. */
 export function passSocket(
   to: Pick<ClusterMember, 'life' | 'url'>,
   secret: string,
+  tls: Tls | null,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
 ): Promise<void> {
   const url = new URL(targetOf(request), to.url);
-  const begin = url.protocol === 'https:' ? httpsRequest : httpRequest;
   const headers: Record<string, string> = {
     ...peerHeaders(secret, to.life),
     connection: 'upgrade',
@@ -25,7 +26,7 @@ export function passSocket(
     if (name.startsWith('sec-websocket-') && typeof value === 'string') headers[name] = value;
   }
   return new Promise((resolve, reject) => {
-    const asked = begin(url, { headers, agent: false, timeout: CONNECT_TIMEOUT_MS });
+    const asked = new PeerAgents(tls).request(url, { headers, timeout: CONNECT_TIMEOUT_MS });
     const fail = (cause: Error): void => {
       asked.destroy();
       reject(new NodeGone(to, false, cause));

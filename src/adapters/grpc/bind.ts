@@ -1,9 +1,12 @@
 /** Taking the port of a gRPC server, or saying why it cannot be had. */
 import { type Server, ServerCredentials } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
+import type { Tls } from '../tls/tls.ts';
+import { admitMembersOnly } from './mutual-tls.ts';
 
 /** The port, which `listen` may leave open (0). Rejects IN_USE or IO_ERROR. */
-export function bind(server: Server, listen: string): Promise<number> {
+export function bind(server: Server, listen: string, tls: Tls | null): Promise<number> {
+  if (tls !== null) admitMembersOnly(server, tls);
   return new Promise((resolve, reject) => {
     server.bindAsync(listen, ServerCredentials.createInsecure(), (error, port) => {
       if (error === null) resolve(port);

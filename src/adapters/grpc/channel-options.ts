@@ -51,7 +51,7 @@ export const SERVER_OPTIONS: ChannelOptions = { ...COMMON };
 
 export const CLIENT_OPTIONS: ChannelOptions = {
   ...COMMON,
-  // Servers do not read it: see server-window.ts.
+  // Servers do not read it: see http2-server.ts.
   'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
   'grpc.keepalive_permit_without_calls': 1,
   // Costs memory and time per call, and nobody reads it.

@@ -5,7 +5,7 @@
  *
  * Nothing is retried here. Malformed replies are errors of the exchange (CORRUPT), never handed on.
  */
-import { Client, credentials } from '@grpc/grpc-js';
+import { Client } from '@grpc/grpc-js';
 import { assert } from '../../base/assert.ts';
 import { TidemarkError } from '../../base/errors.ts';
 import { ProcessLevel } from '../../level/process-level.ts';
@@ -22,6 +22,8 @@ import { noteUpkeep } from '../guest.ts';
 import { CLIENT_OPTIONS } from './channel-options.ts';
 import { GrpcClientCalls } from './client-calls.ts';
 import { GrpcClientStream } from './client-stream.ts';
+import type { Tls } from '../tls/tls.ts';
+import { credentialsOf } from './mutual-tls.ts';
 
 const BULK_METHODS: ReadonlySet<StorageNodeMethod> = new Set([
   'readPages',
@@ -38,6 +40,7 @@ interface Connection {
 export class GrpcStorageNodeClient implements StorageNodeClient {
   readonly nodeId: NodeId;
   readonly #address: string;
+  readonly #tls: Tls | null;
   readonly #prompt: Connection;
   /** Made on first use: an administration command never needs it. */
   #bulk: Connection | null = null;
@@ -53,10 +56,12 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   constructor(
     node: Pick<ClusterNode, 'nodeId' | 'address'>,
     level: ProcessLevel = new ProcessLevel({ who: `process ${process.pid}` }),
+    tls: Tls | null = null,
   ) {
     this.nodeId = node.nodeId;
     this.#address = node.address;
     this.#level = level;
+    this.#tls = tls;
     noteUpkeep(node.address);
     this.#hearNoMore = level.onRisen(() => this.#onLevelRisen());
     this.#prompt = this.#connect();
@@ -109,7 +114,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   }
 
   #connect(): Connection {
-    const client = new Client(this.#address, credentials.createInsecure(), CLIENT_OPTIONS);
+    const client = new Client(this.#address, credentialsOf(this.#tls), CLIENT_OPTIONS);
     return { client, calls: new GrpcClientCalls(client, this.nodeId, this.#level) };
   }
 

@@ -32,7 +32,7 @@ import type { StorageNodeMethod, StorageNodeMethods } from '../../messages/metho
 import type { OlderProcess } from '../../messages/status.ts';
 import { bind } from './bind.ts';
 import { FLOW_CONTROL_WINDOW_BYTES, MAX_BODY_BYTES, SERVER_OPTIONS } from './channel-options.ts';
-import { offerWindow } from './server-window.ts';
+import { offerWindow } from './http2-server.ts';
 import { headOf, speakerOf } from './speaker.ts';
 import { statusOfError } from './statuses.ts';
 import {
@@ -46,6 +46,7 @@ import {
   unaryMethodNamed,
   WIRE_METHODS,
 } from './wire.ts';
+import type { Tls } from '../tls/tls.ts';
 
 const NO_BODY = new Uint8Array(0);
 
@@ -91,12 +92,13 @@ export class StorageNodeServer {
     listen: string,
     handlers: ServerHandlers,
     level: ProcessLevel,
+    tls: Tls | null = null,
   ): Promise<StorageNodeServer> {
     const { host } = parseHostPort(listen, { allowPortZero: true });
     const server = new StorageNodeServer(handlers, level);
     offerWindow(server.#server, FLOW_CONTROL_WINDOW_BYTES);
     server.#server.addService(storageNodeService(), server.#implementation());
-    const port = await bind(server.#server, listen);
+    const port = await bind(server.#server, listen, tls);
     server.#address = formatHostPort({ host, port });
     return server;
   }

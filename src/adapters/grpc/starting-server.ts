@@ -17,6 +17,7 @@ import { formatHostPort, parseHostPort } from '../../register/node-list.ts';
 import { bind } from './bind.ts';
 import { SERVER_OPTIONS } from './channel-options.ts';
 import { storageNodeService } from './wire.ts';
+import type { Tls } from '../tls/tls.ts';
 
 /** Of a storage node's start: bytes of its store that were read, of all. */
 export interface StartProgress {
@@ -36,6 +37,7 @@ const PROGRESS_KEY = 'tidemark-starting';
 export async function listenWhileStarting(
   listen: string,
   progress: () => StartProgress,
+  tls: Tls | null = null,
 ): Promise<StartingServer> {
   const { host } = parseHostPort(listen, { allowPortZero: true });
   const server = new Server(SERVER_OPTIONS);
@@ -46,7 +48,7 @@ export async function listenWhileStarting(
   };
   const methods = Object.keys(storageNodeService()).map((name) => [name, refuse]);
   server.addService(storageNodeService(), Object.fromEntries(methods) as UntypedServiceImplementation);
-  const port = await bind(server, listen);
+  const port = await bind(server, listen, tls);
   return { address: formatHostPort({ host, port }), close: () => server.forceShutdown() };
 }
 

@@ -12,6 +12,7 @@ import { parseMoment } from '../../../../../src/timeline/moment.ts';
 import { OperationsUnderWay } from '../../../../../compute-node/operations/under-way.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { startTestServer } from '../../../../support/hrana-server.ts';
+import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
 
 const requestOf = (): PassThrough & IncomingMessage =>
   Object.assign(new PassThrough(), { headers: {} }) as unknown as PassThrough & IncomingMessage;
@@ -114,7 +115,7 @@ it('does not answer for another compute node whose address leads here', async ()
   const server = await startTestServer({
     admin: adminHandler({ life: 'c1', timelines: {} } as ComputeNode, identity),
   });
-  const asked = httpHolderAccess(async () => ({})).backtrack(
+  const asked = httpHolderAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) }).backtrack(
     { computeId: 'c2', url: server.url, ageMs: 0 },
     'main',
     parseMoment('-5m'),

@@ -25,6 +25,7 @@ import type { RetentionValue } from '../../../../../src/register/values.ts';
 import { parseMoment } from '../../../../../src/timeline/moment.ts';
 import { TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
 
 const NODES = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const PAGES = [1, 2, 3, 4, 5, 6] as const;
@@ -105,7 +106,7 @@ class TestNode extends OpenVolumes {
       crc32: nodeCrc32,
     });
     this.#links = links;
-    const holders = httpHolderAccess(async () => ({}));
+    const holders = httpHolderAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) });
     this.timelines = new TimelinesOnNode({ ...common, directory, volumes: this, holders, clients, links });
   }
 

@@ -1,0 +1,190 @@
+/** `tidemark certs`: a CA and certificates for those who have none. */
+import type { X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { isIP, SocketAddress } from 'node:net';
+import { dirname, join, resolve } from 'node:path';
+import type { Command } from 'commander';
+import { fileError } from '../../src/adapters/file-trouble.ts';
+import {
+  checkCertificates,
+  checkPair,
+  expiryMsOf,
+  type KeyPair,
+  parseCertificates,
+  readPem,
+  readTlsFiles,
+} from '../../src/adapters/tls/certificates.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { wholeNumber } from '../process/settings.ts';
+import type { CliContext } from '../terminal/context.ts';
+
+const DEFAULT_DIRECTORY = 'tidemark-certs';
+const DAY_MS = 86_400_000;
+const CA_DAYS = 3_650;
+const DEFAULT_DAYS = 365;
+/** In every certificate, for commands and probes on the same machine. */
+const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
+const NAME = /^[a-z0-9][\w.-]{0,62}$/i;
+const HOST = /^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/;
+
+interface CreateFlags {
+  readonly dir: string;
+  readonly caKey?: string;
+  readonly host?: readonly string[];
+  readonly days: string;
+  readonly ifNeeded?: boolean;
+}
+
+export function addCertsCommand(program: Command, context: CliContext): void {
+  const certs = program.command('certs').description('Certificates for TLS: make, renew and list them.');
+  const say = (line: string): void => void context.stdout.write(`${line}\n`);
+  certs
+    .command('create')
+    .description('Make or renew NAME.crt and NAME.key, and the CA (ca.crt, ca.key) if there is none yet.')
+    .argument('[NAME...]', 'one for each process, or one that all share', ['node'])
+    .option('--dir <DIR>', 'where the files are', DEFAULT_DIRECTORY)
+    .option(
+      '--host <HOSTS>',
+      'names and addresses that clients connect to, beside localhost: db.example.com,10.0.2.1; default: as before',
+      (list: string, before: string[] = []) => [...before, ...list.split(',').map((host) => host.trim())],
+    )
+    .option('--days <N>', 'how long they are valid', String(DEFAULT_DAYS))
+    .option('--ca-key <FILE>', "where the CA's key is; default: ca.key in the directory")
+    .option('--if-needed', 'keep those that work, have these hosts and more than a third of their time left')
+    .action((names: string[], flags: CreateFlags) => create(names, flags, say));
+  certs
+    .command('list')
+    .description('The certificates in a directory: until when they are valid, and for which hosts.')
+    .option('--dir <DIR>', 'where the files are', DEFAULT_DIRECTORY)
+    .action(({ dir }: { readonly dir: string }) => {
+      const files = existsSync(dir) ? readdirSync(dir).filter((file) => file.endsWith('.crt')) : [];
+      if (files.length === 0) {
+        throw bad(`there are no certificates in ${dir}`, 'Make some with `tidemark certs create`.');
+      }
+      for (const file of files.sort()) say(describe(join(dir, file)));
+    });
+}
+
+async function create(
+  names: readonly string[],
+  flags: CreateFlags,
+  say: (line: string) => void,
+): Promise<void> {
+  const days = wholeNumber(1, CA_DAYS)(flags.days);
+  const wanted = flags.host?.filter((host) => host !== '').map(parseHost);
+  const pathsOf = (name: string): KeyPair => ({
+    cert: join(flags.dir, `${name}.crt`),
+    key: join(flags.dir, `${name}.key`),
+  });
+  const caPaths = { cert: pathsOf('ca').cert, key: flags.caKey ?? pathsOf('ca').key };
+  for (const name of names) {
+    if (!NAME.test(name) || /^ca$/i.test(name) || resolve(pathsOf(name).key) === resolve(caPaths.key)) {
+      throw bad(
+        `"${name}" cannot name a certificate`,
+        "Use letters, digits and hyphens, and not the CA's name.",
+      );
+    }
+  }
+  const { issueCa, issueCertificate } = await import('../../src/adapters/tls/issue.ts');
+  if (!existsSync(caPaths.cert) && !existsSync(caPaths.key)) {
+    writePair(caPaths, issueCa(Date.now() + CA_DAYS * DAY_MS));
+    say(`Made ${describe(caPaths.cert)}`);
+    say(`Keep ${caPaths.key} off the cluster's machines: whoever has it can join the cluster.`);
+  }
+  const ca = readCa(caPaths);
+  const expiryMs = Math.min(Date.now() + days * DAY_MS, ca.expiryMs);
+  for (const name of names) {
+    const paths = pathsOf(name);
+    const isThere = existsSync(paths.cert);
+    const hosts = [
+      ...new Set([...(wanted ?? (isThere ? hostsOf(certificateAt(paths.cert)) : [])), ...LOOPBACK]),
+    ];
+    const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
+    if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
+    say(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Made'} ${describe(paths.cert)}`);
+  }
+  const { cert, key } = pathsOf(names.length === 1 ? String(names[0]) : 'NAME');
+  say(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);
+  say(`Commands:   --tls-ca ${caPaths.cert}`);
+  say(`Programs:   NODE_EXTRA_CA_CERTS=${caPaths.cert}`);
+}
+
+function readCa(paths: KeyPair): KeyPair & { readonly expiryMs: number } {
+  const missing = [paths.cert, paths.key].find((path) => !existsSync(path));
+  if (missing !== undefined) {
+    throw bad(
+      `only half of the CA is there: ${missing} is missing`,
+      'Bring it back (--ca-key FILE names a key elsewhere), or make a new CA in another --dir.',
+    );
+  }
+  const pem = { cert: readPem(paths.cert), key: readPem(paths.key) };
+  const [cert] = checkPair(paths, pem);
+  if (!cert.ca || cert.publicKey.asymmetricKeyType !== 'ec') {
+    throw bad(
+      `${paths.cert} is no CA with an ECDSA key`,
+      'Sign with the tool that made it, or use another --dir.',
+    );
+  }
+  return { ...pem, expiryMs: expiryMsOf(cert) };
+}
+
+async function isStillGood(own: KeyPair, clusterCa: string, hosts: readonly string[]): Promise<boolean> {
+  const paths = { own, clusterCa, forClients: null };
+  try {
+    await checkCertificates(paths, await readTlsFiles(paths));
+  } catch {
+    return false;
+  }
+  const cert = certificateAt(own.cert);
+  const lifeMs = expiryMsOf(cert) - Date.parse(cert.validFrom);
+  return hostsOf(cert).join() === hosts.join() && expiryMsOf(cert) - Date.now() > lifeMs / 3;
+}
+
+/** Both are written before either is replaced: running processes read them at any time. */
+function writePair(paths: KeyPair, pem: KeyPair): void {
+  const fresh = (path: string): string => `${path}.${process.pid}.new`;
+  const eachFile = (act: (path: string, part: keyof KeyPair) => void): void => {
+    for (const part of ['key', 'cert'] as const) {
+      try {
+        act(paths[part], part);
+      } catch (cause) {
+        throw fileError('cannot write the certificate', paths[part], cause, 'choose another --dir');
+      }
+    }
+  };
+  eachFile((path, part) => {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(fresh(path), pem[part], { mode: part === 'key' ? 0o600 : 0o644, flush: true });
+  });
+  eachFile((path) => renameSync(fresh(path), path));
+}
+
+function describe(path: string): string {
+  const lines = parseCertificates(path, readPem(path)).map((cert) => {
+    const day = new Date(expiryMsOf(cert)).toISOString().slice(0, 10);
+    const what = cert.ca ? 'a CA' : `for ${hostsOf(cert).join(', ') || 'no host'}`;
+    return `${path}: ${what}; ${expiryMsOf(cert) < Date.now() ? 'EXPIRED on' : 'valid until'} ${day}`;
+  });
+  return lines.join('\n');
+}
+
+function certificateAt(path: string): X509Certificate {
+  return parseCertificates(path, readPem(path))[0];
+}
+
+function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
+  return [...subjectAltName.matchAll(/(?:DNS|IP Address):([^,\s]+)/g)].map(([, host = '']) =>
+    parseHost(host),
+  );
+}
+
+/** In one spelling, so that hosts can be compared. */
+function parseHost(host: string): string {
+  if (isIP(host) === 6) return new SocketAddress({ address: host, family: 'ipv6' }).address;
+  if (HOST.test(host)) return host.toLowerCase();
+  throw bad(`"${host}" is no host`, 'Write it without scheme and port, like db.example.com or 10.0.2.1.');
+}
+
+function bad(message: string, nextStep: string): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', message, { nextStep });
+}

@@ -1,0 +1,78 @@
+/** Where processes get their certificates: settings that they share. */
+import type { Logger } from '../../src/adapters/logger.ts';
+import type { KeyPair } from '../../src/adapters/tls/certificates.ts';
+import { parseAllowPlain, type TlsOptions } from '../../src/adapters/tls/options.ts';
+import { Tls } from '../../src/adapters/tls/tls.ts';
+import { required, type Settings, text, variableOf } from './settings.ts';
+
+export const TLS_SETTINGS = {
+  tlsCert: {
+    key: 'tlsCert',
+    placeholder: 'FILE',
+    help: 'speak TLS, with this certificate (PEM); read again when it changes',
+    parse: text(),
+  },
+  tlsKey: { key: 'tlsKey', placeholder: 'FILE', help: 'the private key of that certificate', parse: text() },
+  clusterCa: {
+    key: 'clusterCa',
+    placeholder: 'FILE',
+    help: 'mutual TLS between processes: the CA that signs their certificates, and no others',
+    parse: text(),
+  },
+  allowPlain: {
+    key: 'allowPlain',
+    placeholder: 'WHO',
+    help: 'who may still connect without TLS: no, clients or all; default no',
+    parse: parseAllowPlain,
+  },
+} as const;
+
+/** Of compute nodes. */
+export const HTTPS_SETTINGS = {
+  httpsCert: {
+    key: 'httpsCert',
+    placeholder: 'FILE',
+    help: 'another certificate to show to clients, of a public CA for example; default: --tls-cert',
+    parse: text(),
+  },
+  httpsKey: {
+    key: 'httpsKey',
+    placeholder: 'FILE',
+    help: 'the private key of that certificate',
+    parse: text(),
+  },
+} as const;
+
+const ALL = { ...TLS_SETTINGS, ...HTTPS_SETTINGS };
+export type TlsSettings = Settings<typeof ALL>;
+
+/** null: no TLS. Half of what it needs is an error, never a plain process. Throws BAD_REQUEST. */
+export function tlsOptionsOf(settings: TlsSettings): TlsOptions | null {
+  const pair = (cert: keyof typeof ALL, key: keyof typeof ALL): KeyPair => ({
+    cert: required(settings[cert], ALL[cert]),
+    key: required(settings[key], ALL[key]),
+  });
+  const { tlsCert, tlsKey, clusterCa = null, httpsCert, httpsKey, allowPlain = 'no' } = settings;
+  const forClients = (httpsCert ?? httpsKey) === undefined ? null : pair('httpsCert', 'httpsKey');
+  const own = (tlsCert ?? tlsKey ?? clusterCa) === null ? forClients : pair('tlsCert', 'tlsKey');
+  if (own !== null) return { own, clusterCa, forClients, allowPlain };
+  if ((settings.allowPlain ?? 'all') !== 'all') required(tlsCert, ALL.tlsCert);
+  return null;
+}
+
+/** Rejects BAD_REQUEST. */
+export async function openTls(settings: TlsSettings, logger: Logger): Promise<Tls | null> {
+  const options = tlsOptionsOf(settings);
+  return options === null ? null : Tls.open(options, logger);
+}
+
+/** For storage nodes and who speaks to them: their TLS is always mutual. Rejects BAD_REQUEST. */
+export async function openMutualTls(settings: TlsSettings, logger: Logger): Promise<Tls | null> {
+  if (tlsOptionsOf(settings) !== null) required(settings.clusterCa, ALL.clusterCa);
+  return openTls(settings, logger);
+}
+
+/** For the processes of a cluster that is started as a whole. */
+export function tlsVariables(settings: TlsSettings): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.values(ALL).map((each) => [variableOf(each), settings[each.key] ?? '']));
+}

@@ -1,0 +1,78 @@
+/**
+ * Mutual TLS for gRPC, both sides. The credentials of grpc-js are either plain or TLS; a cluster that moves from
+ * one to the other needs both on one port.
+ */
+import { createServer } from 'node:http2';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { CallCredentials, ChannelCredentials, type experimental, type Server, status } from '@grpc/grpc-js';
+import { rest } from '../guest.ts';
+import { acceptTls, whyNoMember } from '../tls/accept.ts';
+import { secure } from '../tls/connect.ts';
+import type { Tls } from '../tls/tls.ts';
+import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
+import { onHttp2Server } from './http2-server.ts';
+
+/** Long enough to hear the reason. Then the client connects anew, perhaps with a better certificate. */
+const REFUSED_CONNECTION_MS = 3_000;
+
+export function credentialsOf(tls: Tls | null): ChannelCredentials {
+  return tls?.isMutual === true ? new MemberCredentials(tls) : ChannelCredentials.createInsecure();
+}
+
+/** To be called before `bindAsync`. Connections of others never reach `server`. */
+export function admitMembersOnly(server: Server, tls: Tls): void {
+  onHttp2Server(server, (made) => {
+    acceptTls(made, tls, 'h2', (socket) => {
+      const why = whyNoMember(socket, tls);
+      if (why !== null) refuse(socket, why);
+      return why === null;
+    });
+  });
+}
+
+/** Every call is told why: a connection that just ends looks like trouble of the network. */
+function refuse(socket: Socket, why: string): void {
+  setTimeout(() => socket.destroy(), REFUSED_CONNECTION_MS).unref();
+  const headers = {
+    'content-type': 'application/grpc',
+    'grpc-status': status.UNAVAILABLE,
+    'grpc-message': encodeURI(why),
+  };
+  createServer()
+    .on('stream', (stream) => {
+      stream.on('error', () => undefined);
+      if (!stream.closed && !stream.destroyed) stream.respond(headers, { endStream: true });
+    })
+    .emit('connection', socket);
+}
+
+class MemberCredentials extends ChannelCredentials {
+  readonly #tls: Tls;
+
+  constructor(tls: Tls) {
+    super();
+    this.#tls = tls;
+  }
+
+  _isSecure(): boolean {
+    return true;
+  }
+
+  _equals(other: ChannelCredentials): boolean {
+    return other === this;
+  }
+
+  _createSecureConnector(): experimental.SecureConnector {
+    return {
+      connect: async (raw) => {
+        const socket = await secure(raw, this.#tls, 'h2', AbortSignal.timeout(CONNECT_TIMEOUT_MS));
+        rest(socket);
+        return { socket, secure: socket instanceof TLSSocket };
+      },
+      waitForReady: () => Promise.resolve(),
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => undefined,
+    };
+  }
+}

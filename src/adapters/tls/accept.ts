@@ -1,0 +1,121 @@
+/**
+ * TLS and plain connections on one port, told apart by their first byte. So a cluster moves to TLS without
+ * changing an address, and whoever comes the wrong way can be told so.
+ *
+ * Nobody is turned away here: the server asks `whyNoMember`, or `Tls.admitPlain` for a client.
+ */
+import type { Server, Socket } from 'node:net';
+import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
+import type { Certificates } from './certificates.ts';
+import { MEMBER_NAME, type Protocol } from './connect.ts';
+import type { Tls } from './tls.ts';
+
+/** The record type that every TLS connection begins with; neither HTTP/1 nor HTTP/2 does. */
+const TLS_HANDSHAKE = 0x16;
+/** For the first byte and the handshake together: as long as Node waits for the headers of a request. */
+const ARRIVAL_TIMEOUT_MS = 60_000;
+
+/** They showed a certificate of the cluster's CA. */
+const members = new WeakSet<Socket>();
+
+export interface TlsAcceptor {
+  /** Ends the connections that the server has not got yet; `server.close()` would wait for them. */
+  close(): void;
+}
+
+/** `server` is a plain HTTP/1 or HTTP/2 server. `admit` returns false when it has taken the socket itself. */
+export function acceptTls(
+  server: Server,
+  tls: Tls,
+  protocol: Protocol,
+  admit: (socket: Socket) => boolean = () => true,
+): TlsAcceptor {
+  const listeners = server.listeners('connection');
+  /** By their two ends, which a TLS socket shares with the one beneath it. */
+  const arriving = new Map<string, { readonly raw: Socket; readonly timer: NodeJS.Timeout }>();
+  const forget = (ends: string): void => {
+    clearTimeout(arriving.get(ends)?.timer);
+    arriving.delete(ends);
+  };
+  const handOver = (socket: Socket): void => {
+    forget(endsOf(socket));
+    if (!server.listening) socket.destroy();
+    else if (admit(socket)) for (const listener of listeners) listener.call(server, socket);
+  };
+  // A new one has new ticket keys: no session is resumed under a CA that was taken away.
+  const handshakers = new WeakMap<Certificates, TlsServer>();
+  const shakeHands = (raw: Socket): void => {
+    const { certificates } = tls;
+    const handshaker = handshakers.get(certificates) ?? handshakerOf(certificates, protocol, handOver);
+    handshakers.set(certificates, handshaker);
+    handshaker.emit('connection', raw);
+  };
+
+  server.removeAllListeners('connection');
+  server.on('connection', (raw) => {
+    const ends = endsOf(raw);
+    const drop = (): void => void raw.destroy();
+    arriving.set(ends, { raw, timer: setTimeout(drop, ARRIVAL_TIMEOUT_MS).unref() });
+    raw.setNoDelay(true);
+    raw.on('error', drop);
+    raw.once('end', drop);
+    raw.once('close', () => forget(ends));
+    raw.once('data', (first: Buffer) => {
+      raw.off('end', drop);
+      raw.pause();
+      raw.unshift(first);
+      if (first[0] === TLS_HANDSHAKE) return shakeHands(raw);
+      handOver(raw);
+      // An HTTP/2 session reads what was put back by itself.
+      if (protocol === 'http/1.1') raw.resume();
+    });
+  });
+  return {
+    close: () => {
+      for (const { raw } of arriving.values()) raw.destroy();
+    },
+  };
+}
+
+/** Why the other end does not count as a process of the cluster, in words for it; null: it does. */
+export function whyNoMember(socket: Socket, tls: Tls): string | null {
+  if (members.has(socket)) return null;
+  const isTls = socket instanceof TLSSocket;
+  if (!isTls && tls.admitPlain('process')) return null;
+  const why = isTls
+    ? `it takes only certificates of its cluster's CA (${hasCertificate(socket) ? socket.authorizationError : 'none was shown'})`
+    : 'it takes only mutual TLS: connect with --tls-cert, --tls-key and --cluster-ca';
+  tls.logRefusal(socket.remoteAddress, why);
+  return why;
+}
+
+function handshakerOf(
+  { pem, context }: Certificates,
+  protocol: Protocol,
+  onSecure: (socket: TLSSocket) => void,
+): TlsServer {
+  const handshaker = createServer({
+    ...(pem.forClients ?? pem.own),
+    ca: pem.clusterCa ?? [],
+    requestCert: pem.clusterCa !== null,
+    rejectUnauthorized: false,
+    minVersion: 'TLSv1.2',
+    ALPNProtocols: protocol === 'h2' ? ['h2'] : ['http/1.1', 'http/1.0'],
+  });
+  if (pem.forClients !== null) handshaker.addContext(MEMBER_NAME, context);
+  handshaker.on('tlsClientError', (_error, socket) => socket.destroy());
+  return handshaker.on('secureConnection', (socket) => {
+    socket.on('error', () => socket.destroy());
+    // Node calls a resumed TLS 1.3 session authorized even when it never had a certificate.
+    if (socket.authorized && hasCertificate(socket)) members.add(socket);
+    onSecure(socket);
+  });
+}
+
+function hasCertificate(socket: TLSSocket): boolean {
+  return socket.getPeerCertificate()?.raw !== undefined;
+}
+
+function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`;
+}

@@ -1,0 +1,56 @@
+/** HTTP towards the compute nodes of one's own cluster. */
+import { Agent, type AgentOptions, type ClientRequest, request, type RequestOptions } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import type { Socket } from 'node:net';
+import { X509Certificate } from 'node:crypto';
+import { connect, type ConnectionOptions } from 'node:tls';
+import { connectPlain, secure } from './connect.ts';
+import type { Tls } from './tls.ts';
+
+/** For TCP and TLS together: some round trips of a slow network. */
+const CONNECT_TIMEOUT_MS = 2_000;
+
+/** Towards a compute node that was started with the same files: trusts exactly the certificate in them. */
+export function pinnedAgent(tls: Tls): Agent {
+  const createConnection = (options: ConnectionOptions): Socket => {
+    const { own, forClients } = tls.certificates.pem;
+    const ca = new X509Certificate((forClients ?? own).cert).toString();
+    return connect({ ...options, ca, allowPartialTrustChain: true, checkServerIdentity: () => undefined });
+  };
+  return Object.assign(new HttpsAgent(), { createConnection });
+}
+
+/** With a CA of the cluster they connect by mutual TLS, whatever the URL's scheme; without, as it says. */
+export class PeerAgents {
+  readonly #http: Agent;
+  readonly #https: Agent;
+
+  constructor(tls: Tls | null, options: AgentOptions = {}, connectTimeoutMs = CONNECT_TIMEOUT_MS) {
+    this.#http = new Agent(options);
+    this.#https = new HttpsAgent(options);
+    if (tls?.isMutual !== true) return;
+    const createConnection = (
+      { host, port }: { readonly host: string; readonly port: number | string },
+      then: (error: Error | null, socket?: Socket) => void,
+    ): void => {
+      const late = AbortSignal.timeout(connectTimeoutMs);
+      connectPlain(host, Number(port), late)
+        .then((raw) => secure(raw, tls, 'http/1.1', late))
+        .then((socket) => then(null, socket), then);
+    };
+    for (const agent of [this.#http, this.#https]) Object.assign(agent, { createConnection });
+  }
+
+  for({ protocol }: URL): Agent {
+    return protocol === 'https:' || protocol === 'wss:' ? this.#https : this.#http;
+  }
+
+  request(url: URL, options: RequestOptions): ClientRequest {
+    return (url.protocol === 'https:' ? httpsRequest : request)(url, { ...options, agent: this.for(url) });
+  }
+
+  close(): void {
+    this.#http.destroy();
+    this.#https.destroy();
+  }
+}

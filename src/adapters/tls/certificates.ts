@@ -1,0 +1,165 @@
+/** Reads a process's certificates and checks that they work, before any connection depends on them. */
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { duplexPair } from 'node:stream';
+import { connect, createSecureContext, createServer, type SecureContext } from 'node:tls';
+import { TidemarkError } from '../../base/errors.ts';
+
+/** Of files: their paths, or their PEM texts. */
+export interface KeyPair {
+  /** The certificate, followed by those of intermediate CAs. */
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface TlsFiles {
+  readonly own: KeyPair;
+  /** Every certificate that it signed belongs to the cluster. null: TLS is for clients only. */
+  readonly clusterCa: string | null;
+  /** Shown to clients instead of `own`. */
+  readonly forClients: KeyPair | null;
+}
+
+export interface Certificates {
+  readonly pem: TlsFiles;
+  /** Shows the process's own certificate and trusts the cluster's CA. */
+  readonly context: SecureContext;
+  /** Of all that the process depends on, the one that expires first. */
+  readonly firstToExpire: X509Certificate;
+}
+
+const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
+
+/** Rejects BAD_REQUEST. */
+export async function readTlsFiles({ own, clusterCa, forClients }: TlsFiles): Promise<TlsFiles> {
+  const read = (path: string): Promise<string> =>
+    readFile(path, 'utf8').catch((cause: unknown) => Promise.reject(unreadable(path, cause)));
+  const readPair = async ({ cert, key }: KeyPair) => ({ cert: await read(cert), key: await read(key) });
+  return {
+    own: await readPair(own),
+    clusterCa: clusterCa === null ? null : await read(clusterCa),
+    forClients: forClients === null ? null : await readPair(forClients),
+  };
+}
+
+/** Throws BAD_REQUEST. */
+export function readPem(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (cause) {
+    throw unreadable(path, cause);
+  }
+}
+
+/** Rejects BAD_REQUEST, naming the file. */
+export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise<Certificates> {
+  const chain = checkPair(paths.own, pem.own);
+  const needed = [...chain];
+  if (paths.forClients !== null && pem.forClients !== null) {
+    needed.push(checkPair(paths.forClients, pem.forClients)[0]);
+  }
+  if (paths.clusterCa !== null && pem.clusterCa !== null) {
+    const authorities = parseCertificates(paths.clusterCa, pem.clusterCa);
+    const trouble = await tryHandshake(pem.own, pem.clusterCa);
+    if (trouble !== null) {
+      throw bad(
+        `${paths.own.cert} is not accepted under the CA in ${paths.clusterCa} (${trouble})`,
+        'Use a certificate that this CA signed for both serverAuth and clientAuth, as `tidemark certs create` does.',
+      );
+    }
+    needed.push(...authorities.filter((ca) => chain.some((cert) => cert.checkIssued(ca))));
+  }
+  return {
+    pem,
+    context: createSecureContext({ ...pem.own, ca: pem.clusterCa ?? [] }),
+    firstToExpire: needed.reduce((a, b) => (expiryMsOf(b) < expiryMsOf(a) ? b : a)),
+  };
+}
+
+export function expiryMsOf({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
+type Chain = readonly [X509Certificate, ...X509Certificate[]];
+
+/** Throws BAD_REQUEST. */
+export function parseCertificates(path: string, pem: string): Chain {
+  const [first = '', ...others] = pem.match(PEM_CERTIFICATE) ?? [];
+  try {
+    return [new X509Certificate(first), ...others.map((text) => new X509Certificate(text))];
+  } catch (cause) {
+    throw bad(
+      `${path} holds ${first === '' ? 'no' : 'a damaged'} certificate`,
+      'Give a PEM file: it has the line -----BEGIN CERTIFICATE-----.',
+      cause,
+    );
+  }
+}
+
+/** The key fits, and the certificate is valid now. Throws BAD_REQUEST. */
+export function checkPair(paths: KeyPair, pem: KeyPair): Chain {
+  const chain = parseCertificates(paths.cert, pem.cert);
+  const [cert] = chain;
+  if (!cert.checkPrivateKey(parseKey(paths.key, pem.key))) {
+    throw bad(`${paths.key} is not the key of ${paths.cert}`, 'Give the two files that were made together.');
+  }
+  if (expiryMsOf(cert) < Date.now()) throw bad(`${paths.cert} expired on ${cert.validTo}`, 'Renew it.');
+  if (Date.parse(cert.validFrom) > Date.now()) {
+    throw bad(`${paths.cert} is not valid before ${cert.validFrom}`, "Check this machine's clock.");
+  }
+  try {
+    createSecureContext({ ...pem });
+  } catch (cause) {
+    throw bad(`${paths.cert} is unfit for TLS (${(cause as Error).message})`, 'Make a new one.', cause);
+  }
+  return chain;
+}
+
+function parseKey(path: string, pem: string): KeyObject {
+  try {
+    // Without one, OpenSSL would ask for the passphrase at the terminal.
+    return createPrivateKey({ key: pem, passphrase: '' });
+  } catch (cause) {
+    throw bad(`${path} holds no usable private key`, 'Give a PEM key without a passphrase.', cause);
+  }
+}
+
+/**
+ * A handshake with itself, in memory: OpenSSL judges chain, dates and key usage just as the other processes
+ * will. Resolves to what it objects to, or null.
+ */
+function tryHandshake(pair: KeyPair, ca: string): Promise<string | null> {
+  const [near, far] = duplexPair();
+  const options = { ...pair, ca };
+  return new Promise<string | null>((resolve) => {
+    createServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) => {
+      socket.on('error', () => undefined);
+      resolve(socket.authorized ? null : String(socket.authorizationError));
+    })
+      .on('tlsClientError', ({ message }) => resolve(message))
+      .emit('connection', far);
+    connect({ ...options, socket: near, checkServerIdentity: () => undefined }).on(
+      'error',
+      ({ message }: Error) => resolve(message),
+    );
+  }).finally(() => {
+    near.destroy();
+    far.destroy();
+  });
+}
+
+function unreadable(path: string, cause: unknown): TidemarkError {
+  const { code, message } = cause as NodeJS.ErrnoException;
+  // Somebody gave a key instead of its path: it must not reach a log.
+  if (path.includes('-----BEGIN')) return bad('PEM text was given in place of a path', 'Name its file.');
+  return bad(
+    code === 'ENOENT' ? `there is no file ${path}` : `${path} cannot be read (${message})`,
+    'Check the path and its permissions. `tidemark certs create` makes certificates.',
+    cause,
+  );
+}
+
+function bad(message: string, nextStep: string, cause?: unknown): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', message, { nextStep, cause });
+}

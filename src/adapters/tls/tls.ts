@@ -1,0 +1,136 @@
+/**
+ * The TLS of one process: the certificates in force, and who may still connect without it.
+ *
+ * Invariants
+ * 1. The certificates in force have passed `checkCertificates`. Files that do not pass change nothing.
+ * 2. New certificates apply to new connections; open ones go on.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { Logger } from '../logger.ts';
+import {
+  type Certificates,
+  checkCertificates,
+  expiryMsOf,
+  readTlsFiles,
+  type TlsFiles,
+} from './certificates.ts';
+import type { AllowPlain, TlsOptions } from './options.ts';
+
+/**
+ * Contents are compared, not time stamps: a refused file can become good without being written, by `chmod` or
+ * when its validity begins.
+ */
+const RELOAD_MS = 2_000;
+const DAY_MS = 86_400_000;
+/** A short-lived certificate is warned of in the last quarter of its life instead. */
+const WARN_BEFORE_EXPIRY_MS = 30 * DAY_MS;
+/** Whoever is refused tries again at once. */
+const REFUSAL_LOG_PAUSE_MS = 10_000;
+
+export class Tls {
+  readonly allowPlain: AllowPlain;
+  readonly #paths: TlsFiles;
+  readonly #logger: Logger;
+  #certificates: Certificates;
+  #timer: NodeJS.Timeout | null = null;
+  #loggedTrouble: string | null = null;
+  #loggedExpiryMs = Number.NEGATIVE_INFINITY;
+  #loggedRefusalMs = Number.NEGATIVE_INFINITY;
+  #plainAdmitted = 0;
+
+  /** Keeps no process alive. Rejects BAD_REQUEST. */
+  static async open(options: TlsOptions, logger: Logger): Promise<Tls> {
+    const certificates = await checkCertificates(options, await readTlsFiles(options));
+    return new Tls(options, certificates, logger);
+  }
+
+  private constructor(options: TlsOptions, certificates: Certificates, logger: Logger) {
+    this.allowPlain = options.allowPlain;
+    this.#paths = options;
+    this.#certificates = certificates;
+    this.#logger = logger;
+    this.#watch();
+  }
+
+  get certificates(): Certificates {
+    return this.#certificates;
+  }
+
+  /** Processes show each other certificates. False: TLS is for clients only. */
+  get isMutual(): boolean {
+    return this.#paths.clusterCa !== null;
+  }
+
+  /** Of this process's URL. Compute nodes that have no certificate yet follow it, too. */
+  get scheme(): 'http' | 'https' {
+    return this.allowPlain === 'all' ? 'http' : 'https';
+  }
+
+  /** On the Unix clock. */
+  get expiryMs(): number {
+    return expiryMsOf(this.#certificates.firstToExpire);
+  }
+
+  /** How often `admitPlain` said yes. */
+  get plainAdmitted(): number {
+    return this.#plainAdmitted;
+  }
+
+  admitPlain(who: 'client' | 'process'): boolean {
+    const isAllowed = this.allowPlain === 'all' || (this.allowPlain === 'clients' && who === 'client');
+    if (isAllowed) this.#plainAdmitted += 1;
+    return isAllowed;
+  }
+
+  logRefusal(from: string | undefined, why: string): void {
+    if (performance.now() - this.#loggedRefusalMs < REFUSAL_LOG_PAUSE_MS) return;
+    this.#loggedRefusalMs = performance.now();
+    this.#logger.log('warn', 'a connection was refused', { from, why });
+  }
+
+  /** Takes the files if they have changed and are good. Never rejects. */
+  async reload(): Promise<void> {
+    try {
+      const pem = await readTlsFiles(this.#paths);
+      if (!isDeepStrictEqual(pem, this.#certificates.pem)) {
+        this.#certificates = await checkCertificates(this.#paths, pem);
+        this.#logger.log('info', 'new certificates are in force', { expires: this.#expiryText });
+      }
+      this.#loggedTrouble = null;
+    } catch (error) {
+      const { message } = error as Error;
+      if (message === this.#loggedTrouble) return;
+      this.#loggedTrouble = message;
+      this.#logger.log('warn', 'the new certificates cannot be used: the old ones stay in force', { error });
+    }
+  }
+
+  close(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#timer = null;
+  }
+
+  get #expiryText(): string {
+    return new Date(this.expiryMs).toISOString();
+  }
+
+  #watch(): void {
+    this.#warnOfExpiry();
+    this.#timer = setTimeout(async () => {
+      await this.reload();
+      if (this.#timer !== null) this.#watch();
+    }, RELOAD_MS).unref();
+  }
+
+  #warnOfExpiry(): void {
+    const { subject, validFrom } = this.#certificates.firstToExpire;
+    const marginMs = Math.min(WARN_BEFORE_EXPIRY_MS, (this.expiryMs - Date.parse(validFrom)) / 4);
+    const nowMs = Date.now();
+    if (this.expiryMs - nowMs > marginMs || nowMs - this.#loggedExpiryMs < DAY_MS) return;
+    this.#loggedExpiryMs = nowMs;
+    this.#logger.log('warn', 'renew this certificate: new connections fail once it has expired', {
+      subject,
+      expires: this.#expiryText,
+    });
+  }
+}
