@@ -73,7 +73,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   FORBIDDEN: {
     status: 403,
     meaning:
-      'The token gives no role for this; or a web page of that origin may not do it, or the server does not go by that name.',
+      'The token gives no role for this; or a web page of that origin may not do it, or the server does not go by that name, or takes only [TLS](tls.md).',
     advice: 'See [who may do what](access.md), and for web pages [who may come](http.md#who-may-come).',
   },
   VOLUME_NOT_FOUND: {

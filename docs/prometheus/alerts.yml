@@ -34,6 +34,14 @@ groups:
           summary: '{{ $labels.instance }} does not answer Prometheus'
           description: 'It has ended, cannot be reached, or wants a token.'
 
+      - alert: TidemarkCertificateExpires
+        expr: (tidemark_certificate_expiry_seconds or tidemark_storage_certificate_expiry_seconds) - time() < 14 * 86400
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A certificate of {{ $labels.instance }} expires within two weeks'
+          description: 'Renew it, or its CA: docs/tls.md. If that was done, the log says why the new files were refused.'
+
       - alert: TidemarkDiskFillsUp
         expr: >-
           tidemark_storage_disk_free_bytes < 2 * tidemark_storage_disk_needed_bytes

@@ -7,11 +7,16 @@ rule_files:
 
 scrape_configs:
   - job_name: tidemark-compute
+    # With TLS. server_name: a name that the certificates have, as those of `tidemark certs` have localhost.
+    # scheme: https
+    # tls_config: { ca_file: /etc/prometheus/tidemark-ca.crt, server_name: localhost }
     # With --auth-token: the token, in a file that Prometheus can read.
     # authorization: { credentials_file: /etc/prometheus/tidemark-token }
     static_configs:
       - targets: ['10.0.2.1:8080', '10.0.2.2:8080']
 
   - job_name: tidemark-storage
+    # scheme: https
+    # tls_config: { ca_file: /etc/prometheus/tidemark-ca.crt, server_name: localhost }
     static_configs:
       - targets: ['10.0.1.1:7190', '10.0.1.2:7190', '10.0.1.3:7190', '10.0.1.4:7190', '10.0.1.5:7190', '10.0.1.6:7190']
