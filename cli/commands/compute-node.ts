@@ -2,6 +2,7 @@
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
+import { parseDefaultConsistencies } from '../../compute-node/server/http-consistency.ts';
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
 import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices.ts';
@@ -170,6 +171,12 @@ const SETTINGS = {
     placeholder: 'MS',
     help: 'a volume that nobody has used for so long is closed until somebody does, 0 for never; default 300000',
     parse: wholeNumber(0),
+  },
+  defaultConsistency: {
+    key: 'defaultConsistency',
+    placeholder: 'LIST',
+    help: 'how fresh reads are whose clients do not say, by volume: main=session,reports-*=snapshot:500; default strong',
+    parse: parseDefaultConsistencies,
   },
   label: {
     key: 'label',

@@ -113,6 +113,8 @@ export interface RunOptions {
   /** `strong`: linearizable. `session`: at least `minLsn`. `snapshot`: whatever is durable here. */
   readonly consistency: 'strong' | 'session' | 'snapshot';
   readonly minLsn?: Lsn;
+  /** Eases `strong` at a follower: it may go by what it has asked the holder so long ago. */
+  readonly maxStalenessMs?: number;
 }
 
 export interface StatementDescription {

@@ -11,6 +11,7 @@ const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 /** What follows may be a transaction of its own. */
 const ENDS_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
+const ONLY_ENDS = /^\s*(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?[\s;]*$/i;
 
 export type ProgramText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
@@ -23,6 +24,29 @@ export function isPlainRead(sql: string): boolean {
   return firstWords(sql, 1)[0] !== 'WITH' || !WRITES.test(sql);
 }
 
+/**
+ * A whole read-only transaction of plain reads, as libSQL's clients send `batch(…, 'read')`: it is over with the
+ * program, whichever step fails.
+ */
+export function isReadBatch(steps: readonly Step[]): boolean {
+  const [first, ...rest] = steps;
+  const last = rest.pop();
+  if (first === undefined || last === undefined) return false;
+  if (kindOf(first.statement.sql) !== 'begin-readonly' || !isEnd(last)) return false;
+  const { condition } = last;
+  if (condition !== null) {
+    const commit = rest.pop();
+    const isUnlessCommitted =
+      condition.kind === 'not' && condition.cond.kind === 'ok' && condition.cond.step === steps.length - 2;
+    if (commit === undefined || !isEnd(commit) || !isUnlessCommitted) return false;
+  }
+  return rest.every(({ statement }) => isPlainRead(statement.sql));
+}
+
+function isEnd({ statement }: Step): boolean {
+  return ONLY_ENDS.test(statement.sql);
+}
+
 /** It asks for what the connection's last writes have left behind. */
 export function asksOwnState(sql: string): boolean {
   return OWN_STATE.test(sql);
@@ -32,6 +56,7 @@ export function asksOwnState(sql: string): boolean {
 export function mayCommit(program: ProgramText, wasAutocommit: boolean): boolean {
   if (program.kind === 'describe') return false;
   if (program.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(program.sql);
+  if (wasAutocommit && isReadBatch(program.steps)) return false;
   let isInTransaction = !wasAutocommit;
   for (const { statement, condition } of program.steps) {
     const { sql } = statement;

@@ -14,6 +14,9 @@ import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Follower, ServedFeed } from './served-feed.ts';
 import { tellError } from './told-errors.ts';
 
+/** Of one volume: each costs the holder a message whenever VDL moves. Further compute nodes forward their reads. */
+export const MAX_FOLLOWERS = 15;
+
 export interface HeldVolume {
   readonly log: AdministeredLog;
   readonly engine: Engine;
@@ -208,6 +211,9 @@ export class ServedLink {
     try {
       const { log } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
       if (this.#isClosed) return;
+      if (feeds.followersOf(log) >= MAX_FOLLOWERS) {
+        throw new TidemarkError('OVERLOADED', `volume '${volume}' has ${MAX_FOLLOWERS} followers already`);
+      }
       const follower: Follower = {
         feed,
         id: `follower ${id}.${feed}`,

@@ -26,7 +26,7 @@ export async function handleCursor<T extends Part>(
 ): Promise<void> {
   const bytes = await readBody(request, context.limits.maxRequestBytes);
   const body = encoding.readCursorRequest(bytes);
-  const consistency = consistencyOf(request, call);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
   const taken = await takeStream(context, call, { bytes, read: body }, request, response);
   if (taken === null) return;
   let steps: readonly Step[];

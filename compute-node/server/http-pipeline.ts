@@ -46,7 +46,7 @@ export async function handlePipeline<T extends Part>(
 ): Promise<void> {
   const bytes = await readBody(request, context.limits.maxRequestBytes);
   const body = encoding.readPipeline(bytes);
-  const consistency = consistencyOf(request, call);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
   const taken = await takeStream(context, call, { bytes, read: body }, request, response);
   if (taken === null) return;
   // Nobody else has the next baton: without its reader the stream is of no use to anyone.

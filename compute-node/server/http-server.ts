@@ -17,6 +17,7 @@ import type { Tokens } from './access/tokens.ts';
 import { auditing } from './audited-connection.ts';
 import { type Asked, recordRequest } from './audited-requests.ts';
 import type { FindLabelled } from './at-label.ts';
+import type { DefaultConsistencies } from './http-consistency.ts';
 import { Console } from './console/console.ts';
 import type { PassOn } from './admin/admin-at-holder.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http-endpoints.ts';
@@ -58,6 +59,8 @@ export interface HttpServerOptions {
   readonly member?: () => Promise<ClusterMember>;
   /** Absent: whoever is silent is waited for. */
   readonly watchMember?: Watch;
+  /** Absent: `strong`, for every volume. */
+  readonly defaultConsistency?: DefaultConsistencies;
   /** Absent: there are none of any label. */
   readonly findLabelled?: FindLabelled;
   /** Links of other compute nodes; absent: there are none. */
@@ -127,6 +130,7 @@ class RunningServer implements HttpServer {
       tls,
       limits,
       logger,
+      defaultConsistency: options.defaultConsistency ?? [],
       httpStreams: new HttpStreams(sessions, this.#member),
       member: this.#member,
       findLabelled: options.findLabelled ?? (() => Promise.resolve([])),

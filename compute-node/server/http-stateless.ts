@@ -30,7 +30,7 @@ export async function handleV1(
   response: ServerResponse,
 ): Promise<void> {
   const body = await readJsonBody(request, context.limits.maxRequestBytes);
-  const consistency = consistencyOf(request, call);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
   const decode = {
     version: 1 as const,
     sqls: new StoredSql(context.sessions.limits),
@@ -66,7 +66,7 @@ export async function handleLegacy(
   response: ServerResponse,
 ): Promise<void> {
   const body = await readJsonBody(request, context.limits.maxRequestBytes, parseExactJson);
-  const consistency = consistencyOf(request, call);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
   const statements = decodeLegacyStatements(body.statements);
   if (statements.length === 0) return replyJson(response, 200, '[]');
   const account = context.budget.account();

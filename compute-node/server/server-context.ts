@@ -6,6 +6,7 @@ import type { ResolveVolume } from '../session/volume-sessions.ts';
 import type { AuditLog } from './access/audit-log.ts';
 import type { Auth } from './access/auth.ts';
 import type { FindLabelled } from './at-label.ts';
+import type { DefaultConsistencies } from './http-consistency.ts';
 import type { HttpStreams } from './http-streams.ts';
 import type { HranaLimits } from './limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -28,6 +29,7 @@ export interface ServerContext {
   /** null: nobody asks for one. */
   readonly audit: AuditLog | null;
   readonly origins: Origins;
+  readonly defaultConsistency: DefaultConsistencies;
   readonly limits: HranaLimits;
   readonly budget: ResponseBudget;
   readonly logger: Logger;

@@ -15,6 +15,7 @@ import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/admin.ts';
 import type { EngineLimits } from '../engine/api.ts';
+import type { DefaultConsistencies } from './http-consistency.ts';
 import { startHttpServer } from './http-server.ts';
 import { DEFAULT_HRANA_LIMITS } from './limits.ts';
 import { DEFAULT_VOLUME } from './routes.ts';
@@ -71,6 +72,8 @@ export interface ComputeNodeConfig {
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
   readonly label?: string;
+  /** How fresh reads are whose clients do not say. */
+  readonly defaultConsistency?: DefaultConsistencies;
   /** Default 5 minutes; 0: never. */
   readonly idleCloseMs?: number;
   /** See ComputeNodeOptions. */
@@ -152,6 +155,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       return { life, url: advertiseUrl, secret: await secret() };
     },
     watchMember: (to, onLost) => opened().watch(to, onLost),
+    defaultConsistency: config.defaultConsistency ?? [],
     findLabelled: (label) => opened().findLabelled(label),
     acceptPeer: (request, socket, head) => {
       if (node === null) refuseSocket(socket, starting());

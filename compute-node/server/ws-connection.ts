@@ -341,7 +341,7 @@ export class WsConnection<T extends Part> {
   #currentConsistency(): Consistency {
     const consistency = this.#consistency;
     if (consistency.level !== 'session' || this.#seenLsn <= consistency.minLsn) return consistency;
-    this.#consistency = { level: 'session', minLsn: this.#seenLsn };
+    this.#consistency = { ...consistency, minLsn: this.#seenLsn };
     return this.#consistency;
   }
 

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
 import { sizeText } from '../../src/base/limits.ts';
-import { type Consistency, parseConsistency } from '../session/consistency.ts';
+import type { Consistency } from '../session/consistency.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import { passSocketToLabel } from './at-label.ts';
 import { encodeError } from './hrana/encode-result.ts';
@@ -12,6 +12,7 @@ import { statusOf } from './error-codes.ts';
 import type { Part } from './hrana/encoding.ts';
 import { JSON_ENCODING } from './hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from './hrana/protobuf/encoding.ts';
+import { chooseConsistency, type DefaultConsistencies } from './http-consistency.ts';
 import { JSON_TYPE } from './http-reply.ts';
 import { checkPeer, claimsToBePeer } from '../peers/peer-key.ts';
 import { NEARBY, parseRoute } from './routes.ts';
@@ -63,7 +64,7 @@ export class WsServer {
     let target: Target;
     try {
       this.#context.origins.checkVolumeRequest(request);
-      target = upgradeTarget(request);
+      target = upgradeTarget(request, this.#context.defaultConsistency);
     } catch (error) {
       refuseSocket(socket, error);
       return;
@@ -143,7 +144,7 @@ interface Target {
   readonly isProtobuf: boolean;
 }
 
-function upgradeTarget(request: IncomingMessage): Target {
+function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies): Target {
   const url = request.url ?? '/';
   const route = parseRoute(url);
   if (route.kind !== 'volume' || route.path !== '') {
@@ -151,8 +152,7 @@ function upgradeTarget(request: IncomingMessage): Target {
   }
   const query = new URLSearchParams(url.includes('?') ? url.slice(url.indexOf('?')) : '');
   const { volume, place = null } = route;
-  const level = query.get('tidemark-consistency') ?? (place === null ? null : 'session');
-  const consistency = parseConsistency(level, query.get('tidemark-min-lsn'));
+  const consistency = chooseConsistency((name) => query.get(name), { volume, place }, defaults);
   const header = request.headers['sec-websocket-protocol'];
   // As libSQL's server does: a client that names no subprotocol speaks the first version.
   if (header === undefined) return { volume, place, consistency, version: 1, isProtobuf: false };

@@ -374,9 +374,11 @@ function streamClosed(): SessionError {
 
 function runOptions(consistency: Consistency, signal: AbortSignal | undefined): Omit<RunOptions, 'onEvent'> {
   if (consistency === STRONG && signal === undefined) return STRONG_OPTIONS;
+  const { level, minLsn, maxStalenessMs } = consistency;
   return {
-    consistency: consistency.level,
-    ...(consistency.level === 'session' ? { minLsn: consistency.minLsn } : null),
+    // A holder knows how stale it is only by its lease: it may have been deposed long ago.
+    ...(maxStalenessMs === undefined ? { consistency: level } : { consistency: 'strong', maxStalenessMs }),
+    ...(level === 'session' ? { minLsn } : null),
     ...(signal === undefined ? null : { signal }),
   };
 }

@@ -18,6 +18,8 @@ import type { OpenVolumes } from './open.ts';
 
 /** After one that could not be opened, or was cut off. */
 const RETRY_AFTER_MS = 1_000;
+/** A follower that its holder turns away twice within this time, as too slow or one too many, stays away as long. */
+const TURNED_AWAY_MS = 60_000;
 
 export interface FollowedVolumesOptions {
   readonly volumes: Pick<OpenVolumes, 'openFollowed'>;
@@ -32,10 +34,14 @@ export class FollowedVolume {
   readonly log: FollowedLog;
   readonly #feed: FollowedFeed;
   readonly #connect: () => Promise<EngineConnection>;
+  readonly #clock: Clock;
+  /** The holder's last answer covers all that was acknowledged before its question left. */
+  #answered: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
   #asking: Promise<Lsn | null> | null = null;
   #next: Promise<Lsn | null> | null = null;
 
-  constructor(log: FollowedLog, feed: FollowedFeed, connect: () => Promise<EngineConnection>) {
+  constructor(log: FollowedLog, feed: FollowedFeed, connect: () => Promise<EngineConnection>, clock: Clock) {
+    this.#clock = clock;
     this.log = log;
     this.#feed = feed;
     this.#connect = connect;
@@ -58,10 +64,19 @@ export class FollowedVolume {
     return this.#next;
   }
 
+  /** What the volume had come to `maxStalenessMs` before the call, at least. Asks only where it must. */
+  askRecent(maxStalenessMs: number): Promise<Lsn | null> {
+    const answered = this.#answered;
+    const isRecent = answered !== null && this.#clock.now().monotonicMs - answered.askedAtMs < maxStalenessMs;
+    return isRecent ? Promise.resolve(answered.lsn) : this.askNewest();
+  }
+
   #ask(): Promise<Lsn | null> {
+    const askedAtMs = this.#clock.now().monotonicMs;
     const asking = this.#feed.askNewest();
     this.#asking = asking;
-    void asking.then(() => {
+    void asking.then((lsn) => {
+      if (lsn !== null) this.#answered = { lsn, askedAtMs };
       if (this.#asking === asking) this.#asking = null;
     });
     return asking;
@@ -76,6 +91,7 @@ type Entry =
 export class FollowedVolumes {
   readonly #options: FollowedVolumesOptions;
   readonly #entries = new Map<string, Entry>();
+  readonly #turnedAwayAtMs = new Map<string, number>();
 
   constructor(options: FollowedVolumesOptions) {
     this.#options = options;
@@ -109,7 +125,7 @@ export class FollowedVolumes {
   }
 
   async #open(name: string, holder: Peer): Promise<void> {
-    const { volumes, logger } = this.#options;
+    const { volumes, clock, logger } = this.#options;
     let feed: FollowedFeed | null = null;
     try {
       const engine = await volumes.openFollowed(name, async () => {
@@ -118,11 +134,11 @@ export class FollowedVolumes {
         return followed.log;
       });
       if (feed === null) throw new TidemarkError('UNAVAILABLE', `volume '${name}' is followed already`);
-      const volume = new FollowedVolume(engine.log, feed, () => engine.connect());
+      const volume = new FollowedVolume(engine.log, feed, () => engine.connect(), clock);
       this.#entries.set(name, { kind: 'open', volume });
-      engine.log.onDeposed(() => this.#failed(name));
+      engine.log.onDeposed((reason) => this.#failed(name, reason));
     } catch (error) {
-      this.#failed(name);
+      this.#failed(name, error);
       if (!isTidemarkError(error)) throw error;
       logger.log('info', 'a volume cannot be followed now; its holder is asked', { volume: name, error });
     }
@@ -159,8 +175,15 @@ export class FollowedVolumes {
     });
   }
 
-  #failed(name: string): void {
-    this.#entries.set(name, { kind: 'failed', untilMs: this.#nowMs() + RETRY_AFTER_MS });
+  #failed(name: string, reason: unknown): void {
+    const nowMs = this.#nowMs();
+    let pauseMs = RETRY_AFTER_MS;
+    if (isTidemarkError(reason, 'OVERLOADED')) {
+      const lastMs = this.#turnedAwayAtMs.get(name);
+      if (lastMs !== undefined && nowMs - lastMs < TURNED_AWAY_MS) pauseMs = TURNED_AWAY_MS;
+      this.#turnedAwayAtMs.set(name, nowMs);
+    }
+    this.#entries.set(name, { kind: 'failed', untilMs: nowMs + pauseMs });
   }
 
   #nowMs(): number {

@@ -14,16 +14,16 @@ import type { Clock } from '../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import type {
   EngineConnection,
-  ProgramEvent,
   ProgramResult,
   RunOptions,
   StatementDescription,
   Step,
 } from '../engine/api.ts';
-import { asksOwnState, isPlainRead } from '../peers/program-words.ts';
+import { asksOwnState, isPlainRead, isReadBatch } from '../peers/program-words.ts';
 import type { Peer } from '../peers/messages.ts';
 import { NotBegun } from '../peers/remote-connection.ts';
 import type { FollowedVolume } from './followed-volumes.ts';
+import { GivenOut } from './given-out.ts';
 import type { HolderConnection, VolumePlaces } from './places.ts';
 
 /** How long a program is begun anew, while holders go. */
@@ -176,24 +176,34 @@ export class RoutedConnection implements EngineConnection {
     steps: readonly Step[],
     options: RunOptions,
   ): Promise<ProgramResult | null> {
-    const { consistency, minLsn = NO_LSN } = options;
-    const newest = consistency === 'strong' ? await follower.askNewest() : NO_LSN;
+    const { consistency, minLsn = NO_LSN, maxStalenessMs = 0 } = options;
+    const newest = consistency === 'strong' ? await follower.askRecent(maxStalenessMs) : NO_LSN;
     if (newest === null) return null;
     const wanted = Math.max(newest, minLsn, this.#seenLsn) as Lsn;
     if (!(await follower.log.reaches(wanted, CATCH_UP_MS))) return null;
-    const output = new GivenOut(options.onEvent, FOLLOWERS_TROUBLE);
+    const isBatch = isReadBatch(steps);
+    const output = new GivenOut(options.onEvent, { withheld: FOLLOWERS_TROUBLE, gathers: isBatch });
+    let isAtRest = !isBatch;
     try {
       const connection = await this.#readingAt(follower);
-      const { lsn } = await connection.run(steps, {
+      const { lsn, isAutocommit } = await connection.run(steps, {
         ...options,
         consistency: 'snapshot',
         onEvent: output.onEvent,
       });
+      isAtRest = isAutocommit;
       if (output.isWithheld) return null;
+      if (isBatch) await output.flush();
       return this.#noteSeen({ lsn, isAutocommit: true });
     } catch (error) {
       if (output.hasGiven || !isTidemarkError(error) || isTidemarkError(error, 'INTERRUPTED')) throw error;
       return null;
+    } finally {
+      // A batch that was cut short may have left its transaction open: later reads would stay at its read point.
+      if (!isAtRest) {
+        void this.#reading?.connection.close();
+        this.#reading = null;
+      }
     }
   }
 
@@ -269,32 +279,8 @@ export class RoutedConnection implements EngineConnection {
   }
 }
 
-/** What a program's client has been given. */
-class GivenOut {
-  readonly #onEvent: RunOptions['onEvent'];
-  readonly #withheld: ReadonlySet<string> | null;
-  hasGiven = false;
-  /** It has failed by what is not its own fault; its client was told nothing. */
-  isWithheld = false;
-
-  /** `withheld`: codes of failures that are no client's business. */
-  constructor(onEvent: RunOptions['onEvent'], withheld: ReadonlySet<string> | null = null) {
-    this.#onEvent = onEvent;
-    this.#withheld = withheld;
-  }
-
-  readonly onEvent = (event: ProgramEvent): void | Promise<void> => {
-    if (!this.hasGiven && event.kind === 'step-error' && this.#withheld?.has(event.error.code) === true) {
-      this.isWithheld = true;
-    }
-    if (this.isWithheld) return;
-    this.hasGiven = true;
-    return this.#onEvent(event);
-  };
-}
-
 function isRead(steps: readonly Step[]): boolean {
-  return steps.every(({ statement }) => isPlainRead(statement.sql));
+  return steps.every(({ statement }) => isPlainRead(statement.sql)) || isReadBatch(steps);
 }
 
 /** Invariant 2, and nothing of the connection would be missed. */

@@ -42,11 +42,11 @@ export function covers(role: Role | null, needed: Role): boolean {
 export function roleAt(grants: readonly Grant[], volume: string): Role | null {
   let highest: Role | null = null;
   for (const { volumes, role } of grants)
-    if (!covers(highest, role) && matches(volumes, volume)) highest = role;
+    if (!covers(highest, role) && matchesVolume(volumes, volume)) highest = role;
   return highest;
 }
 
-function matches(pattern: string, name: string): boolean {
+export function matchesVolume(pattern: string, name: string): boolean {
   if (pattern === EVERY_VOLUME) return true;
   const [first = '', ...rest] = pattern.split('*');
   const last = rest.pop();

@@ -119,6 +119,11 @@ describe('clients of a load balancer', () => {
       const { rows } = await nearby.execute('SELECT sum(balance) AS total FROM accounts');
       expect(rows[0]?.total).toBe(ACCOUNTS * 100);
     }
+    const [counted] = await nearby.batch(['SELECT sum(balance) AS total FROM accounts', 'SELECT 1'], 'read');
+    expect(counted?.rows[0]?.total).toBe(ACCOUNTS * 100);
+    await expect(nearby.batch(['SELECT 1', 'SELECT * FROM nowhere'], 'read')).rejects.toThrow(
+      /no such table/,
+    );
     expect(await statements()).toBe(before);
     await nearby.execute('INSERT INTO accounts VALUES (5000, 0)');
     const { rows } = await client.execute('SELECT id FROM accounts WHERE id = 5000');

@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { nameOfLife } from '../../cluster/compute-life.ts';
 import { type AccessClient, type Caller, tellClient } from '../access/caller.ts';
+import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
 import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
@@ -19,7 +20,7 @@ const MAX_SILENCE_MS = 60_000;
 /** By the other side. */
 const ENDED = new Set(['ECONNRESET', 'EPIPE']);
 /** Of the client's request. What is about its connection, its way here or itself stays here. */
-const PASSED_HEADERS = ['content-type', 'tidemark-consistency', 'tidemark-min-lsn'] as const;
+const PASSED_HEADERS = ['content-type', ...CONSISTENCY_WORDS] as const;
 /** Where the body is passed on as it comes. */
 const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
 /** Of the answer. */

@@ -16,7 +16,7 @@ import type { AdministeredLog } from '../../../../compute-node/log/volume-log.ts
 import { PeerLink } from '../../../../compute-node/peers/link.ts';
 import type { FromHolder, PeerChannel, ToHolder } from '../../../../compute-node/peers/messages.ts';
 import { NotBegun } from '../../../../compute-node/peers/remote-connection.ts';
-import { ServedFeeds, ServedLink } from '../../../../compute-node/peers/served-link.ts';
+import { MAX_FOLLOWERS, ServedFeeds, ServedLink } from '../../../../compute-node/peers/served-link.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
@@ -113,7 +113,18 @@ class Linked {
     const { intervals: timers } = this;
     const link = new PeerLink({ channel: this.there, timers, onClosed: () => undefined });
     const engine = { connect: async () => this.engine } as unknown as Engine;
-    const log = { name: 'app', confirmReadable: () => this.proof } as AdministeredLog;
+    const listen = () => () => undefined;
+    // With a commit that never hardens, so that its followers wait for their feed to begin.
+    const log = {
+      name: 'app',
+      confirmReadable: () => this.proof,
+      vdl: 0,
+      headLsn: 1,
+      past: { holdReadPoint: () => undefined },
+      onSubmitted: listen,
+      onVdl: listen,
+      onEnded: listen,
+    } as unknown as AdministeredLog;
     const held = Promise.resolve({ engine, log });
     new ServedLink({
       id: 'one',
@@ -308,5 +319,20 @@ describe('a program at another compute node', () => {
     await linked.carryAll();
     await refused;
     expect(linked.engine.begun).toBe(0);
+  });
+});
+
+describe('a holder', () => {
+  it('turns the sixteenth follower away, until one has left', async () => {
+    const linked = new Linked();
+    const follow = async (feed: number): Promise<readonly FromHolder[]> => {
+      linked.there.send({ kind: 'follow', feed, volume: 'app' });
+      await linked.carry('there', 1_000);
+      return linked.back.outbox.splice(0).filter(({ kind }) => kind === 'feed-ends');
+    };
+    for (let i = 0; i < MAX_FOLLOWERS; i += 1) expect(await follow(100 + i)).toEqual([]);
+    expect(await follow(200)).toMatchObject([{ feed: 200, error: { code: 'OVERLOADED' } }]);
+    linked.there.send({ kind: 'unfollow', feed: 100 });
+    expect(await follow(201)).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 /** Whether something of a program may last, as its text tells: a client is told so when nobody can ask. */
 import { describe, expect, it } from 'vitest';
-import { mayCommit } from '../../../../compute-node/peers/program-words.ts';
+import { isReadBatch, mayCommit } from '../../../../compute-node/peers/program-words.ts';
 
 function ofSteps(...texts: readonly string[]) {
   const statement = (sql: string) => ({ sql, args: [], namedArgs: [], wantRows: true });
@@ -9,6 +9,31 @@ function ofSteps(...texts: readonly string[]) {
     steps: texts.map((sql) => ({ statement: statement(sql), condition: null })),
   } as const;
 }
+
+describe('a batch that any compute node can run', () => {
+  const BEGIN = 'BEGIN TRANSACTION READONLY';
+
+  it.each([
+    [[BEGIN, 'SELECT 1', 'COMMIT'], true],
+    [[BEGIN, 'SELECT 1'], false],
+    [['BEGIN IMMEDIATE', 'SELECT 1', 'COMMIT'], false],
+    [[BEGIN, 'COMMIT', 'DELETE FROM t', 'COMMIT'], false],
+    [[BEGIN, 'PRAGMA foreign_keys=ON', 'COMMIT'], false],
+    [[BEGIN, 'SELECT 1', 'ROLLBACK TO a'], false],
+  ])('%j: %s', (texts, is) => {
+    expect(isReadBatch(ofSteps(...texts).steps)).toBe(is);
+  });
+
+  it('ends whichever step fails', () => {
+    const { steps } = ofSteps(BEGIN, 'SELECT 1', 'COMMIT', 'ROLLBACK');
+    const unless = (step: number) =>
+      isReadBatch([
+        ...steps.slice(0, 3),
+        { ...steps[3]!, condition: { kind: 'not', cond: { kind: 'ok', step } } },
+      ]);
+    expect([unless(2), unless(0)]).toEqual([true, false]);
+  });
+});
 
 describe('a program that nobody can ask about any more', () => {
   it.each([

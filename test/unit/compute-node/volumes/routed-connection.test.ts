@@ -71,7 +71,7 @@ class Volume implements Pick<VolumePlaces, 'connect' | 'hasMoved' | 'rest' | 'fo
     };
     return {
       log: { reaches: async (lsn: Lsn) => lsn <= at },
-      askNewest: async () => this.written.length,
+      askRecent: async () => this.written.length,
       connect: async () => connection,
     } as unknown as FollowedVolume;
   }
@@ -146,6 +146,30 @@ describe('a connection to a volume that changes hands', () => {
         }
       }),
     );
+  });
+
+  it('has the holder answer a read batch that a follower gives up halfway, and leaves no transaction there', async () => {
+    const volume = new Volume([]);
+    let closed = 0;
+    const failing = {
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => {
+        await onEvent({ kind: 'rows', rows: [['of the follower']] });
+        throw GONE;
+      },
+      close: async () => {
+        closed += 1;
+      },
+    };
+    volume.follower = () =>
+      ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+    const given: unknown[] = [];
+    const batch = ['BEGIN TRANSACTION READONLY', 'SELECT 1', 'COMMIT'].flatMap(steps);
+    await (await open(volume)).run(batch, {
+      consistency: 'snapshot',
+      onEvent: (event) => void given.push(event),
+    });
+    expect(given).toEqual([{ kind: 'rows', rows: [[0n]] }]);
+    expect(closed).toBe(1);
   });
 
   it('sees again what a script of its own has written', async () => {
