@@ -8,7 +8,7 @@ import { type History, HistoryRecorder } from '../checkers/history.ts';
 import { judge } from '../checkers/judge.ts';
 import type { Violation } from '../checkers/violation.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { Reader, Writer } from './workload/client.ts';
+import { EagerReader, Reader, Writer } from './workload/client.ts';
 import { connect } from './workload/connection.ts';
 import { lookAtEverything } from './workload/last-look.ts';
 import { OPENING_BALANCES, SCHEMA } from './workload/objects.ts';
@@ -27,6 +27,8 @@ export interface LoadOptions {
   readonly seed: number;
   readonly writers?: number;
   readonly readers?: number;
+  /** Further ones, which never rest. */
+  readonly eagerReaders?: number;
   /** For the trial's story. */
   readonly tell: (event: string) => void;
   readonly report: (violation: string) => void;
@@ -52,7 +54,7 @@ export class Load {
   readonly #options: LoadOptions;
   readonly #recorder = new HistoryRecorder(OPENING_BALANCES);
   readonly #writers: readonly Writer[];
-  readonly #readers: readonly Reader[];
+  readonly #readers: readonly (Reader | EagerReader)[];
   readonly #clients: readonly Promise<void>[];
   readonly #codes: Record<string, number> = {};
   #isOver = false;
@@ -65,7 +67,7 @@ export class Load {
   }
 
   private constructor(options: LoadOptions) {
-    const { urls, seed, writers = 6, readers = 3, tell, report } = options;
+    const { urls, seed, writers = 6, readers = 3, eagerReaders = 0, tell, report } = options;
     this.#options = options;
     const numbers = new Numbers();
     const optionsOf = (id: number) => ({
@@ -83,7 +85,11 @@ export class Load {
       isOver: () => this.#isOver,
     });
     this.#writers = Array.from({ length: writers }, (_, id) => new Writer(optionsOf(id)));
-    this.#readers = Array.from({ length: readers }, (_, i) => new Reader(optionsOf(writers + i)));
+    this.#readers = Array.from({ length: readers + eagerReaders }, (_, i) =>
+      i < readers
+        ? new Reader(optionsOf(writers + i))
+        : new EagerReader({ ...optionsOf(writers + i), usesSockets: false }),
+    );
     this.#clients = [...this.#writers, ...this.#readers].map((client) => client.run());
   }
 

@@ -10,6 +10,7 @@ import { runDisks } from './commands/disks.ts';
 import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
 import { runNetwork } from './commands/network.ts';
+import { runReads } from './commands/reads.ts';
 import { runRollbacks } from './commands/rollback.ts';
 import { runSlow } from './commands/slow.ts';
 import { runUpgrades } from './commands/upgrade.ts';
@@ -17,7 +18,7 @@ import { runZombies } from './commands/zombie.ts';
 import { type CommandContext, lastLine, type Report, writeReport } from './report.ts';
 
 type Numbers = Readonly<
-  Record<'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips', number | null>
+  Record<'kills' | 'powercuts' | 'rounds' | 'nodes' | 'minutes' | 'flips' | 'reads', number | null>
 >;
 
 interface Command {
@@ -37,6 +38,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     usage: 'zombie --rounds N',
     does: 'deposed writers that wake up, or handed over: no stale read, no acknowledgement in vain',
     run: (context, { rounds }) => runZombies(context, rounds ?? 8),
+  },
+  reads: {
+    usage: 'reads --reads N',
+    does: 'so many checked reads from three compute nodes: half in peace, half under kills',
+    run: (context, { reads }) => runReads(context, reads ?? 100_000),
   },
   az: {
     usage: 'az --rounds N',
@@ -99,6 +105,7 @@ async function main(): Promise<number> {
       rounds: { type: 'string' },
       nodes: { type: 'string' },
       minutes: { type: 'string' },
+      reads: { type: 'string' },
       flips: { type: 'string' },
       exhaustive: { type: 'boolean', default: false },
       seed: { type: 'string' },
@@ -126,6 +133,7 @@ async function main(): Promise<number> {
       rounds: number('rounds', values.rounds),
       nodes: number('nodes', values.nodes),
       minutes: number('minutes', values.minutes),
+      reads: number('reads', values.reads),
       flips: number('flips', values.flips),
     };
     const report = await command.run(context, numbers, values.exhaustive);

@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { MAIN } from '../support/real-cluster.ts';
-import { COMPUTE_NODES, type ComputeNodeName } from './stage.ts';
+import { COMPUTE_NODES, type ComputeNodeName, THIRD_COMPUTE_NODE } from './stage.ts';
 
 const run = promisify(execFile);
 
@@ -27,7 +27,7 @@ export async function writerOf(
         () => null,
       );
       if (own?.volumes.some(({ name, role }) => name === 'main' && role === 'holder')) {
-        return { name: COMPUTE_NODES[i] as ComputeNodeName, url };
+        return { name: [...COMPUTE_NODES, THIRD_COMPUTE_NODE][i] as ComputeNodeName, url };
       }
     }
     await sleep(20);

@@ -10,7 +10,9 @@ import { azOf, type RealCluster, STORAGE_NODES, type StorageNodeName } from '../
 import type { PowerSupply } from './places/power.ts';
 
 export const COMPUTE_NODES = ['compute-1', 'compute-2'] as const;
-export type ComputeNodeName = (typeof COMPUTE_NODES)[number];
+/** Only in trials that ask for it. */
+export const THIRD_COMPUTE_NODE = 'compute-3';
+export type ComputeNodeName = (typeof COMPUTE_NODES)[number] | typeof THIRD_COMPUTE_NODE;
 export type ProcessName = StorageNodeName | ComputeNodeName;
 export const ALL: readonly ProcessName[] = [...STORAGE_NODES, ...COMPUTE_NODES];
 

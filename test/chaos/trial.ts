@@ -1,5 +1,5 @@
 /**
- * One trial: a real cluster of six storage nodes and one or two compute nodes, a load, what a scenario does
+ * One trial: a real cluster of six storage nodes and two or three compute nodes, a load, what a scenario does
  * to them, and at the end a look at everything. Whatever happens, processes, mounts and directories go away;
  * only the directory of a trial that broke a rule stays.
  */
@@ -10,7 +10,7 @@ import { RealCluster, type RealClusterOptions, STORAGE_NODES } from '../support/
 import { SeededRandom } from '../support/seeded-random.ts';
 import { type Judgement, Load } from './load.ts';
 import type { PowerSupply } from './places/power.ts';
-import { COMPUTE_NODES, Stage } from './stage.ts';
+import { COMPUTE_NODES, type ComputeNodeName, Stage } from './stage.ts';
 
 /** From the last repair until writes must be acknowledged again. */
 const RECOVERY_LIMIT_MS = 40_000;
@@ -43,6 +43,10 @@ export interface TrialOptions {
   readonly power?: PowerSupply;
   readonly writers?: number;
   readonly readers?: number;
+  /** See LoadOptions. */
+  readonly eagerReaders?: number;
+  /** Absent: COMPUTE_NODES. */
+  readonly computeNodes?: readonly ComputeNodeName[];
   readonly scenario: (trial: Trial) => Promise<void>;
 }
 
@@ -69,7 +73,7 @@ export interface TrialResult extends Judgement {
 }
 
 export async function runTrial(options: TrialOptions): Promise<TrialResult> {
-  const { seed, signal } = options;
+  const { seed, signal, computeNodes = COMPUTE_NODES, eagerReaders = 0 } = options;
   const startedMs = performance.now();
   const random = new SeededRandom(seed);
   const cluster = await RealCluster.start(variety(random, options));
@@ -83,12 +87,13 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
   let isComplete = false;
   try {
     signal.throwIfAborted();
-    await cluster.startCompute('compute-2');
-    const urls = COMPUTE_NODES.map((name) => cluster.url(name));
+    await Promise.all(computeNodes.slice(1).map((name) => cluster.startCompute(name)));
+    const urls = computeNodes.map((name) => cluster.url(name));
     const { writers, readers } = options;
     load = await Load.start({
       urls,
       seed,
+      eagerReaders,
       tell: (event) => stage.tell(event),
       report,
       keepHistory: (history) => writeFileSync(join(cluster.directory, HISTORY_FILE), JSON.stringify(history)),
@@ -129,11 +134,11 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
       recoveriesMs,
       startsMs: stage.startsMs,
       allServedMs: allServedMs ?? RECOVERY_LIMIT_MS,
-      takeOvers: await takeOversIn(cluster),
+      takeOvers: await takeOversIn(cluster, computeNodes),
       durationMs: Math.round(performance.now() - startedMs),
       violations,
       story: stage.story,
-      complaints: await complaintsIn(cluster),
+      complaints: await complaintsIn(cluster, computeNodes),
       directory: cluster.directory,
     };
     isComplete = violations.length === 0;
@@ -185,9 +190,12 @@ function serviceOf(load: Load, signal: AbortSignal): (who: 'one' | 'all') => Pro
   };
 }
 
-async function complaintsIn(cluster: RealCluster): Promise<Record<string, number>> {
+async function complaintsIn(
+  cluster: RealCluster,
+  computeNodes: readonly string[],
+): Promise<Record<string, number>> {
   const complaints: Record<string, number> = {};
-  for (const name of [...STORAGE_NODES, ...COMPUTE_NODES]) {
+  for (const name of [...STORAGE_NODES, ...computeNodes]) {
     for (const line of (await cluster.log(name)).split('\n')) {
       if (line === '' || /"level":"(debug|info|warn)"/.test(line)) continue;
       const message = `${name}: ${line.slice(0, 400).replace(/"time":"[^"]*",/, '')}`;
@@ -197,7 +205,7 @@ async function complaintsIn(cluster: RealCluster): Promise<Record<string, number
   return complaints;
 }
 
-async function takeOversIn(cluster: RealCluster): Promise<number> {
-  const logs = await Promise.all(COMPUTE_NODES.map((name) => cluster.log(name)));
+async function takeOversIn(cluster: RealCluster, computeNodes: readonly string[]): Promise<number> {
+  const logs = await Promise.all(computeNodes.map((name) => cluster.log(name)));
   return logs.join('\n').split('"message":"volume taken over"').length - 1;
 }

@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { InStatement, ResultSet, Transaction } from '@libsql/client';
+import { WsConnection } from '../../../bench/drivers/ws.ts';
 import type { HistoryRecorder, Isolation, OpenTransaction, Outcome } from '../../checkers/history.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection, codeOf, isRefusal } from './connection.ts';
@@ -233,5 +234,56 @@ export class Reader extends WorkloadClient {
     const [statement] = statementsOf(wish) as [InStatement];
     noted.did(answered(wish.wanted, await connection.within(connection.db.execute(statement))));
     return 'ok';
+  }
+}
+
+/**
+ * Never rests, and asks only what followers answer themselves, at the level that promises most. It speaks by
+ * the benchmarks' lean driver: the client library would take more of the machine than the cluster does.
+ */
+export class EagerReader extends WorkloadClient {
+  readonly #sockets = new Map<string, WsConnection>();
+
+  override async run(): Promise<void> {
+    await super.run();
+    for (const socket of this.#sockets.values()) socket.close();
+  }
+
+  protected act(): Promise<void> {
+    return this.transaction('strong', async (noted, connection) => {
+      const wish = this.wishes.look();
+      const [statement] = statementsOf(wish) as [InStatement];
+      noted.did(answered(wish.wanted, await connection.within(this.#ask(connection.url, statement))));
+      return 'ok';
+    });
+  }
+
+  async #ask(httpOrigin: string, statement: InStatement): Promise<ResultSet> {
+    const socket =
+      this.#sockets.get(httpOrigin) ??
+      (await WsConnection.open({ httpOrigin, volume: 'main', authToken: null }));
+    // One that fails, or does not answer, is not used again.
+    this.#sockets.delete(httpOrigin);
+    const { sql, args = [] } = typeof statement === 'string' ? { sql: statement } : statement;
+    const stmt = {
+      sql,
+      args: Object.values(args).map((value) => ({ type: 'text', value })),
+      want_rows: true,
+    };
+    const answer = await socket
+      .request(JSON.stringify({ type: 'execute', stream_id: 1, stmt }))
+      .catch((error: unknown) => {
+        socket.close();
+        throw error;
+      });
+    if (this.#sockets.has(httpOrigin)) socket.close();
+    else this.#sockets.set(httpOrigin, socket);
+    const { cols, rows } = JSON.parse(answer).response.result as {
+      cols: { name: string }[];
+      rows: { value?: string }[][];
+    };
+    return {
+      rows: rows.map((row) => Object.fromEntries(cols.map(({ name }, i) => [name, row[i]?.value ?? null]))),
+    } as ResultSet;
   }
 }

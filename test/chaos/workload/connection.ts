@@ -38,6 +38,10 @@ export class Connection {
     return this.#client;
   }
 
+  get url(): string {
+    return this.#options.url;
+  }
+
   get knowsLevels(): boolean {
     return this.#options.url.startsWith('http');
   }
