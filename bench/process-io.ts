@@ -3,6 +3,7 @@
  * disks, its memory and its processor time.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface ProcessIo {
   /** To sockets and files. */
@@ -50,6 +51,18 @@ export function processorTimeMs(pids: readonly number[]): number | null {
     ticks += user! + system! + endedUser! + endedSystem!;
   }
   return ticks * TICK_MS;
+}
+
+/** Processes rest when, together, they use no more than this share of a core for so long. */
+const REST = { share: 0.15, forMs: 1_500, timeoutMs: 30_000 };
+
+/** Resolves all the same when they do not come to rest, or where that cannot be known. */
+export async function untilAtRest(pids: readonly number[]): Promise<void> {
+  for (let waitedMs = 0; waitedMs < REST.timeoutMs; waitedMs += REST.forMs) {
+    const beforeMs = processorTimeMs(pids) ?? 0;
+    await sleep(REST.forMs);
+    if ((processorTimeMs(pids) ?? 0) - beforeMs <= REST.share * REST.forMs) return;
+  }
 }
 
 /** Parents before those that they have started, but where numbers began anew. */

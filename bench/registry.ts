@@ -24,6 +24,8 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   hotrow: async () => (await import('./suites/connections.ts')).hotrow,
   connections: async () => (await import('./suites/connections.ts')).connections,
   load: async () => (await import('./suites/load.ts')).load,
+  bulk: async () => (await import('./suites/bulk.ts')).bulk,
+  start: async () => (await import('./suites/start.ts')).start,
   fill: async () => (await import('./suites/fill.ts')).fill,
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
   followers: async () => (await import('./suites/followers.ts')).followers,
@@ -53,6 +55,8 @@ const QUICK: readonly string[] = [
   'sysbench',
   'hotrow',
   'connections',
+  'bulk',
+  'start',
   'recovery',
 ];
 

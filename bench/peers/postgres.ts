@@ -31,6 +31,8 @@ export type ReplicationRoute = (port: number, context: Lasting) => Promise<numbe
 export interface PostgresWay extends SqlWay {
   /** Each with the processes that it starts. */
   readonly pids: readonly number[];
+  /** For reads at one of the standbys. */
+  connectToStandby(): Promise<SqlClient>;
 }
 
 /**
@@ -56,6 +58,7 @@ export async function postgresWay(
     name: 'PostgreSQL',
     pids: group.pids,
     connect: async () => new PostgresClient(await PostgresConnection.open(group.port)),
+    connectToStandby: async () => new PostgresClient(await PostgresConnection.open(group.standbyPort)),
     close: async () => {},
   };
 }
@@ -70,9 +73,11 @@ function programs(): string | null {
 
 class PostgresGroup {
   readonly port: number;
+  readonly standbyPort: number;
   readonly pids: readonly number[];
 
-  private constructor(port: number, pids: readonly number[]) {
+  private constructor(port: number, standbyPort: number, pids: readonly number[]) {
+    this.standbyPort = standbyPort;
     this.port = port;
     this.pids = pids;
   }
@@ -131,7 +136,7 @@ class PostgresGroup {
     await admin.execute([{ sql: 'SELECT pg_reload_conf()', args: [] }]);
     await untilStreaming(admin);
     admin.close();
-    return new PostgresGroup(port, pids);
+    return new PostgresGroup(port, ports[1]!, pids);
   }
 }
 

@@ -1,8 +1,10 @@
 /**
  * How long a volume cannot be written to when its compute node dies, stands still, or hands it over, for a
- * client that speaks to another one; and whether anything that was acknowledged is missing afterwards.
+ * client that speaks to another one; and whether anything that was acknowledged is missing afterwards, or
+ * in the first answer of a holder that wakes up.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
@@ -15,11 +17,10 @@ type Way = 'killed' | 'frozen' | 'planned';
 const WAYS: Readonly<Record<Way, { readonly title: string; readonly quick: number; readonly full: number }>> =
   {
     killed: { title: 'its process is killed', quick: 5, full: 100 },
-    frozen: { title: 'its process stands still', quick: 2, full: 20 },
-    planned: { title: 'it hands the volume over', quick: 8, full: 50 },
+    frozen: { title: 'its process stands still', quick: 2, full: 10 },
+    planned: { title: 'it hands the volume over', quick: 8, full: 30 },
   };
-/** Longer than anybody waits for a holder that has gone. */
-const FROZEN_MS = 5_000;
+const NEWEST = 'SELECT coalesce(max(id), 0) FROM written';
 
 interface Found {
   readonly pauses: Histogram;
@@ -33,6 +34,7 @@ export const failover: Suite = {
     const { own, target } = await ownCluster(context, 'compute nodes of a cluster at --url are not killed', {
       isApart: true,
       computeNodes: 2,
+      storageProcesses: DEFAULT_STORAGE_PROCESSES,
     });
     const names = ['compute', 'compute-2'];
     const setUp = await WsConnection.open(target);
@@ -40,6 +42,7 @@ export const failover: Suite = {
     setUp.close();
     const acknowledged = new Set<number>();
     let lastId = 0;
+    let staleReads = 0;
     const found: Record<Way, Found> = { killed: nothing(), frozen: nothing(), planned: nothing() };
     for (const way of Object.keys(WAYS) as Way[]) {
       const rounds = context.isQuick ? WAYS[way].quick : WAYS[way].full;
@@ -47,26 +50,33 @@ export const failover: Suite = {
         context.say(`${WAYS[way].title}: ${round + 1} of ${rounds}…`);
         const at = await holderOf(own, target);
         const client = await WsConnection.open({ ...target, httpOrigin: own.computeUrls[1 - at] as string });
+        const holder = { ...target, httpOrigin: own.computeUrls[at] as string };
+        const atHolder = way === 'frozen' ? await WsConnection.open(holder) : null;
+        await atHolder?.execute(NEWEST);
         let isOver = false;
         let longestMs = 0;
+        let last = { id: 0, atMs: performance.now() };
         const writing = (async () => {
           while (!isOver) {
             lastId += 1;
             const id = lastId;
-            const sentAtMs = performance.now();
             try {
               await client.execute(`INSERT INTO written VALUES (${id})`);
               acknowledged.add(id);
+              longestMs = Math.max(longestMs, performance.now() - last.atMs);
+              last = { id, atMs: performance.now() };
             } catch (error) {
               // Under way when its holder died: it may be there, or not.
-              if (!(error instanceof TidemarkError && /OUTCOME_UNKNOWN/.test(error.message + error.code)))
+              if (
+                way === 'planned' ||
+                !(error instanceof TidemarkError && /OUTCOME_UNKNOWN/.test(error.message + error.code))
+              )
                 found[way].failed += 1;
             }
-            longestMs = Math.max(longestMs, performance.now() - sentAtMs);
           }
         })();
         await sleep(200);
-        await change(way, own, { ...target, httpOrigin: own.computeUrls[at] as string }, names[at] as string);
+        await change(way, own, holder, names[at] as string);
         // Until it writes again.
         const before = acknowledged.size;
         while (acknowledged.size < before + 3) await sleep(5);
@@ -75,11 +85,19 @@ export const failover: Suite = {
         await writing;
         client.close();
         found[way].pauses.recordMs(longestMs);
+        if (atHolder !== null) {
+          // The question is there when it wakes up. A refusal is no stale answer.
+          const answer = atHolder.execute(NEWEST).catch(() => null);
+          process.kill(own.pid(names[at] as string), 'SIGCONT');
+          const rows = await answer;
+          if (rows !== null && Number(rows[0]?.[0]?.value) < last.id) staleReads += 1;
+          atHolder.close();
+        }
         await untilBothAnswer(own);
       }
     }
     const lost = await missing(own, target, acknowledged);
-    return outcome(found, lost, acknowledged.size);
+    return outcome(found, lost, staleReads, acknowledged.size);
   },
 };
 
@@ -94,7 +112,6 @@ async function change(way: Way, own: OwnCluster, holder: WsTarget, name: string)
   }
   const pid = own.pid(name);
   process.kill(pid, way === 'killed' ? 'SIGKILL' : 'SIGSTOP');
-  if (way === 'frozen') setTimeout(() => process.kill(pid, 'SIGCONT'), FROZEN_MS);
 }
 
 /** Its place among the compute nodes. */
@@ -142,6 +159,7 @@ async function missing(
 function outcome(
   found: Readonly<Record<Way, Found>>,
   lost: number,
+  staleReads: number,
   written: number,
 ): Awaited<ReturnType<Suite['run']>> {
   const { killed, frozen, planned } = found;
@@ -149,7 +167,7 @@ function outcome(
   return {
     tables: [
       {
-        title: 'The longest write of each round, at another compute node',
+        title: 'The longest time between two acknowledged writes of each round, at another compute node',
         head: ['the holder…', 'rounds', 'p50 ms', 'p99 ms', 'failed writes'],
         rows: (Object.keys(WAYS) as Way[]).map((way) => [
           WAYS[way].title,
@@ -192,6 +210,13 @@ function outcome(
         found: planned.failed,
       },
       { name: 'acknowledged writes lost', wanted: 0, is: 'at-most', unit: '', found: lost },
+      {
+        name: 'stale reads at a holder that wakes up',
+        wanted: 0,
+        is: 'at-most',
+        unit: '',
+        found: staleReads,
+      },
     ],
     results: {
       pauses: Object.fromEntries(
@@ -201,6 +226,7 @@ function outcome(
         ]),
       ),
       lost,
+      staleReads,
       written,
     },
   };

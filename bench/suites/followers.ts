@@ -2,24 +2,50 @@
  * What a second compute node shows of a volume that the first one holds: how old its reads are while the
  * volume is written to, and what following it costs the holder.
  *
- * A row counts the commits. Who reads it at the follower knows by the next number, if that was acknowledged
- * already, for how long the read was behind.
+ * Each writer counts its commits in a row of its own. Who reads the rows at the follower knows by the next
+ * numbers, if one of them was acknowledged already, for how long the read was behind.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { median } from '../contest.ts';
+import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
 import { ownCluster } from '../own-cluster.ts';
-import type { Suite } from '../suite.ts';
+import { postgresWay } from '../peers/postgres.ts';
+import { processorTimeMs } from '../process-io.ts';
+import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
+import type { SqlClient, SqlWay } from '../ways/way.ts';
+import { wsWay } from '../ways/ws.ts';
 
 const WRITERS = 16;
+/** While the lag is measured. */
+const COMMITS_PER_SECOND = 1_000;
 const READS_AFTER_WRITES = 200;
-const COUNTED = 'UPDATE beat SET n = n + 1 RETURNING n';
+/** Phases for each round: a few per cent are seen only in many turns. */
+const COST_TURNS = 3;
+const WARM_UP_PHASES = 4;
+const COUNT = 'UPDATE beat SET n = n + 1 WHERE id = ?';
+
+interface Writer {
+  readonly client: SqlClient;
+  /** Of each of its commits. */
+  readonly acknowledgedAtMs: number[];
+}
+
+interface Replicated {
+  readonly name: string;
+  readonly writers: readonly Writer[];
+  readonly reader: SqlClient;
+  readonly lag: Histogram;
+  readonly rates: number[];
+}
 
 export const followers: Suite = {
   name: 'followers',
-  about: 'reads at a second compute node: how old they are, and what they cost the first',
+  about:
+    'reads at a second compute node, beside a standby of PostgreSQL: how old they are, what they cost the first',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,
@@ -27,75 +53,76 @@ export const followers: Suite = {
       {
         isApart: true,
         computeNodes: 2,
+        storageProcesses: DEFAULT_STORAGE_PROCESSES,
       },
     );
-    const [holderUrl, followerUrl] = own.computeUrls as readonly [string, string];
-    const holder: WsTarget = { ...target, httpOrigin: holderUrl };
-    const follower: WsTarget = { ...target, httpOrigin: followerUrl, query: 'tidemark-consistency=snapshot' };
-    const setUp = await WsConnection.open(holder);
-    await setUp.execute('CREATE TABLE beat (n INTEGER NOT NULL)');
-    await setUp.execute('INSERT INTO beat VALUES (0)');
+    const { durationMs } = context.load;
+    const followerUrl = own.computeUrls[1]!;
+    // A follower stays once it is there, so what is compared with it is a volume that never had one. Both are
+    // made here, and so held here.
+    const setUp = new AdminDriver(target);
+    for (const name of ['followed', 'alone']) await setUp.json('POST', '/-/volumes', { name });
     setUp.close();
-
-    const writers = await Promise.all(Array.from({ length: WRITERS }, () => WsConnection.open(holder)));
-    context.closeLater(() => {
-      for (const writer of writers) writer.close();
+    const writers = await writersAt(await wsWay({ ...target, volume: 'followed' }), context);
+    const unfollowed = await writersAt(await wsWay({ ...target, volume: 'alone' }), context);
+    const follower: WsTarget = { ...target, httpOrigin: followerUrl, volume: 'followed' };
+    const nearby = await wsWay({
+      ...follower,
+      volume: 'followed~read',
+      query: 'tidemark-consistency=snapshot',
     });
-    const rounds: { alone: number; followed: number }[] = [];
     const lag = new Histogram();
-    let reads = 0;
+    const systems: Replicated[] = [
+      { name: 'a follower', writers, reader: await nearby.connect(), lag, rates: [] },
+    ];
+    const postgres = context.peers === 'none' ? null : await postgresWay(context);
+    if (postgres !== null) {
+      const [writers, reader] = [await writersAt(postgres, context), await postgres.connectToStandby()];
+      systems.push({ name: 'a standby of PostgreSQL', writers, reader, lag: new Histogram(), rates: [] });
+    }
+    for (const { reader } of systems) context.closeLater(() => reader.close());
+
+    context.say('warming up…');
+    for (const each of [writers, unfollowed]) await write(each, WARM_UP_PHASES * durationMs);
+    for (const system of systems)
+      await readBehind({ ...system, lag: new Histogram(), rates: [] }, 2 * durationMs);
+    const costOf = async (those: readonly Writer[]) => {
+      const usedMs = (): number => processorTimeMs([own.pid('compute')]) ?? Number.NaN;
+      const beforeMs = usedMs();
+      const { commits, perSecond } = await write(those, durationMs);
+      return { perSecond, holderMicros: (1_000 * (usedMs() - beforeMs)) / commits };
+    };
+    const rounds: Record<'alone' | 'followed', Awaited<ReturnType<typeof costOf>>>[] = [];
     for (let round = 0; round < context.load.rounds; round += 1) {
       context.say(`round ${round + 1} of ${context.load.rounds}…`);
-      const alone = await write(writers, context.load.durationMs, []);
-      const reader = await WsConnection.open(follower);
-      // The first reads are forwarded, until the follower is there.
-      for (let i = 0; i < 20; i += 1) {
-        await reader.execute('SELECT n FROM beat');
-        await sleep(20);
+      for (let turn = 0; turn < COST_TURNS; turn += 1) {
+        rounds.push({ alone: await costOf(unfollowed), followed: await costOf(writers) });
       }
-      const acknowledgedAtMs: number[] = [];
-      const writing = write(writers, context.load.durationMs, acknowledgedAtMs);
-      let isOver = false;
-      void writing.finally(() => {
-        isOver = true;
-      });
-      while (!isOver) {
-        const sentAtMs = performance.now();
-        const n = Number((await reader.execute('SELECT n FROM beat'))[0]?.[0]?.value);
-        const nextAtMs = acknowledgedAtMs[n + 1];
-        lag.recordMs(nextAtMs === undefined ? 0 : Math.max(0, sentAtMs - nextAtMs));
-        reads += 1;
-        await sleep(1);
-      }
-      rounds.push({ alone, followed: await writing });
-      reader.close();
+      for (const system of systems) await readBehind(system, durationMs);
     }
     context.say('reads after a write…');
-    const { afterWrite, again } = await readAfterWrites(writers[0]!, { ...target, httpOrigin: followerUrl });
-    const kept = median(rounds.map(({ alone, followed }) => followed / alone));
-    const perSecond = median(rounds.map(({ followed }) => followed));
+    const { afterWrite, again } = await readAfterWrites(writers[0]!.client, follower);
+    const kept = median(rounds.map(({ alone, followed }) => followed.perSecond / alone.perSecond));
     return {
       tables: [
         {
-          title: 'Reads at a follower',
-          head: ['commits/s meanwhile', 'reads', 'behind, p50 ms', 'p99 ms', 'longest ms'],
-          rows: [
-            [
-              perSecond.toFixed(0),
-              String(reads),
-              lag.percentileMs(0.5).toFixed(1),
-              lag.percentileMs(0.99).toFixed(1),
-              lag.maxMs.toFixed(1),
-            ],
-          ],
+          title: 'How far reads are behind what was acknowledged',
+          head: ['', 'commits/s meanwhile', 'reads', 'p50 ms', 'p99 ms', 'longest ms'],
+          rows: systems.map(({ name, rates, lag }) => [
+            name,
+            median(rates).toFixed(0),
+            String(lag.count),
+            ...figuresOf(lag),
+            lag.maxMs.toFixed(1),
+          ]),
         },
         {
-          title: 'Commits of the holder, with and without a follower that reads',
-          head: ['alone, 1/s', 'followed, 1/s', 'to each other'],
-          rows: rounds.map(({ alone, followed }) => [
-            alone.toFixed(0),
-            followed.toFixed(0),
-            `${(ratio(followed, alone) ?? 0).toFixed(2)} ×`,
+          title: 'Commits at full load, with and without a follower that takes the feed',
+          head: ['', 'commits/s', 'processor time of the holder for each, µs'],
+          rows: (['alone', 'followed'] as const).map((how) => [
+            how,
+            median(rounds.map((round) => round[how].perSecond)).toFixed(0),
+            median(rounds.map((round) => round[how].holderMicros)).toFixed(0),
           ]),
           note: 'Both compute nodes, the clients and all storage nodes share this machine.',
         },
@@ -138,21 +165,29 @@ export const followers: Suite = {
           found: ratio(afterWrite.percentileMs(0.5), again.percentileMs(0.5)),
         },
       ],
-      results: { rounds, lag: { p50: lag.percentileMs(0.5), p99: lag.percentileMs(0.99), reads } },
+      results: {
+        rounds,
+        lags: systems.map(({ name, lag }) => ({
+          name,
+          p50: lag.percentileMs(0.5),
+          p99: lag.percentileMs(0.99),
+          reads: lag.count,
+        })),
+      },
     };
   },
 };
 
 /** The write ends what the follower had kept of the page; the second read finds it kept again. */
 async function readAfterWrites(
-  writer: WsConnection,
+  writer: SqlClient,
   follower: WsTarget,
 ): Promise<{ readonly afterWrite: Histogram; readonly again: Histogram }> {
   const reader = await WsConnection.open(follower);
   const afterWrite = new Histogram();
   const again = new Histogram();
   for (let i = 0; i < READS_AFTER_WRITES; i += 1) {
-    await writer.execute(COUNTED);
+    await writer.run(COUNT, [0]);
     for (const found of [afterWrite, again]) {
       const sentAtMs = performance.now();
       await reader.execute('SELECT n FROM beat');
@@ -163,24 +198,55 @@ async function readAfterWrites(
   return { afterWrite, again };
 }
 
-/** Commits per second. */
+async function writersAt(way: SqlWay, context: SuiteContext): Promise<readonly Writer[]> {
+  const writers: Writer[] = [];
+  for (let id = 0; id < WRITERS; id += 1) {
+    const client = await way.connect();
+    context.closeLater(() => client.close());
+    if (id === 0) await client.run('CREATE TABLE beat (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)', []);
+    await client.run('INSERT INTO beat VALUES (?, 0)', [id]);
+    writers.push({ client, acknowledgedAtMs: [] });
+  }
+  return writers;
+}
+
+/** One phase of reads beside paced commits. */
+async function readBehind({ writers, reader, lag, rates }: Replicated, durationMs: number): Promise<void> {
+  const read = async (untilMs: number): Promise<void> => {
+    while (performance.now() < untilMs) {
+      const sentAtMs = performance.now();
+      const rows = await reader.query('SELECT id, n FROM beat', []);
+      const missedAtMs = rows.map(([id, n]) => writers[Number(id)]?.acknowledgedAtMs[Number(n)] ?? sentAtMs);
+      lag.recordMs(sentAtMs - Math.min(sentAtMs, ...missedAtMs));
+      await sleep(1);
+    }
+  };
+  const [{ perSecond }] = await Promise.all([
+    write(writers, durationMs, COMMITS_PER_SECOND),
+    read(performance.now() + durationMs),
+  ]);
+  rates.push(perSecond);
+}
+
 async function write(
-  writers: readonly WsConnection[],
+  writers: readonly Writer[],
   durationMs: number,
-  acknowledgedAtMs: number[],
-): Promise<number> {
+  maxPerSecond = Number.POSITIVE_INFINITY,
+): Promise<{ readonly commits: number; readonly perSecond: number }> {
   const startMs = performance.now();
   let commits = 0;
   await Promise.all(
-    writers.map(async (writer) => {
+    writers.map(async ({ client, acknowledgedAtMs }, id) => {
       while (performance.now() - startMs < durationMs) {
-        const [row] = await writer.execute(COUNTED);
-        acknowledgedAtMs[Number(row?.[0]?.value)] = performance.now();
+        const earlyMs = startMs + (1_000 * commits) / maxPerSecond - performance.now();
         commits += 1;
+        if (earlyMs > 0) await sleep(earlyMs);
+        await client.run(COUNT, [id]);
+        acknowledgedAtMs.push(performance.now());
       }
     }),
   );
-  return (1_000 * commits) / (performance.now() - startMs);
+  return { commits, perSecond: (1_000 * commits) / (performance.now() - startMs) };
 }
 
 function figuresOf(found: Histogram): readonly string[] {

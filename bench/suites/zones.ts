@@ -1,13 +1,15 @@
 /**
  * A local cluster as `tidemark up` and `open({ directory })` start it, where the two nodes of a zone share a
- * process: one-row updates and write-only transactions beside PostgreSQL. Other suites give each node a
- * process, as peers have one for each of their members.
+ * process: one-row updates and write-only transactions beside PostgreSQL, and its memory afterwards. Other
+ * suites give each node a process, as peers have one for each of their members.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
+import { MIB } from '../../src/base/limits.ts';
 import { type Contender, contest, findStanding, type Standing, standingsTable, warmUp } from '../contest.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { openSqlPeers } from '../peers/open.ts';
-import type { Suite, SuiteOutcome } from '../suite.ts';
+import { processMemoryBytes, untilAtRest } from '../process-io.ts';
+import type { OwnCluster, Suite, SuiteOutcome } from '../suite.ts';
 import { ratio } from '../target.ts';
 import { inProcessWay } from '../ways/in-process.ts';
 import type { SqlWay } from '../ways/way.ts';
@@ -51,9 +53,42 @@ export const zones: Suite = {
     ];
     await warmUp(writing[0]!, WRITERS, context);
     const transactions = await contest({ contenders: writing, clients: [WRITERS], load, say });
-    return compared(commits, transactions);
+    context.found(compared(commits, transactions));
+    say('coming to rest…');
+    await untilAtRest(own.storagePids);
+    return memoryOf(own);
   },
 };
+
+function memoryOf(own: OwnCluster): SuiteOutcome {
+  const mibOf = (pids: readonly number[]): number | null => {
+    const bytes = pids.reduce((sum, pid) => sum + (processMemoryBytes(pid) ?? Number.NaN), 0);
+    return Number.isNaN(bytes) ? null : bytes / MIB;
+  };
+  const [storageMib, computeMib] = [mibOf(own.storagePids), mibOf([own.pid('compute')])];
+  return {
+    tables: [
+      {
+        title: 'Resident memory at rest, after that load',
+        head: ['', 'MiB'],
+        rows: [
+          [`${own.storagePids.length} storage processes`, storageMib?.toFixed(0) ?? '?'],
+          ['compute node', computeMib?.toFixed(0) ?? '?'],
+        ],
+      },
+    ],
+    targets: [
+      {
+        name: 'a process for each zone: memory of the storage processes at rest after load',
+        wanted: 500,
+        is: 'at-most',
+        unit: 'MiB',
+        found: storageMib,
+      },
+    ],
+    results: { storageMib, computeMib },
+  };
+}
 
 function compared(commits: readonly Standing[], transactions: readonly Standing[]): SuiteOutcome {
   const at = (name: string, clients: number) => findStanding(commits, name, clients);

@@ -1,0 +1,67 @@
+/** How long somebody waits who types `npm start`: until its shell has answered a first statement. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { median } from '../contest.ts';
+import type { Suite } from '../suite.ts';
+
+/** As seen from dist/bench/suites. */
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const QUESTION = "SELECT 'it ' || 'answers';\n";
+const ANSWER = 'it answers';
+
+export const start: Suite = {
+  name: 'start',
+  about: 'from `npm start` to the first answer of its shell',
+  run: async (context) => {
+    // An installed package has no build to look after.
+    const [name, command] = existsSync(join(ROOT, 'scripts/compile.mjs'))
+      ? ['npm start', ['npm', 'start', '--']]
+      : ['tidemark up --sql', [process.execPath, 'dist/cli/main.js', 'up', '--sql']];
+    const startsMs: number[] = [];
+    for (let i = 0; i <= context.load.rounds; i += 1) {
+      context.say(`start ${i + 1} of ${context.load.rounds + 1}…`);
+      startsMs.push(await firstAnswerMs([...command, '--port=0', `--data=${join(context.scratch, 'data')}`]));
+    }
+    const [first, later] = [startsMs[0]! / 1_000, median(startsMs.slice(1)) / 1_000];
+    return {
+      tables: [
+        {
+          title: 'Seconds to the first answer',
+          head: ['', 'in a new directory', 'later starts'],
+          rows: [[name, first.toFixed(2), later.toFixed(2)]],
+        },
+      ],
+      targets: [
+        {
+          name: `${name} to a first answer, second start`,
+          wanted: 3,
+          is: 'at-most',
+          unit: 's',
+          found: later,
+        },
+      ],
+      results: { startsMs },
+    };
+  },
+};
+
+/** Resolves when the command has ended, which it does with its input. */
+async function firstAnswerMs([program, ...args]: readonly string[]): Promise<number> {
+  const startMs = performance.now();
+  const child = spawn(program!, args, { cwd: ROOT });
+  let said = '';
+  let tookMs: number | null = null;
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', (chunk: Buffer) => {
+      said += chunk.toString();
+      if (said.includes(ANSWER)) tookMs ??= performance.now() - startMs;
+    });
+  }
+  child.stdin.end(QUESTION);
+  await once(child, 'close');
+  if (tookMs === null) throw new Error(`${program} ended without an answer: ${said}`);
+  return tookMs;
+}
