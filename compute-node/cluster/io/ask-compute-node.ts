@@ -6,7 +6,7 @@ import type { VolumeHolder } from './holder.ts';
 import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** Whom the request is meant for, percent-encoded. */
-const MEANT_HEADER = 'tidemark-compute-id';
+export const MEANT_HEADER = 'tidemark-compute-id';
 
 /**
  * How a question shows that it comes from a compute node of the same cluster.

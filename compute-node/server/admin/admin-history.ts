@@ -1,8 +1,11 @@
 /** The part of the administration interface that shows a volume's past: its timeline, and its commits one by one. */
+import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parseMoment } from '../../../src/timeline/moment.ts';
+import { MEANT_HEADER } from '../../cluster/io/ask-compute-node.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits } from '../../volumes/timelines/history.ts';
+import type { ToldMoment } from '../../volumes/timelines/holder-access.ts';
 import { bad } from './admin-http.ts';
 
 const DEFAULT_COMMITS = 50;
@@ -22,6 +25,21 @@ export function readCommits(
     before: before === null ? null : toLsn(before),
     limit,
   });
+}
+
+export async function readMoment(
+  { timelines }: Pick<ComputeNode, 'timelines'>,
+  volume: string,
+  search: URLSearchParams,
+  { headers }: Pick<IncomingMessage, 'headers'>,
+): Promise<ToldMoment> {
+  const at = search.get('at');
+  const moment = at === null ? null : parseMoment(at);
+  // Another compute node wants the holder's own word; asking on for it could go in circles.
+  if (headers[MEANT_HEADER] !== undefined || search.has('ago-from'))
+    return timelines.resolveHeld(volume, moment, search.get('ago-from') === 'second' ? 'second' : 'instant');
+  const { point, committedAtMicros, requiredScls } = await timelines.resolve(volume, moment);
+  return { ...point, committedAtMicros, requiredScls };
 }
 
 function numberIn(search: URLSearchParams, name: string): number | null {

@@ -21,7 +21,7 @@
  *   POST /-/volumes/NAME/members       {pg, members} proposes six, {pg, revert: true} takes that back, {registers: […]} moves its registers
  *   GET  /-/volumes/NAME/timeline      {runs, clones}: the stretches in which it was written, and what goes on from them
  *   GET  /-/volumes/NAME/commits       {commits: [{lsn, committedAtMicros}], more}, the newest first; ?before=LSN&limit=N&at=WHEN
- *   GET  /-/volumes/NAME/moment?at=WHEN   {volume, run, lsn, …}: the read point, of a volume open here; asked by other compute nodes
+ *   GET  /-/volumes/NAME/moment?at=WHEN   {volume, run, lsn, …}: the read point; for other compute nodes only of a volume open here
  *   POST /-/volumes/NAME/settings      {}: they have changed; told by other compute nodes
  *   and what is about timelines (admin-timelines.ts)
  *   GET  /-/level                      {level, highest, possible, hindrances}: what the cluster's processes understand of each other
@@ -40,7 +40,6 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { roleAt } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { parseMoment } from '../../../src/timeline/moment.ts';
 import { type AdminExchange, atHolder, type PassOn } from './admin-at-holder.ts';
 import { readCall } from './admin-call.ts';
 import { requireRoles, rightsOf } from './admin-access.ts';
@@ -48,7 +47,7 @@ import { bringRowsBack, mergeVolumes, tellDiff } from './admin-diff.ts';
 import { type AccessClient, ANYBODY } from '../access/caller.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { exportDatabase, importDatabase } from './admin-files.ts';
-import { readCommits } from './admin-history.ts';
+import { readCommits, readMoment } from './admin-history.ts';
 import { bad, flagField, readJson, sendJson, textField } from './admin-http.ts';
 import { readInsights } from './admin-insights.ts';
 import { addNode, changeMembers, drainNode, readMembers, replaceNode, scrub } from './admin-nodes.ts';
@@ -150,13 +149,8 @@ async function answer(
       return sendJson(response, 200, await node.timelines.timeline(name));
     case 'GET volumes/NAME/commits':
       return sendJson(response, 200, await readCommits(node, name, search));
-    case 'GET volumes/NAME/moment': {
-      const at = search.get('at');
-      const moment = at === null ? null : parseMoment(at);
-      const agoFrom = search.get('ago-from') === 'second' ? 'second' : 'instant';
-      const held = await node.timelines.resolveHeld(name, moment, agoFrom);
-      return sendJson(response, 200, held);
-    }
+    case 'GET volumes/NAME/moment':
+      return sendJson(response, 200, await readMoment(node, name, search, request));
     case 'POST volumes/NAME/settings':
       await node.timelines.followSettings(name);
       return sendJson(response, 200, {});
