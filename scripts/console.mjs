@@ -8,7 +8,7 @@ import { dirname, join, relative, sep } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 
 /** What the page is made of, in the project: whether it must be built again is told by these. */
-export const CONSOLE_SOURCES = ['console', 'cli/shell/splitter.ts'];
+export const CONSOLE_SOURCES = ['console', 'cli/shell/splitter.ts', 'src/access/roles.ts'];
 
 /** What it is bundled with. */
 const PACKAGES = ['vite', 'preact', '@codemirror/view'];

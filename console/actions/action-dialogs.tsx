@@ -1,15 +1,18 @@
 /** What can be done with a volume: one question each, with the command that does the same. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
-import { quoted } from '../design/command.tsx';
+import { Command, quoted } from '../design/command.tsx';
 import { ActionDialog, Dialog } from '../design/dialog.tsx';
 import { useAnswer } from '../state/answer.ts';
-import { action, closeAction, openAction, type VolumeAction } from '../state/actions.ts';
-import { refreshVolumes } from '../state/cluster.ts';
+import { action, closeAction, openAction, type Action } from '../state/actions.ts';
+import { refreshVolumes, volumes } from '../state/cluster.ts';
 import { tell } from '../state/notices.ts';
 import { go, place } from '../state/place.ts';
+import { readAgain } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
 import { ChangesView } from './changes-view.tsx';
+import { MergeDialog } from './merge-dialog.tsx';
+import { NodeDialog } from './node-dialogs.tsx';
 
 export function ActionDialogs() {
   const wanted = useStore(action);
@@ -29,16 +32,28 @@ export function ActionDialogs() {
       return <DropVolume {...wanted} />;
     case 'restore':
       return <RestoreBackup {...wanted} />;
+    case 'drop-snapshot':
+      return <DropSnapshot {...wanted} />;
+    case 'merge':
+      return <MergeDialog from={wanted.from} onClose={closeAction} />;
+    case 'failover':
+      return <FailOver {...wanted} />;
+    case 'add-node':
+    case 'scrub':
+    case 'drain':
+    case 'replace':
+      return <NodeDialog question={wanted} onClose={closeAction} />;
     case 'changes':
       return (
         <Dialog title={wanted.title} isWide onClose={closeAction}>
           <ChangesView from={wanted.from} to={wanted.to} />
+          <Command text={`tidemark diff ${quoted(wanted.from)} ${quoted(wanted.to)}`} />
         </Dialog>
       );
   }
 }
 
-type Of<K extends VolumeAction['kind']> = Extract<VolumeAction, { readonly kind: K }>;
+type Of<K extends Action['kind']> = Extract<Action, { readonly kind: K }>;
 
 const NAME = /^[a-z0-9][a-z0-9-]{0,62}$/;
 
@@ -126,6 +141,7 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
       onClose={closeAction}
       act={async () => {
         await admin.createSnapshot(volume, name, at);
+        readAgain();
         tell(`${volume}@${name} is kept until it is dropped`);
       }}
     >
@@ -138,20 +154,73 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
   );
 }
 
-function Backtrack({ volume, to }: Of<'backtrack'>) {
+function DropSnapshot({ volume, name }: Of<'drop-snapshot'>) {
   return (
     <ActionDialog
-      title={`Take ${volume} back`}
-      verb="Take back"
+      title={`Drop the snapshot ${name}`}
+      verb="Drop"
+      isDangerous
+      nameToType={name}
+      command={`tidemark snapshot drop ${volume} ${quoted(name)}`}
+      onClose={closeAction}
+      act={async () => {
+        await admin.dropSnapshot(volume, name);
+        readAgain();
+      }}
+    >
+      <p>Its moment is then kept only as long as it lies within the window of {volume}.</p>
+    </ActionDialog>
+  );
+}
+
+function FailOver({ volume, to }: Of<'failover'>) {
+  return (
+    <ActionDialog
+      title={`Move ${volume} to ${to}`}
+      verb="Move"
+      command={`tidemark failover ${volume} --to ${quoted(to)}`}
+      onClose={closeAction}
+      act={async () => {
+        await admin.failOver(volume, to);
+        readAgain();
+      }}
+    >
+      <p>
+        {to} becomes the compute node that writes {volume}. Clients notice a pause.
+      </p>
+    </ActionDialog>
+  );
+}
+
+function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
+  const way = isForward ? 'forward' : 'back';
+  return (
+    <ActionDialog
+      title={`Take ${volume} ${way}`}
+      verb={`Take ${way}`}
       isDangerous
       nameToType={volume}
       command={`tidemark backtrack ${volume} --to ${quoted(to)}`}
       onClose={closeAction}
       act={async () => {
         const { undo } = await admin.backtrack(volume, to);
+        readAgain();
         go({ ...place.value, moment: null });
         tell(`${volume} is as it was at ${to}`, [
-          { label: 'Go forward again', run: () => openAction({ kind: 'backtrack', volume, to: undo }) },
+          {
+            label: 'What changed',
+            run: () =>
+              openAction({
+                kind: 'changes',
+                from: `${volume}@${undo}`,
+                to: `${volume}@${to}`,
+                title: 'What changed',
+              }),
+          },
+          {
+            label: 'Undo',
+            run: () => openAction({ kind: 'backtrack', volume, to: undo, isForward: !isForward }),
+          },
         ]);
       }}
     >
@@ -159,7 +228,7 @@ function Backtrack({ volume, to }: Of<'backtrack'>) {
         <b>{volume}</b> goes on from <b>{to}</b>, in place. What came after is seen by nobody any more,
         statements that run now are ended, and open transactions are rolled back.
       </p>
-      <p class="soft">Nothing is erased: within the window you can go forward again.</p>
+      <p class="soft">Nothing is erased: within the window you can return to what it shows now.</p>
     </ActionDialog>
   );
 }
@@ -171,7 +240,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
   const window = useAnswer(() => admin.window(volume), [volume]);
   const now = window.value === null ? null : window.value.windowMs / HOUR_MS;
   const [typed, setTyped] = useState<string | null>(null);
-  const hours = typed === null ? now : Number(typed);
+  const hours = typed === null ? now : typed === '' ? null : Number(typed);
   const isShorter = now !== null && hours !== null && hours < now;
   return (
     <ActionDialog
@@ -184,6 +253,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
       onClose={closeAction}
       act={async () => {
         await admin.setWindow(volume, Math.round((hours ?? 0) * HOUR_MS));
+        readAgain();
         tell(`${volume} can be read back ${hours} hours from now on`);
       }}
     >
@@ -192,6 +262,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
         Hours
         <input
           class="field"
+          autofocus
           type="number"
           min={0}
           max={MAX_HOURS}
@@ -215,10 +286,12 @@ function DropVolume({ volume }: Of<'drop'>) {
       command={`tidemark drop ${volume} --force`}
       onClose={closeAction}
       act={async () => {
+        const parent = volumes.value?.all.find(({ name }) => name === volume)?.parent?.name;
         await admin.dropVolume(volume);
         await refreshVolumes();
         tell(`${volume} is dropped`);
-        if (place.value.volume === volume) go({ volume: 'main', moment: null, screen: 'data' });
+        if (place.value.volume === volume)
+          go({ volume: parent ?? volumes.value?.all[0]?.name ?? 'main', moment: null, screen: 'data' });
       }}
     >
       <p>

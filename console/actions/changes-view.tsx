@@ -1,9 +1,12 @@
 /** What two moments differ in: tables, and of each the rows that were put in, changed or deleted. */
 import { admin, type ToldDiffEvent } from '../api/admin.ts';
 import { Trouble } from '../design/trouble.tsx';
+import { NO_PAST } from '../frame/gate.tsx';
 import type { Cell } from '../grid/cell.ts';
 import { CellView } from '../grid/cell-view.tsx';
 import { useAnswer } from '../state/answer.ts';
+import { hasQuorum } from '../state/cluster.ts';
+import { useStore } from '../state/store.ts';
 import './changes.css';
 
 type RowChange = Extract<ToldDiffEvent, { kind: 'insert' | 'update' | 'delete' }>;
@@ -39,6 +42,8 @@ export function nameOfChange({ table, key }: RowChange): string {
 
 export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
   const changes = useAnswer((signal) => readChanges(from, to, signal), [from, to]);
+  const isPastOff = !useStore(hasQuorum);
+  if (isPastOff && changes.value === null) return <p>{NO_PAST}</p>;
   if (changes.error !== null) return <Trouble error={changes.error} again={changes.again} />;
   if (changes.value === null) return <p class="waiting">Comparing…</p>;
   const { schema, tables } = changes.value;
@@ -56,7 +61,10 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
       {tables.map((table) => (
         <section key={table.name}>
           <h3>
-            {table.name} <span class="soft number">{table.count.toLocaleString('en')}</span>
+            {table.name}{' '}
+            <span class="soft number">
+              {table.count.toLocaleString('en')} {table.count === 1 ? 'row' : 'rows'}
+            </span>
           </h3>
           <div class="changed-rows">
             <table>

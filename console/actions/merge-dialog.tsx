@@ -5,6 +5,7 @@ import { Command, quoted } from '../design/command.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { Trouble } from '../design/trouble.tsx';
 import { volumes } from '../state/cluster.ts';
+import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
 import { tellCommit } from './committed.ts';
 
@@ -24,8 +25,9 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
   const own = from.replace(/@.*/, '');
   const known = useStore(volumes)?.all ?? [];
   const parent = known.find(({ name }) => name === own)?.parent?.name;
-  const others = known.map(({ name }) => name).filter((name) => name !== own);
-  const [into, setInto] = useState(parent ?? others[0] ?? '');
+  const rights = useRights();
+  const others = known.map(({ name }) => name).filter((name) => name !== own && rights.has('branch', name));
+  const [into, setInto] = useState(others.find((name) => name === parent) ?? others[0] ?? '');
   const [policy, setPolicy] = useState<keyof typeof POLICIES>('abort');
   const [tried, setTried] = useState<ToldMerge | null>(null);
   const [error, setError] = useState<unknown>(null);

@@ -1,24 +1,41 @@
 /** Questions about storage nodes, with the commands that do the same. */
 import { useState } from 'preact/hooks';
-import { admin, type NodeSummary } from '../../api/admin.ts';
-import { ActionDialog } from '../../design/dialog.tsx';
-import { tell } from '../../state/notices.ts';
-import { drain, replace } from './node-work.ts';
-
-export type NodeQuestion =
-  | { readonly kind: 'add' }
-  | { readonly kind: 'drain' | 'replace'; readonly nodeId: string };
+import { admin } from '../api/admin.ts';
+import { ActionDialog } from '../design/dialog.tsx';
+import { Trouble } from '../design/trouble.tsx';
+import type { NodeQuestion } from '../state/actions.ts';
+import { useAnswer } from '../state/answer.ts';
+import { tell } from '../state/notices.ts';
+import { readAgain } from '../state/revision.ts';
+import { drain, replace, scrub } from './node-work.ts';
 
 interface NodeDialogProps {
   readonly question: NodeQuestion;
-  readonly nodes: readonly NodeSummary[];
   readonly onClose: () => void;
 }
 
-export function NodeDialog({ question, nodes, onClose }: NodeDialogProps) {
-  if (question.kind === 'add') return <AddNode onClose={onClose} />;
+export function NodeDialog({ question, onClose }: NodeDialogProps) {
+  if (question.kind === 'add-node') return <AddNode onClose={onClose} />;
+  if (question.kind === 'scrub') return <Scrub onClose={onClose} />;
   if (question.kind === 'drain') return <DrainNode nodeId={question.nodeId} onClose={onClose} />;
-  return <ReplaceNode nodeId={question.nodeId} nodes={nodes} onClose={onClose} />;
+  return <ReplaceNode nodeId={question.nodeId} onClose={onClose} />;
+}
+
+function Scrub({ onClose }: { readonly onClose: () => void }) {
+  return (
+    <ActionDialog
+      title="Check all data"
+      verb="Check"
+      command="tidemark scrub"
+      onClose={onClose}
+      act={async () => scrub()}
+    >
+      <p>
+        Every storage node compares what it keeps with its checksums and with the other copies, and repairs
+        what is damaged. Reads and writes go on.
+      </p>
+    </ActionDialog>
+  );
 }
 
 function AddNode({ onClose }: { readonly onClose: () => void }) {
@@ -32,6 +49,7 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       onClose={onClose}
       act={async () => {
         await admin.addNode(node);
+        readAgain();
         tell(`${node.replace(/=.*/, '')} is one of the cluster's storage nodes`);
       }}
     >
@@ -72,14 +90,18 @@ function DrainNode({ nodeId, onClose }: { readonly nodeId: string; readonly onCl
 
 interface ReplaceNodeProps {
   readonly nodeId: string;
-  readonly nodes: readonly NodeSummary[];
   readonly onClose: () => void;
 }
 
-function ReplaceNode({ nodeId, nodes, onClose }: ReplaceNodeProps) {
+function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
+  const listed = useAnswer(() => admin.nodes(), []);
+  const nodes = listed.value ?? [];
   const az = nodes.find((node) => node.nodeId === nodeId)?.az;
-  const takers = nodes.filter((node) => node.az === az && node.nodeId !== nodeId && !node.draining);
-  const [by, setBy] = useState(takers[0]?.nodeId ?? '');
+  const takers = nodes
+    .filter((node) => node.az === az && node.nodeId !== nodeId && node.reachable && !node.draining)
+    .sort((a, b) => (a.segments ?? 0) - (b.segments ?? 0));
+  const [chosen, setBy] = useState<string | null>(null);
+  const by = chosen ?? takers[0]?.nodeId ?? '';
   return (
     <ActionDialog
       title={`Replace ${nodeId}`}
@@ -90,9 +112,10 @@ function ReplaceNode({ nodeId, nodes, onClose }: ReplaceNodeProps) {
       act={async () => replace(nodeId, by)}
     >
       <p class="soft">
-        Another node of zone {az} takes all that {nodeId} keeps, whether it still answers or not.
+        Another node of its zone takes all that {nodeId} keeps, whether it still answers or not.
       </p>
-      {takers.length === 0 ? (
+      {listed.error !== null && <Trouble error={listed.error} again={listed.again} />}
+      {listed.value === null ? null : takers.length === 0 ? (
         <p>Zone {az} has no other node that could take it. Add one first.</p>
       ) : (
         <label class="labelled">

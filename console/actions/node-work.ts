@@ -1,6 +1,6 @@
 /** Storage nodes that are emptied, replaced or checked, and how that ended, in words. */
-import { admin, type OperationProgress, type ScrubProgress } from '../../api/admin.ts';
-import { watch } from '../../state/work.ts';
+import { admin, type OperationProgress, type ScrubProgress } from '../api/admin.ts';
+import { watch } from '../state/work.ts';
 
 export function drain(nodeId: string): void {
   void watch(`Emptying ${nodeId}`, admin.drain(nodeId), moved);

@@ -1,12 +1,12 @@
-/**
- * The administration of the compute node. What older ones do not have rejects with an `ApiError` that says
- * `isNotBuilt`.
- */
+/** The administration of the compute node. */
+import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { OperationStatus } from '../../compute-node/operations/under-way.ts';
 import type { Pulse } from '../../compute-node/pulse.ts';
+import type { ToldRights } from '../../compute-node/server/admin/admin-access.ts';
 import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
+import type { Topology, TopologyNode } from '../../compute-node/topology.ts';
 import type { RestOfTable } from '../../compute-node/volumes/diff/first-rows.ts';
 import type { ToldDiffEvent } from '../../compute-node/volumes/diff/told.ts';
 import type {
@@ -23,27 +23,23 @@ export type {
   Backtracked,
   ClusterReport,
   HistoryWindow,
+  InsightsReport,
   NodeSummary,
   OperationProgress,
   OperationStatus,
   Pulse,
   ScrubProgress,
   Snapshot,
+  StatementReport,
   Timeline,
   ToldDiffEvent,
   ToldMerge,
   ToldRestore,
+  TopologyNode,
   VolumeNode,
 };
 
 export type PulseNode = Pulse['nodes'][number];
-
-export interface Me {
-  readonly role: string;
-  readonly volumes: readonly string[] | null;
-  readonly canWrite: boolean;
-  readonly canAdminister: boolean;
-}
 
 export type Commit = Commits['commits'][number];
 
@@ -52,50 +48,22 @@ export interface SettledMoment {
   readonly committedAtMicros: number | null;
 }
 
-/** What statements did in a stretch of time. */
-export interface Insights {
-  /** Statements at work on average, by what they waited for. */
-  readonly load: readonly LoadPoint[];
-  readonly statements: readonly StatementPattern[];
-  readonly metrics: readonly {
-    readonly at: number;
-    readonly commits: number;
-    readonly ackMs: number | null;
-    readonly cacheHits: number | null;
-  }[];
-}
-
-export interface LoadPoint {
-  /** Milliseconds of the Unix epoch. */
-  readonly at: number;
-  readonly cpu: number;
-  readonly storage: number;
-  readonly lock: number;
-  readonly quorum: number;
-}
-
-export interface StatementPattern {
-  readonly sql: string;
-  readonly calls: number;
-  readonly totalMs: number;
-  readonly p95Ms: number;
-  readonly rowsRead: number;
-  readonly rowsReturned: number;
-}
+export type LoadPoint = InsightsReport['load'][number];
 
 const SOON_MS = 15_000;
 
 const volumePath = (name: string): string => `-/volumes/${encodeURIComponent(name)}`;
 
 export const admin = {
-  me: () => askJson<Me>('-/me', { timeoutMs: SOON_MS }),
+  me: () => askJson<ToldRights>('-/me', { timeoutMs: SOON_MS }),
   status: () => askJson<ClusterReport>('-/status', { timeoutMs: 30_000 }),
   pulse: (volume: string) =>
     askJson<Pulse>(`-/pulse?volume=${encodeURIComponent(volume)}`, { timeoutMs: SOON_MS }),
   tree: async () =>
     (await askJson<{ volumes: readonly VolumeNode[] }>('-/tree', { timeoutMs: SOON_MS })).volumes,
-  volumes: async () =>
-    (await askJson<{ volumes: readonly { name: string }[] }>('-/volumes', { timeoutMs: SOON_MS })).volumes,
+  topology: async () => (await askJson<Topology>('-/topology', { timeoutMs: SOON_MS })).nodes,
+  statements: async () =>
+    (await askJson<Pick<ClusterReport, 'statements'>>('-/statements', { timeoutMs: SOON_MS })).statements,
   nodes: async () => (await askJson<{ nodes: readonly NodeSummary[] }>('-/nodes')).nodes,
   operations: async () =>
     (await askJson<{ operations: readonly OperationStatus[] }>('-/operations', { timeoutMs: SOON_MS }))
@@ -152,11 +120,13 @@ export const admin = {
     askLines<Record<string, unknown>>('-/restores', { method: 'POST', body: { volume, at, name } }),
 
   insights: (volume: string, fromMs: number, toMs: number) =>
-    askJson<Insights>(
+    askJson<InsightsReport>(
       `-/insights?volume=${encodeURIComponent(volume)}&from=${Math.round(fromMs)}&to=${Math.round(toMs)}`,
       { timeoutMs: SOON_MS },
     ),
 
+  failOver: (volume: string, to: string) =>
+    askJson(`${volumePath(volume)}/failover`, { method: 'POST', body: { to } }),
   addNode: (node: string) => askJson('-/nodes', { method: 'POST', body: { node } }),
   drain: (node: string, cancel = false) =>
     askLines<OperationProgress>(`-/nodes/${encodeURIComponent(node)}/drain`, {

@@ -4,12 +4,15 @@
  */
 
 /** The page stands at `…/-/`, wherever a proxy has put it. */
-const root = (): string => location.pathname.replace(/-\/.*$/, '');
+export const root = (): string => location.pathname.replace(/-\/.*$/, '');
 
 let token: string | null = null;
+let onRefused: ((error: ApiError) => void) | null = null;
 
-export function showToken(given: string | null): void {
+/** `whenRefused` is called when a request with this token is not let in: it is wrong, or has expired. */
+export function showToken(given: string | null, whenRefused: (error: ApiError) => void): void {
   token = given;
+  onRefused = whenRefused;
 }
 
 export class ApiError extends Error {
@@ -28,12 +31,10 @@ export class ApiError extends Error {
     this.nextStep = nextStep;
     this.offset = body.offset ?? null;
   }
-
-  /** An older compute node, which does not know the question. */
-  get isNotBuilt(): boolean {
-    return this.status === 404 || /^there is no (?:GET|POST|PUT|DELETE) /.test(this.message);
-  }
 }
+
+/** Nothing came from the compute node itself. */
+class NoAnswer extends ApiError {}
 
 export interface ErrorBody {
   readonly message?: string;
@@ -60,6 +61,7 @@ export async function ask(path: string, question: Question = {}): Promise<Respon
   const headers: Record<string, string> = { accept: 'application/json' };
   if (token !== null) headers.authorization = `Bearer ${token}`;
   if (body !== undefined) headers['content-type'] = 'application/json';
+  const shown = token;
   let response: Response;
   try {
     response = await fetch(root() + path, {
@@ -72,10 +74,23 @@ export async function ask(path: string, question: Question = {}): Promise<Respon
     });
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new ApiError(0, isTimeout(error) ? SILENT : UNREACHABLE);
+    throw new NoAnswer(0, isTimeout(error) ? SILENT : UNREACHABLE);
   }
-  if (!response.ok) throw new ApiError(response.status, await errorIn(response));
-  return response;
+  if (response.ok) return response;
+  const told = await errorIn(response);
+  // An error without a code is a proxy's.
+  const error = new (told.code === undefined ? NoAnswer : ApiError)(response.status, told);
+  if (error.status === 401 && shown === token) onRefused?.(error);
+  throw error;
+}
+
+/** For a request that commits: when its answer is lost, it may have been carried out all the same. */
+export async function committing<T>(request: Promise<T>): Promise<T> {
+  try {
+    return await request;
+  } catch (error) {
+    throw error instanceof ApiError && !(error instanceof NoAnswer) ? error : new ApiError(0, ANSWER_LOST);
+  }
 }
 
 export async function askJson<T>(path: string, question?: Question): Promise<T> {
@@ -108,6 +123,12 @@ export async function* askLines<T>(path: string, question?: Question): AsyncGene
   }
 }
 
+const ANSWER_LOST: ErrorBody = {
+  code: 'OUTCOME_UNKNOWN',
+  message: 'the request ended before its answer came: it may have been written, or not',
+  nextStep: 'look at the data before you repeat it',
+};
+
 const SILENT: ErrorBody = {
   code: 'UNAVAILABLE',
   message: 'the compute node did not answer in time',
@@ -117,7 +138,7 @@ const SILENT: ErrorBody = {
 const UNREACHABLE: ErrorBody = {
   code: 'UNAVAILABLE',
   message: 'the compute node cannot be reached',
-  nextStep: 'the page goes on by itself when it is back',
+  nextStep: 'try again when it is back',
 };
 
 function isTimeout(error: unknown): boolean {

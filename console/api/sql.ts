@@ -1,5 +1,5 @@
 /** SQL over Hrana's pipeline and cursor. */
-import { ApiError, ask, askLines, type ErrorBody } from './ask.ts';
+import { ApiError, ask, askLines, committing, type ErrorBody } from './ask.ts';
 import type { Value } from './value.ts';
 
 export interface Column {
@@ -14,8 +14,8 @@ export interface Result {
   readonly last_insert_rowid: string | null;
   readonly rows_read: number;
   readonly query_duration_ms: number;
-  /** Of what the statement has committed; null: nothing. Absent: an older compute node, which does not tell. */
-  readonly commit_lsn?: number | null;
+  /** Of what the statement has committed; null: nothing. */
+  readonly commit_lsn: number | null;
 }
 
 export interface Description {
@@ -32,14 +32,12 @@ export interface Statement {
 /** What a pipeline has done. */
 export interface Answered {
   readonly results: readonly Result[];
-  /** Of the last commit that it made; null: none, or an older compute node that does not tell. */
+  /** Of the last commit that it made; null: none. */
   readonly commitLsn: number | null;
 }
 
 interface PipelineBody {
   readonly baton: string | null;
-  /** What the results show; 0: they depend on nothing. */
-  readonly lsn?: number;
   readonly results: readonly (
     | { readonly type: 'ok'; readonly response: PipelineAnswer }
     | { readonly type: 'error'; readonly error: ErrorBody }
@@ -62,10 +60,10 @@ export async function execute(
   sql: string,
   args: readonly Value[] = [],
   signal?: AbortSignal,
-): Promise<Result & { readonly lsn: number | null }> {
+): Promise<Result> {
   const requests = [executeRequest({ sql, args }), CLOSE];
-  const { results, lsn } = await pipeline(place, null, requests, signal);
-  return { ...(results[0] as Result), lsn };
+  const { results } = await pipeline(place, null, requests, signal);
+  return results[0] as Result;
 }
 
 export async function describe(place: string, sql: string, signal?: AbortSignal): Promise<Description> {
@@ -74,8 +72,12 @@ export async function describe(place: string, sql: string, signal?: AbortSignal)
 }
 
 /** In order, each where the one before went well; all of them in one request. Rejects the first error. */
-export async function executeAll(place: string, statements: readonly Statement[]): Promise<Answered> {
-  const { results } = await pipeline(place, null, [batchRequest(statements), CLOSE]);
+export async function executeAll(
+  place: string,
+  statements: readonly Statement[],
+  signal: AbortSignal,
+): Promise<Answered> {
+  const { results } = await committing(pipeline(place, null, [batchRequest(statements), CLOSE], signal));
   return answeredBy(results[0] as BatchResult);
 }
 
@@ -101,7 +103,7 @@ export class Transaction {
   /** All of the statements and the end of the transaction, or none of it. */
   async commit(statements: readonly Statement[]): Promise<Answered> {
     const requests = [batchRequest([...statements, { sql: 'COMMIT' }]), CLOSE];
-    const { results } = await pipeline(this.#place, this.#baton, requests);
+    const { results } = await committing(pipeline(this.#place, this.#baton, requests));
     return answeredBy(results[0] as BatchResult);
   }
 
@@ -171,7 +173,6 @@ async function pipeline(
 ): Promise<{
   readonly results: readonly unknown[];
   readonly baton: string | null;
-  readonly lsn: number | null;
 }> {
   const response = await ask(`${path(place)}/v3/pipeline`, {
     method: 'POST',
@@ -183,5 +184,5 @@ async function pipeline(
     if (result.type === 'error') throw new ApiError(0, result.error);
     return result.response.result;
   });
-  return { results, baton: body.baton, lsn: body.lsn || null };
+  return { results, baton: body.baton };
 }

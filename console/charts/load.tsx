@@ -1,12 +1,14 @@
-/** Load over time, in layers by what statements waited for. Dragging, or Shift with arrows, selects a stretch. */
+/** Load over time, in bars stacked by what statements waited for. Dragging, or Shift with arrows, selects a stretch. */
 import { useRef, useState } from 'preact/hooks';
 import type { LoadPoint } from '../api/admin.ts';
+import { timeText } from '../state/moment.ts';
 
 export const LAYERS = {
   cpu: 'Processor',
   storage: 'Pages from storage',
   lock: 'Another writer',
   quorum: 'Quorum',
+  client: 'Client',
 } as const;
 
 export type Layer = keyof typeof LAYERS;
@@ -26,27 +28,32 @@ interface LoadProps {
 const WIDTH = 1_000;
 const HEIGHT = 200;
 const STEPS = 60;
+/** What one point sums up. */
+export const POINT_MS = 10_000;
 
 export function Load({ points, span, selected, onSelect }: LoadProps) {
   const box = useRef<HTMLDivElement>(null);
   const [began, setBegan] = useState<number | null>(null);
   const layers = Object.keys(LAYERS) as Layer[];
-  const top = Math.max(0.1, ...points.map((point) => layers.reduce((sum, layer) => sum + point[layer], 0)));
+  const top = Math.max(0.01, ...points.map((point) => layers.reduce((sum, layer) => sum + point[layer], 0)));
   const length = span.toMs - span.fromMs;
   const x = (at: number): number => ((at - span.fromMs) / length) * WIDTH;
-  const y = (value: number): number => HEIGHT - (value / top) * (HEIGHT - 8);
+  const y = (value: number): number => HEIGHT - (value / top) * (HEIGHT - 20);
   const timeAt = (event: PointerEvent): number => {
     const { left, width } = box.current!.getBoundingClientRect();
     return span.fromMs + Math.max(0, Math.min(1, (event.clientX - left) / width)) * length;
   };
   const heights = points.map(() => 0);
+  const barWidth = (0.85 * WIDTH * POINT_MS) / length;
   const areas = layers.map((layer) => {
-    const below = points.map(({ at }, i) => `${x(at).toFixed(1)},${y(heights[i]!).toFixed(1)}`);
-    points.forEach((point, i) => {
-      heights[i]! += point[layer];
+    const bars = points.map((point, i) => {
+      const below = heights[i]!;
+      heights[i] = below + point[layer];
+      return point[layer] === 0
+        ? ''
+        : `M${x(point.at)},${y(below)}V${y(heights[i])}h${barWidth}V${y(below)}Z`;
     });
-    const above = points.map(({ at }, i) => `${x(at).toFixed(1)},${y(heights[i]!).toFixed(1)}`);
-    return { layer, path: `M${above.join('L')}L${below.reverse().join('L')}Z` };
+    return { layer, path: bars.join('') };
   });
   const onKeyDown = (event: KeyboardEvent): void => {
     const step = event.key === 'ArrowLeft' ? -1 : event.key === 'ArrowRight' ? 1 : 0;
@@ -55,7 +62,11 @@ export function Load({ points, span, selected, onSelect }: LoadProps) {
     event.preventDefault();
     const { fromMs, toMs } = selected ?? { fromMs: span.toMs - length / 6, toMs: span.toMs };
     const by = (step * length) / STEPS;
-    onSelect(event.shiftKey ? { fromMs, toMs: toMs + by } : { fromMs: fromMs + by, toMs: toMs + by });
+    const next =
+      selected === null
+        ? { fromMs, toMs }
+        : { fromMs: event.shiftKey ? fromMs : fromMs + by, toMs: toMs + by };
+    if (next.fromMs >= span.fromMs && next.toMs <= span.toMs && next.fromMs < next.toMs) onSelect(next);
   };
   return (
     <div
@@ -76,11 +87,12 @@ export function Load({ points, span, selected, onSelect }: LoadProps) {
         if (Math.abs(now - began) > length / 200)
           onSelect({ fromMs: Math.min(began, now), toMs: Math.max(began, now) });
       }}
-      onPointerUp={() => setBegan(null)}
+      onLostPointerCapture={() => setBegan(null)}
     >
       <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
-        {points.length > 1 &&
-          areas.map(({ layer, path }) => <path key={layer} class={`layer ${layer}`} d={path} />)}
+        {areas.map(({ layer, path }) => (
+          <path key={layer} class={`layer ${layer}`} d={path} />
+        ))}
         {selected !== null && (
           <rect
             class="selected"
@@ -91,7 +103,12 @@ export function Load({ points, span, selected, onSelect }: LoadProps) {
           />
         )}
       </svg>
-      <span class="load-top number">{top.toFixed(1)} at once</span>
+      <span class="load-top number">{top.toFixed(top < 1 ? 2 : 1)} statements at work</span>
+      <div class="load-times number">
+        {[0, 0.5, 1].map((share) => (
+          <span key={share}>{timeText(1_000 * (span.fromMs + share * length))}</span>
+        ))}
+      </div>
     </div>
   );
 }

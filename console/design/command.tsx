@@ -1,9 +1,15 @@
 /** The `tidemark` command for what the page offers, to be copied. */
 import { useState } from 'preact/hooks';
+import { root } from '../api/ask.ts';
 
 const THANKED_MS = 1_500;
+/** Where the command looks by itself. */
+const DEFAULT_URL = /^http:\/\/(?:127\.0\.0\.1|localhost):8080$/;
 
-export function Command({ text }: { readonly text: string }) {
+export function Command({ text: given }: { readonly text: string }) {
+  // Pasted without the address, it would act on another cluster.
+  const url = location.origin + root().slice(0, -1);
+  const text = DEFAULT_URL.test(url) ? given : `${given} --url ${quoted(url)}`;
   const [isCopied, setCopied] = useState(false);
   const copy = async (): Promise<void> => {
     await copyText(text);
@@ -34,5 +40,6 @@ export async function copyText(text: string): Promise<void> {
 
 /** As a shell takes it. */
 export function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  if (/^[\w@%+=:,./-]+$/.test(word)) return word;
+  return /["$`\\!]/.test(word) ? `'${word.replaceAll("'", "'\\''")}'` : `"${word}"`;
 }

@@ -1,6 +1,6 @@
 /** What needs an answer before the page goes on. The browser holds the focus in it, and Escape closes it. */
 import type { ComponentChildren } from 'preact';
-import { useEffect, useId, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useId, useRef, useState } from 'preact/hooks';
 import { Command } from './command.tsx';
 import { Icon } from './icon.tsx';
 import { Trouble } from './trouble.tsx';
@@ -16,12 +16,15 @@ interface DialogProps {
 export function Dialog({ title, onClose, isWide = false, footer, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
-  useEffect(() => {
+  useLayoutEffect(() => {
     const before = document.activeElement;
     dialog.current?.showModal();
     // Else the browser begins with the button that closes it.
     if (dialog.current?.querySelector('[autofocus]') === null) dialog.current.focus();
+    const element = dialog.current;
     return () => {
+      // Nothing outside can take the focus while it is open.
+      element?.remove();
       if (before instanceof HTMLElement) before.focus();
     };
   }, []);
@@ -103,6 +106,7 @@ export function ActionDialog(props: ActionDialogProps) {
             type="submit"
             form={form}
             class={`button ${isDangerous ? 'danger' : 'main'}`}
+            autofocus={mayAct && !isDangerous}
             disabled={!mayAct}
           >
             {isBusy ? `${verb}…` : verb}
@@ -117,6 +121,7 @@ export function ActionDialog(props: ActionDialogProps) {
             Type {nameToType} to confirm
             <input
               class="field"
+              autofocus
               value={typed}
               autocomplete="off"
               spellcheck={false}

@@ -8,6 +8,7 @@ const PATHS = {
   copy: 'M5.5 5.500h8v8h-8zM10.5 5.500v-3h-8v8h3',
   clock: 'M8 2a6 6 0 1 1 0 12A6 6 0 0 1 8 2ZM8 4.8V8l2.2 1.6',
   plus: 'M8 3v10M3 8h10',
+  minus: 'M3 8h10',
   up: 'M8 13V3.500M4 7l4-4 4 4',
   fall: 'M8 3v9.500M4 9l4 4 4-4',
   filter: 'M2.5 4h11M4.5 8h7M6.5 12h3',

@@ -1,6 +1,6 @@
 /** A button with something beneath it: choices, a short form. Escape and a click elsewhere close it. */
 import type { ComponentChildren } from 'preact';
-import { useId, useRef, useState } from 'preact/hooks';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 interface PopoverProps {
   readonly label: ComponentChildren;
@@ -23,8 +23,13 @@ export function Popover({ label, hint, buttonClass = 'button', children }: Popov
     const { left, bottom } = below.getBoundingClientRect();
     const room = document.documentElement.clientWidth - box.offsetWidth - EDGE_PX;
     box.style.left = `${Math.max(EDGE_PX, Math.min(left, room))}px`;
-    box.style.top = `${bottom + 4}px`;
+    box.style.top = `${Math.max(EDGE_PX, Math.min(bottom + 4, innerHeight - box.offsetHeight - EDGE_PX))}px`;
   };
+  useLayoutEffect(() => {
+    if (!isOpen) return;
+    place();
+    panel.current?.querySelector<HTMLElement>('input, select, button')?.focus();
+  }, [isOpen]);
   return (
     <>
       <button ref={button} type="button" class={buttonClass} popovertarget={id} title={hint}>
@@ -35,11 +40,7 @@ export function Popover({ label, hint, buttonClass = 'button', children }: Popov
         id={id}
         popover="auto"
         class="popover"
-        onToggle={(event) => {
-          const opens = (event as ToggleEvent).newState === 'open';
-          setOpen(opens);
-          if (opens) requestAnimationFrame(place);
-        }}
+        onToggle={(event) => setOpen((event as ToggleEvent).newState === 'open')}
       >
         {isOpen && children(() => panel.current?.hidePopover())}
       </div>

@@ -1,16 +1,20 @@
 /** The page: head, volumes, and the screen that the address names. */
 import type { ComponentType } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
+import { Trouble } from '../design/trouble.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
 import { usePoll } from '../state/answer.ts';
 import { action } from '../state/actions.ts';
-import { refreshVolumes, takePulse } from '../state/cluster.ts';
+import { refreshVolumes, takePulse, volumes } from '../state/cluster.ts';
 import { isSettled, settleAddress, stamps, timeText } from '../state/moment.ts';
 import { tellFailure } from '../state/notices.ts';
 import { go, type Place, place, type Screen } from '../state/place.ts';
+import { useRights } from '../state/rights.ts';
 import { session } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
+import { Finder } from './finder.tsx';
+import { Gate, Outage } from './gate.tsx';
 import { Head } from './head.tsx';
 import { lazy } from './lazy.tsx';
 import { Notices } from './notices.tsx';
@@ -19,7 +23,9 @@ import { SignIn } from './sign-in.tsx';
 import './app.css';
 
 const PULSE_MS = 1_000;
-const VOLUMES_MS = 15_000;
+/** The list looks at every volume, so it is read seldom, and when the user comes back from elsewhere. */
+const VOLUMES_MS = 60_000;
+const RETRY_MS = 5_000;
 
 export interface ScreenProps {
   readonly here: Place;
@@ -34,13 +40,18 @@ const SCREENS: Readonly<Record<Screen, ComponentType<ScreenProps>>> = {
   insights: lazy(async () => (await import('../screens/insights/insights-screen.tsx')).InsightsScreen),
 };
 
-const Finder = lazy(async () => (await import('./finder.tsx')).Finder);
 const ActionDialogs = lazy(async () => (await import('../actions/action-dialogs.tsx')).ActionDialogs);
 
 export function App() {
-  const { kind } = useStore(session);
-  if (kind === 'asking') return <p class="waiting">Asking the compute node…</p>;
-  return kind === 'locked' ? <SignIn /> : <Console />;
+  const state = useStore(session);
+  if (state.kind === 'open') return <Console />;
+  if (state.kind === 'locked') return <SignIn />;
+  if (state.error === null) return <p class="waiting">Asking the compute node…</p>;
+  return (
+    <div class="empty">
+      <Trouble error={state.error} />
+    </div>
+  );
 }
 
 function Console() {
@@ -49,29 +60,38 @@ function Console() {
   const [isFinding, setFinding] = useState(false);
   /** Shown where there is room for it, hidden where there is not, unless the user wants it the other way. */
   const [isSideToggled, setSideToggled] = useState(false);
-  usePoll(refreshVolumes, VOLUMES_MS, []);
-  usePoll(() => takePulse(place.value.volume), PULSE_MS, [here.volume]);
-  useEffect(() => {
+  const hasListFailed = useStore(volumes)?.error != null;
+  usePoll(refreshVolumes, hasListFailed ? RETRY_MS : VOLUMES_MS, [hasListFailed]);
+  const mayRead = useRights().has('read', here.volume);
+  usePoll(async () => mayRead && takePulse(here.volume), PULSE_MS, [here.volume]);
+  useLayoutEffect(() => {
     settleAddress().catch((error) => {
       tellFailure(error);
       go({ ...place.value, moment: null }, { isReplacing: true });
     });
   }, [here.volume, here.moment]);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       if (event.key.toLowerCase() !== 'k' || !(event.ctrlKey || event.metaKey)) return;
       event.preventDefault();
       setFinding((before) => !before);
     };
     addEventListener('keydown', onKey);
-    return () => removeEventListener('keydown', onKey);
+    addEventListener('focus', refreshVolumes);
+    return () => {
+      removeEventListener('keydown', onKey);
+      removeEventListener('focus', refreshVolumes);
+    };
   }, []);
-  useEffect(() => {
+  useLayoutEffect(() => {
     document.title = `${here.volume} · Tidemark`;
   }, [here.volume]);
   const Screen = SCREENS[here.screen];
   return (
     <div class={`console ${isSideToggled ? 'side-toggled' : ''}`}>
+      <button type="button" class="button skip" onClick={() => document.querySelector('main')?.focus()}>
+        Skip to the screen
+      </button>
       <Head onVolumes={() => setSideToggled((before) => !before)} onSearch={() => setFinding(true)} />
       <Side onChosen={() => setSideToggled((before) => before && !isNarrow())} />
       {isSideToggled && (
@@ -82,10 +102,13 @@ function Console() {
           onClick={() => setSideToggled(false)}
         />
       )}
-      <main class={here.moment === null ? '' : 'past'}>
+      <main tabIndex={-1} class={here.moment === null ? '' : 'past'}>
+        <Outage />
         {here.moment !== null && <PastNote here={here} />}
-        {/* Until a moment is settled, two questions might show two states. */}
-        {isSettled(here.moment) && <Screen here={here} />}
+        <Gate here={here}>
+          {/* Until a moment is settled, two questions might show two states. */}
+          {isSettled(here.moment) && <Screen key={here.volume} here={here} />}
+        </Gate>
       </main>
       <Notices />
       {isFinding && <Finder onClose={() => setFinding(false)} />}
@@ -105,8 +128,8 @@ function PastNote({ here }: ScreenProps) {
     <p class="past-note">
       <Icon name="clock" />
       <span>
-        <b>{here.volume}</b> as it was{stamp == null ? ` at ${here.moment}` : `, ${timeText(stamp)}`}.
-        Read-only.
+        <b>{here.volume}</b> as it was{stamp == null ? ` at ${here.moment}` : `, ${timeText(stamp)}`}.{' '}
+        {here.screen === 'cluster' ? 'The cluster is shown as it is now.' : 'Read-only.'}
       </span>
       <button type="button" class="button text" onClick={() => go({ ...here, moment: null })}>
         Back to now

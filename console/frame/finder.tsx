@@ -1,11 +1,13 @@
 /** Ctrl+K: any volume, table or action by a few letters of its name. */
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { openAction } from '../state/actions.ts';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { type Action, openAction } from '../state/actions.ts';
 import { volumes } from '../state/cluster.ts';
+import { notices } from '../state/notices.ts';
 import { go, place, SCREENS, source } from '../state/place.ts';
-import { readSchema, schema } from '../state/schema.ts';
-import { meOf, session } from '../state/session.ts';
+import { CLUSTER, useRights } from '../state/rights.ts';
+import { useSchema } from '../state/schema.ts';
 import { useStore } from '../state/store.ts';
+import { TITLES } from './head.tsx';
 import './finder.css';
 
 interface Finding {
@@ -22,12 +24,13 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
   const [wanted, setWanted] = useState('');
   const [active, setActive] = useState(0);
   const all = useFindings();
-  const found = useMemo(() => best(all, wanted), [all, wanted]);
-  useEffect(() => dialog.current?.showModal(), []);
-  useEffect(() => list.current?.children[active]?.scrollIntoView({ block: 'nearest' }), [active]);
+  const found = best(all, wanted);
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  useLayoutEffect(() => void list.current?.children[active]?.scrollIntoView({ block: 'nearest' }), [active]);
   const choose = (finding: Finding | undefined): void => {
     if (finding === undefined) return;
     dialog.current?.close();
+    onClose();
     finding.run();
   };
   const onKeyDown = (event: KeyboardEvent): void => {
@@ -82,45 +85,43 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
 
 function useFindings(): readonly Finding[] {
   const here = useStore(place);
-  const me = meOf(useStore(session));
-  const known = useStore(volumes);
-  const tables = useStore(schema);
-  const from = source(here);
-  useEffect(() => {
-    if (schema.value?.source !== from) void readSchema(from);
-  }, [from]);
-  return useMemo(() => {
-    const { volume, moment: at } = here;
-    const screens = SCREENS.map((screen) => ({
-      name: `${screen === 'sql' ? 'SQL' : screen[0]!.toUpperCase() + screen.slice(1)}`,
-      kind: 'screen',
-      run: () => go({ screen }),
-    }));
-    const ofTables = (tables?.source === from ? tables.tables : []).map(({ name, kind }) => ({
-      name,
-      kind,
-      run: () => go({ screen: 'data', subject: name }),
-    }));
-    const ofVolumes = (known?.all ?? []).map(({ name }) => ({
-      name,
-      kind: 'volume',
-      run: () => go({ volume: name, moment: null, screen: here.screen }),
-    }));
-    const actions: readonly Finding[] = !me.canAdminister
-      ? []
-      : [
-          { name: 'New volume', kind: 'action', run: () => openAction({ kind: 'create' }) },
-          { name: `Clone ${volume}`, kind: 'action', run: () => openAction({ kind: 'clone', volume, at }) },
-          {
-            name: `Snapshot of ${volume}`,
-            kind: 'action',
-            run: () => openAction({ kind: 'snapshot', volume, at }),
-          },
-          { name: `Window of ${volume}`, kind: 'action', run: () => openAction({ kind: 'window', volume }) },
-          { name: `Drop ${volume}`, kind: 'action', run: () => openAction({ kind: 'drop', volume }) },
-        ];
-    return [...ofTables, ...screens, ...ofVolumes, ...actions];
-  }, [here, me, known, tables, from]);
+  const rights = useRights();
+  const known = useStore(volumes)?.all ?? [];
+  const tables = useSchema(source(here))?.tables ?? [];
+  const { volume, moment: at } = here;
+  const mayMerge = known.some(({ name }) => name !== volume && rights.can('branch', name));
+  const actions: readonly (readonly [name: string, isOffered: boolean, action: Action])[] = [
+    ['New volume', rights.canSomewhere('admin'), { kind: 'create' }],
+    [`Clone ${volume}`, rights.canSomewhere('branch'), { kind: 'clone', volume, at }],
+    [`Snapshot of ${volume}`, rights.can('branch', volume), { kind: 'snapshot', volume, at }],
+    [`Merge ${volume}`, mayMerge, { kind: 'merge', from: source(here) }],
+    [
+      `Backtrack ${volume} to this moment`,
+      at !== null && rights.can('branch', volume),
+      { kind: 'backtrack', volume, to: at ?? '' },
+    ],
+    [`Window of ${volume}`, rights.can('admin', volume), { kind: 'window', volume }],
+    [`Drop ${volume}`, rights.can('admin', volume), { kind: 'drop', volume }],
+    ['Scrub: check all data', rights.has('admin', CLUSTER), { kind: 'scrub' }],
+    ['Add a storage node', rights.has('admin', CLUSTER), { kind: 'add-node' }],
+  ];
+  const ofNotices = useStore(notices).flatMap((notice) =>
+    notice.actions.map(({ label, run }) => ({
+      name: label,
+      kind: notice.text,
+      run,
+    })),
+  );
+  return [
+    ...tables.map(({ name, kind }) => ({ name, kind, run: () => go({ screen: 'data', subject: name }) })),
+    ...SCREENS.map((screen) => ({ name: TITLES[screen], kind: 'screen', run: () => go({ screen }) })),
+    ...ofNotices,
+    ...(at === null ? [] : [{ name: 'Back to now', kind: 'action', run: () => go({ moment: null }) }]),
+    ...known.map(({ name }) => ({ name, kind: 'volume', run: () => go({ volume: name, moment: null }) })),
+    ...actions
+      .filter(([, isOffered]) => isOffered)
+      .map(([name, , action]) => ({ name, kind: 'action', run: () => openAction(action) })),
+  ];
 }
 
 /** Names that begin with the letters come first, then those that have them at a word's beginning, then the rest. */

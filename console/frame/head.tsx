@@ -3,12 +3,12 @@ import { Icon } from '../design/icon.tsx';
 import { heartbeat } from '../state/cluster.ts';
 import { healthOf } from '../state/health.ts';
 import { formatPlace, place, placeWith, SCREENS, type Screen } from '../state/place.ts';
-import { meOf, session } from '../state/session.ts';
+import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
 import { MomentChoice } from './moment-choice.tsx';
 import './head.css';
 
-const TITLES: Readonly<Record<Screen, string>> = {
+export const TITLES: Readonly<Record<Screen, string>> = {
   data: 'Data',
   sql: 'SQL',
   history: 'History',
@@ -23,7 +23,8 @@ interface HeadProps {
 
 export function Head({ onVolumes, onSearch }: HeadProps) {
   const here = useStore(place);
-  const me = meOf(useStore(session));
+  const rights = useRights();
+  const mayRead = rights.has('read', here.volume);
   return (
     <header class="head">
       <button type="button" class="volume-choice" onClick={onVolumes} title="Volumes">
@@ -45,13 +46,19 @@ export function Head({ onVolumes, onSearch }: HeadProps) {
           </a>
         ))}
       </nav>
-      {!me.canWrite && (
-        <span class="badge" title="Your token may read, not write">
+      {mayRead && !rights.has('write', here.volume) && (
+        <span class="badge" title="Your token may read this volume, not write it">
           Read-only
         </span>
       )}
-      <HealthMark />
-      <button type="button" class="button search" onClick={onSearch} aria-keyshortcuts="Control+K Meta+K">
+      {mayRead ? <HealthMark /> : <span class="health" />}
+      <button
+        type="button"
+        class="button search"
+        onClick={onSearch}
+        aria-label="Find"
+        aria-keyshortcuts="Control+K Meta+K"
+      >
         <Icon name="search" />
         <span>Find</span>
         <kbd>Ctrl K</kbd>
@@ -73,8 +80,8 @@ function HealthMark() {
     );
   }
   if (beat.pulse === null) return <span class="health" />;
-  const { kind, text } = healthOf(beat.pulse);
-  const short = { good: 'Safe', worn: 'Worn', stopped: 'No quorum' }[kind];
+  const { kind, text, hasQuorum } = healthOf(beat.pulse);
+  const short = { good: 'Safe', worn: 'Degraded', stopped: hasQuorum ? 'No writes' : 'No quorum' }[kind];
   return (
     <a class={`health state ${kind}`} href={href} title={text}>
       <span>{short}</span>

@@ -1,6 +1,6 @@
 /** A part of the page that is fetched when it is first shown. */
 import type { ComponentType } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { Trouble } from '../design/trouble.tsx';
 
 type Loaded<P> = { readonly part: ComponentType<P> } | { readonly error: Error } | null;
@@ -9,7 +9,7 @@ export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): C
   let loaded: ComponentType<P> | null = null;
   return function Lazy(props: P) {
     const [state, setState] = useState<Loaded<P>>(loaded && { part: loaded });
-    useEffect(() => {
+    useLayoutEffect(() => {
       if (loaded !== null) return;
       load().then(
         (part) => {

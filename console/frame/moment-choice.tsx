@@ -5,9 +5,11 @@ import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
 import { Trouble } from '../design/trouble.tsx';
 import { useAnswer } from '../state/answer.ts';
+import { hasQuorum } from '../state/cluster.ts';
 import { agoText, look, stamps, timeText } from '../state/moment.ts';
 import { go, place } from '../state/place.ts';
 import { useStore } from '../state/store.ts';
+import { NO_PAST } from './gate.tsx';
 
 const WHILES = [
   ['-1m', 'A minute ago'],
@@ -19,6 +21,7 @@ const WHILES = [
 export function MomentChoice() {
   const { volume, moment } = useStore(place);
   const stamp = useStore(stamps).get(`${volume}@${moment}`);
+  const isPastOff = !useStore(hasQuorum);
   const shown = moment === null ? 'now' : stamp == null ? moment : timeText(stamp);
   return (
     <Popover
@@ -32,7 +35,9 @@ export function MomentChoice() {
         </>
       }
     >
-      {(close) => <Moments volume={volume} close={close} />}
+      {(close) =>
+        isPastOff ? <p class="side-note">{NO_PAST}</p> : <Moments volume={volume} close={close} />
+      }
     </Popover>
   );
 }

@@ -19,15 +19,7 @@ export function Notices() {
           {actions.length > 0 && (
             <div class="row">
               {actions.map(({ label, run }) => (
-                <button
-                  key={label}
-                  type="button"
-                  class="button"
-                  onClick={() => {
-                    dismiss(id);
-                    run();
-                  }}
-                >
+                <button key={label} type="button" class="button" onClick={run}>
                   {label}
                 </button>
               ))}

@@ -1,10 +1,10 @@
 /** The volumes, beside every screen. Typing filters them, arrows and Enter choose. */
-import { useState } from 'preact/hooks';
+import { useState, useEffect } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
 import { openAction } from '../state/actions.ts';
 import { volumes } from '../state/cluster.ts';
 import { formatPlace, go, place, placeWith } from '../state/place.ts';
-import { meOf, session } from '../state/session.ts';
+import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
 import { useWindowed } from '../state/windowed.ts';
 import { linesOf } from './volume-tree.ts';
@@ -17,12 +17,16 @@ const FILTERED_FROM = 8;
 export function Side({ onChosen }: { readonly onChosen: () => void }) {
   const here = useStore(place);
   const known = useStore(volumes);
-  const me = meOf(useStore(session));
+  const rights = useRights();
   const [wanted, setWanted] = useState('');
   const [active, setActive] = useState(0);
   const all = known?.all ?? [];
   const lines = linesOf(all, wanted);
   const { box, from, to, bringIntoView } = useWindowed<HTMLUListElement>(lines.length, LINE_PX);
+  const current = wanted === '' ? lines.findIndex(({ volume }) => volume.name === here.volume) : 0;
+  useEffect(() => {
+    if (current >= 0) bringIntoView(current);
+  }, [here.volume, wanted, current < 0]);
   const choose = (name: string): void => {
     go({ volume: name, moment: null, screen: here.screen });
     onChosen();
@@ -45,7 +49,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
       <div class="side-head">
         <h2>Volumes</h2>
         {all.length >= FILTERED_FROM && <span class="soft number">{all.length}</span>}
-        {me.canAdminister && (
+        {rights.canSomewhere('admin') && (
           <button
             type="button"
             class="button plain icon"

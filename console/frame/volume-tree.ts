@@ -6,9 +6,12 @@ export interface TreeLine {
   readonly depth: number;
 }
 
+/** app-9 comes before app-10. */
+const BY_NAME = new Intl.Collator('en', { numeric: true });
+
 /** `wanted`: letters that the names have; then there is no order but the alphabet's. */
 export function linesOf(volumes: readonly VolumeNode[], wanted: string): readonly TreeLine[] {
-  const sorted = [...volumes].sort((a, b) => (a.name < b.name ? -1 : 1));
+  const sorted = [...volumes].sort((a, b) => BY_NAME.compare(a.name, b.name));
   const letters = wanted.trim().toLowerCase();
   if (letters !== '') {
     return sorted

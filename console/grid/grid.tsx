@@ -36,6 +36,8 @@ interface GridProps {
   readonly onNearEnd?: () => void;
   /** In the place of one cell. */
   readonly editor?: (Spot & { readonly view: ComponentChildren }) | null;
+  /** Is told which cell is the current one. */
+  readonly spot?: { current: Spot | null };
   readonly footer?: ComponentChildren;
 }
 
@@ -53,12 +55,14 @@ const MEASURED_CHARACTERS = 60;
 export function Grid(props: GridProps) {
   const { label, columns, rows, onOpen, onKey, onSort, onNearEnd, editor = null } = props;
   const id = useId();
-  const [spot, setSpot] = useState<Spot>({ row: 0, column: 0 });
+  const [chosen, setSpot] = useState<Spot>({ row: 0, column: 0 });
+  // Rows may have gone since.
+  const spot = { ...chosen, row: Math.max(0, Math.min(chosen.row, rows.length - 1)) };
+  if (props.spot !== undefined) props.spot.current = spot;
   const { box, from, to, bringIntoView } = useWindowed<HTMLDivElement>(rows.length, LINE_PX, HEAD_PX);
-  const isMeasured = rows.length > 0;
   const widths = useMemo(
     () => widthsOf(columns, rows),
-    [columns.map(({ name }) => name).join('\0'), isMeasured],
+    [columns.map(({ name }) => name).join('\0'), rows[0], rows.length],
   );
   const width = widths.reduce((sum, one) => sum + one, 0);
   useEffect(() => {
@@ -145,6 +149,8 @@ export function Grid(props: GridProps) {
                   id={`${id}-${row}-${column}`}
                   role="gridcell"
                   tabIndex={-1}
+                  // Keys go to the grid, also after a click.
+                  onFocus={(event) => event.target === event.currentTarget && box.current?.focus()}
                   class={classOf(cell, isHere, props.isChanged?.({ row, column }) ?? false)}
                   style={{ width: `${widths[column]}px` }}
                   onClick={(event) => {
@@ -213,7 +219,7 @@ function widthsOf(columns: readonly GridColumn[], rows: readonly (readonly Cell[
     ruler.font = `600 12px ${family}`;
     let widest = ruler.measureText(name).width + ARROW_PX;
     ruler.font = `13px ${family}`;
-    for (const cells of rows.slice(0, MEASURED_ROWS))
+    for (const cells of [...rows.slice(0, MEASURED_ROWS), ...rows.slice(-MEASURED_ROWS)])
       widest = Math.max(widest, ruler.measureText(shownText(cells[column])).width);
     return Math.round(Math.max(MIN_WIDTH_PX, Math.min(MAX_WIDTH_PX, widest + PADDING_PX)));
   });

@@ -1,5 +1,5 @@
 /** Questions to the compute node, as components see them: asked when shown, asked again when told to. */
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export interface Answer<T> {
   /** The last that came, kept while it is asked again; null: none yet. */
@@ -9,14 +9,22 @@ export interface Answer<T> {
   readonly again: () => void;
 }
 
-/** `ask` is called anew when one of `about` changes, and the answer before is forgotten. */
-export function useAnswer<T>(ask: (signal: AbortSignal) => Promise<T>, about: readonly unknown[]): Answer<T> {
+/**
+ * `ask` is called anew when one of `about` changes, and the answer before is forgotten; when `version` changes,
+ * that answer stays until the next one is there.
+ */
+export function useAnswer<T>(
+  ask: (signal: AbortSignal) => Promise<T>,
+  about: readonly unknown[],
+  version = 0,
+): Answer<T> {
   const [round, setRound] = useState(0);
   const [state, setState] = useState<Omit<Answer<T>, 'again'>>(NOTHING);
   const again = useCallback(() => setRound((before) => before + 1), []);
   const subject = JSON.stringify(about);
   const shown = useRef(subject);
-  useEffect(() => {
+  // At once: an ordinary effect would wait for the next frame before it asks.
+  useLayoutEffect(() => {
     const controller = new AbortController();
     const isSame = shown.current === subject;
     shown.current = subject;
@@ -31,12 +39,23 @@ export function useAnswer<T>(ask: (signal: AbortSignal) => Promise<T>, about: re
       },
     );
     return () => controller.abort();
-  }, [subject, round]);
+  }, [subject, round, version]);
   // Until the effect has run, what is here is about something else.
   return shown.current === subject ? { ...state, again } : { ...NOTHING, again };
 }
 
 const NOTHING = { value: null, error: null, isWaiting: true } as const;
+
+/** Asks again `intervalMs` after each answer, never before: a slow one is waited for. */
+export function useRepeated<T>(answer: Answer<T>, intervalMs: number, isWanted = true): Answer<T> {
+  const { isWaiting, again } = answer;
+  useEffect(() => {
+    if (isWaiting || !isWanted) return;
+    const timer = setInterval(() => document.hidden || again(), intervalMs);
+    return () => clearInterval(timer);
+  }, [isWaiting, isWanted]);
+  return answer;
+}
 
 /** Calls `work` now and then, while the page is looked at; the next time `intervalMs` after the last has ended. */
 export function usePoll(work: () => Promise<unknown>, intervalMs: number, about: readonly unknown[]): void {

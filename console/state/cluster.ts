@@ -1,5 +1,7 @@
 /** What all screens show of the cluster: its volumes, and how the chosen one is. Only that one is asked about. */
 import { type Pulse, type VolumeNode, admin } from '../api/admin.ts';
+import { healthOf } from './health.ts';
+import { place } from './place.ts';
 import { Store } from './store.ts';
 
 export interface Volumes {
@@ -13,12 +15,15 @@ export const volumes = new Store<Volumes | null>(null);
 
 export interface Heartbeat {
   readonly volume: string;
-  /** null: the volume is open nowhere, or the compute node does not answer. */
+  /** null: the compute node does not answer. */
   readonly pulse: Pulse | null;
   readonly error: Error | null;
 }
 
 export const heartbeat = new Store<Heartbeat | null>(null);
+
+/** Of the shown volume; true until the opposite is known. */
+export const hasQuorum = new Store(true);
 
 export async function refreshVolumes(): Promise<void> {
   try {
@@ -29,10 +34,11 @@ export async function refreshVolumes(): Promise<void> {
 }
 
 export async function takePulse(volume: string): Promise<void> {
-  try {
-    const pulse = await admin.pulse(volume);
-    heartbeat.set({ volume, pulse: pulse.role === null ? null : pulse, error: null });
-  } catch (error) {
-    heartbeat.set({ volume, pulse: null, error: error as Error });
-  }
+  const beat = await admin.pulse(volume).then(
+    (pulse): Heartbeat => ({ volume, pulse, error: null }),
+    (error: Error): Heartbeat => ({ volume, pulse: null, error }),
+  );
+  if (volume !== place.value.volume) return;
+  heartbeat.set(beat);
+  hasQuorum.set(beat.pulse === null || healthOf(beat.pulse).hasQuorum);
 }

@@ -2,9 +2,7 @@
  * Moments of the past. Whatever was asked for (`-15m`, a snapshot) is settled once to an LSN, so that every
  * screen shows the same state however often it asks.
  */
-import { admin, type SettledMoment } from '../api/admin.ts';
-import { ApiError } from '../api/ask.ts';
-import { execute } from '../api/sql.ts';
+import { admin } from '../api/admin.ts';
 import { go, place } from './place.ts';
 import { Store } from './store.ts';
 
@@ -20,11 +18,11 @@ export function isSettled(moment: string | null): boolean {
 /** Every screen shows that moment from now on. Rejects ApiError: it cannot be seen. */
 export async function look(volume: string, at: string): Promise<void> {
   const moment = await settle(volume, at);
-  go({ volume, moment, screen: place.value.screen, subject: place.value.subject });
+  go({ ...place.value, volume, moment });
 }
 
 async function settle(volume: string, at: string): Promise<string> {
-  const { lsn, committedAtMicros } = await resolve(volume, at);
+  const { lsn, committedAtMicros } = await admin.moment(volume, at);
   const moment = `lsn:${lsn}`;
   stamps.set(new Map(stamps.value).set(`${volume}@${moment}`, committedAtMicros));
   return moment;
@@ -38,18 +36,6 @@ export async function settleAddress(): Promise<void> {
   const here = place.value;
   if (here.volume !== volume || here.moment !== moment) return;
   go({ ...here, moment: settled }, { isReplacing: true });
-}
-
-async function resolve(volume: string, at: string): Promise<SettledMoment> {
-  try {
-    return await admin.moment(volume, at);
-  } catch (error) {
-    // Only the volume's holder answers that; reading leads to the moment as well.
-    if (!(error instanceof ApiError) || error.code !== 'UNAVAILABLE' || error.status === 0) throw error;
-    const { lsn } = await execute(`${volume}@${at}`, 'SELECT count(*) FROM sqlite_schema');
-    if (lsn === null) throw error;
-    return { lsn, committedAtMicros: null };
-  }
 }
 
 /** `14:03:11`, with the day where that is not today. */

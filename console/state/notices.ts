@@ -17,7 +17,8 @@ let lastId = 0;
 
 export function tell(text: string, actions: Notice['actions'] = [], detail: string | null = null): void {
   const id = show({ kind: 'done', text, detail, actions });
-  setTimeout(() => dismiss(id), SHOWN_MS);
+  // What offers something stays: the way there by keyboard takes its time.
+  if (actions.length === 0) setTimeout(() => dismiss(id), SHOWN_MS);
 }
 
 /** Stays until it is read. */
@@ -43,6 +44,8 @@ export function sentence(text: string): string {
 
 function show(notice: Omit<Notice, 'id'>): number {
   const id = ++lastId;
-  notices.set([...notices.value, { ...notice, id }].slice(-MAX_SHOWN));
+  // One Undo at a time, so that it is clear what it takes back.
+  const kept = notices.value.filter(({ actions }) => actions.length === 0 || notice.actions.length === 0);
+  notices.set([...kept, { ...notice, id }].slice(-MAX_SHOWN));
   return id;
 }

@@ -1,7 +1,9 @@
 /** The tables of what is shown: screens list them, the editor completes them, Ctrl+K finds them. */
+import { useLayoutEffect } from 'preact/hooks';
 import { execute } from '../api/sql.ts';
 import type { Value } from '../api/value.ts';
-import { Store } from './store.ts';
+import { revision } from './revision.ts';
+import { Store, useStore } from './store.ts';
 
 export interface TableColumn {
   readonly name: string;
@@ -29,25 +31,36 @@ export interface Schema {
   readonly error: Error | null;
 }
 
-/** null: not read yet. */
-export const schema = new Store<Schema | null>(null);
+/** The last one read: it is shown while it is read again. */
+const schema = new Store<Schema | null>(null);
 
+/** A view of a table that is gone has no columns, and asking for them would fail the whole statement. */
 const TABLES = `
 SELECT l.name, l.type, l.wr, c.name, c.type, c.pk, c."notnull", c.hidden, c.dflt_value
 FROM pragma_table_list l JOIN pragma_table_xinfo(l.name) c
-WHERE l.schema = 'main' AND l.type <> 'shadow' AND l.name NOT LIKE 'sqlite\\_%' ESCAPE '\\'
+WHERE l.schema = 'main' AND l.type <> 'shadow' AND l.ncol > 0 AND l.name NOT LIKE 'sqlite\\_%' ESCAPE '\\'
 ORDER BY l.name COLLATE NOCASE, c.cid`;
 
 /** Of a virtual table's hidden columns; generated ones have 2 and 3. */
 const HIDDEN = '1';
 
-export async function readSchema(source: string): Promise<void> {
-  try {
-    const { rows } = await execute(source, TABLES);
-    schema.set({ source, tables: tablesOf(rows), error: null });
-  } catch (error) {
-    schema.set({ source, tables: [], error: error as Error });
-  }
+let lastReading = 0;
+
+async function readSchema(source: string): Promise<void> {
+  const reading = ++lastReading;
+  const read = await execute(source, TABLES).then(
+    ({ rows }): Schema => ({ source, tables: tablesOf(rows), error: null }),
+    (error: Error): Schema => ({ source, tables: [], error }),
+  );
+  if (reading === lastReading) schema.set(read);
+}
+
+/** null: not read yet. */
+export function useSchema(source: string): Schema | null {
+  const known = useStore(schema);
+  const version = useStore(revision);
+  useLayoutEffect(() => void readSchema(source), [source, version]);
+  return known?.source === source ? known : null;
 }
 
 function tablesOf(rows: readonly (readonly Value[])[]): readonly Table[] {

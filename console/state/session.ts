@@ -1,51 +1,35 @@
 /** Who the user is to the compute node, and whether a token is asked for. */
-import { type Me, admin } from '../api/admin.ts';
+import type { Grant } from '../../src/access/roles.ts';
+import { admin } from '../api/admin.ts';
 import { ApiError, showToken } from '../api/ask.ts';
+import { volumes } from './cluster.ts';
 import { Store } from './store.ts';
 
 export type Session =
-  | { readonly kind: 'asking' }
-  | { readonly kind: 'locked'; readonly error: Error | null }
-  | { readonly kind: 'open'; readonly me: Me };
+  | { readonly kind: 'asking' | 'locked'; readonly error: Error | null }
+  | { readonly kind: 'open'; readonly grants: readonly Grant[] };
 
-/** Of older compute nodes, which have one token for all there is. */
-const EVERYTHING: Me = { role: 'admin', volumes: null, canWrite: true, canAdminister: true };
+const RETRY_MS = 1_000;
 
-export const session = new Store<Session>({ kind: 'asking' });
+export const session = new Store<Session>({ kind: 'asking', error: null });
 
 /** Asks until somebody answers: the compute node may be starting. */
-export async function openSession(given: string | null = null): Promise<void> {
-  if (given !== null) showToken(given);
+export async function openSession(token: string | null = null): Promise<void> {
+  // No header could carry it.
+  if (token !== null && /[^ -\u00ff]/.test(token)) {
+    session.set({ kind: 'locked', error: new Error('no token has such characters; copy it again') });
+    return;
+  }
+  showToken(token, (error) => session.set({ kind: 'locked', error: token === null ? null : error }));
+  volumes.set(null);
   for (;;) {
     try {
-      session.set({ kind: 'open', me: await whoAmI() });
+      session.set({ kind: 'open', grants: (await admin.me()).grants });
       return;
     } catch (error) {
-      if (isRefused(error)) {
-        showToken(null);
-        session.set({ kind: 'locked', error: given === null ? null : error });
-        return;
-      }
-      await new Promise((resolve) => setTimeout(resolve, 1_000));
+      if (error instanceof ApiError && error.status === 401) return;
+      session.set({ kind: 'asking', error: error as Error });
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
   }
-}
-
-async function whoAmI(): Promise<Me> {
-  try {
-    return await admin.me();
-  } catch (error) {
-    if (!(error instanceof ApiError) || !error.isNotBuilt) throw error;
-    await admin.volumes();
-    return EVERYTHING;
-  }
-}
-
-function isRefused(error: unknown): error is ApiError {
-  return error instanceof ApiError && error.status === 401;
-}
-
-/** For the screens, which are shown to nobody else. */
-export function meOf(state: Session): Me {
-  return state.kind === 'open' ? state.me : { ...EVERYTHING, canWrite: false, canAdminister: false };
 }

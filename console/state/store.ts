@@ -1,5 +1,5 @@
 /** State that screens share: a value, and who wants to know when it changes. */
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 
 export class Store<T> {
   #value: T;
@@ -29,7 +29,7 @@ export class Store<T> {
 /** The component is drawn again whenever the value changes. */
 export function useStore<T>(store: Store<T>): T {
   const [value, setValue] = useState(store.value);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const take = (): void => setValue(() => store.value);
     // It may have changed before anyone listened.
     take();

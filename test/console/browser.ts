@@ -5,10 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { accessSync, constants, readdirSync, readFileSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
-import { freePort } from '../support/free-port.ts';
+import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core';
 
-const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
+export const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 
 /** What Chromium would otherwise do in the background, at hosts that no test has business with. */
 const QUIET = [
@@ -19,6 +18,9 @@ const QUIET = [
   '--disable-sync',
   '--no-first-run',
 ];
+
+/** Only to end what hangs: a busy machine takes long. */
+export const PATIENCE = { timeout: 90_000 };
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 
@@ -56,13 +58,11 @@ export async function startCluster(
   args: readonly string[] = [],
   env: Readonly<Record<string, string>> = {},
 ): Promise<TestCluster> {
-  const port = await freePort();
-  const child = spawn(process.execPath, [MAIN, 'up', '--ephemeral', '--port', `${port}`, ...args], {
+  const child = spawn(process.execPath, [MAIN, 'up', '--ephemeral', '--port', '0', ...args], {
     env: { ...process.env, TIDEMARK_URL: '', TIDEMARK_DATA: '', TIDEMARK_PORT: '', NO_COLOR: '1', ...env },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  await ready(child);
-  const url = `http://127.0.0.1:${port}`;
+  const url = await ready(child);
   const token = env.TIDEMARK_AUTH_TOKEN;
   const headers = token === undefined ? undefined : { authorization: `Bearer ${token}` };
   return {
@@ -91,6 +91,7 @@ export async function startCluster(
       process.kill(storagePid(nodeId, child.pid!), signal);
     },
     async stop() {
+      if (child.exitCode !== null || child.signalCode !== null) return;
       const ended = new Promise((done) => child.once('exit', done));
       child.kill('SIGINT');
       await ended;
@@ -98,12 +99,14 @@ export async function startCluster(
   };
 }
 
-function ready(child: ChildProcess): Promise<void> {
+/** Where `up` says that the console is, without its path. */
+function ready(child: ChildProcess): Promise<string> {
   return new Promise((done, fail) => {
     let said = '';
     child.stdout!.on('data', (chunk) => {
       said += String(chunk);
-      if (said.includes('Ready in')) done();
+      const url = /Console: (\S+)\/-\/.*Ready in/s.exec(said)?.[1];
+      if (url !== undefined) done(url);
     });
     child.once('exit', () => fail(new Error(`the cluster did not start:\n${said}`)));
   });
@@ -137,7 +140,13 @@ export async function openConsole(
   options: BrowserContextOptions = {},
 ): Promise<TestPage> {
   browser ??= await chromium.launch({ executablePath: findChromium() ?? 'chromium', args: QUIET });
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options });
+  const context = await browser.newContext({
+    viewport: { width: 1280, height: 800 },
+    locale: 'en-GB',
+    timezoneId: 'UTC',
+    ...options,
+  });
+  context.setDefaultTimeout(PATIENCE.timeout);
   const page = await context.newPage();
   const faults: string[] = [];
   page.on('request', (request) => {
@@ -155,4 +164,16 @@ export async function openConsole(
 export async function closeBrowser(): Promise<void> {
   await browser?.close();
   browser = null;
+}
+
+export const button = (within: Page | Locator, name: string | RegExp): Locator =>
+  within.getByRole('button', { name, exact: true });
+
+/** Ctrl+K, the name, Enter. */
+export async function find(page: Page, name: string): Promise<void> {
+  await page.getByRole('navigation', { name: 'Screens' }).waitFor();
+  await page.keyboard.press('Control+k');
+  await page.keyboard.type(name);
+  await page.getByRole('dialog').getByRole('option', { name, selected: true }).waitFor();
+  await page.keyboard.press('Enter');
 }

@@ -1,9 +1,14 @@
 /** What people do with the console, in a browser. */
+import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { Topology } from '../../compute-node/topology.ts';
 import {
+  button,
   closeBrowser,
+  find,
   isSkipped,
   openConsole,
+  PATIENCE,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -14,13 +19,14 @@ describe.skipIf(isSkipped)('the console', () => {
   let opened: TestPage | null = null;
 
   beforeAll(async () => {
-    cluster = await startCluster();
+    cluster = await startCluster(['--compute-nodes', '2']);
     await cluster.sql(
       'CREATE TABLE city(id INTEGER PRIMARY KEY, name TEXT NOT NULL, people INTEGER, note TEXT)',
     );
     await cluster.sql(
       "INSERT INTO city(name, people, note) VALUES ('Lisbon', 545000, NULL), ('Porto', 231000, ''), ('Faro', 67000, 'sea\u200b')",
     );
+    await cluster.sql('CREATE VIEW broken AS SELECT * FROM gone');
   });
   afterAll(async () => {
     await closeBrowser();
@@ -40,9 +46,9 @@ describe.skipIf(isSkipped)('the console', () => {
 
   it('is where browsers get that open a volume, and no program', async () => {
     const page = await open();
-    await page.goto(`${cluster.url}/main@-1s/`);
+    await page.goto(`${cluster.url}/main@-0s/`);
     await page.waitForURL(/\/-\/#\/main@lsn:\d+\//);
-    expect(await page.getByText('Read-only.').isVisible()).toBe(true);
+    await page.getByText('Read-only.').waitFor();
     expect(await (await fetch(`${cluster.url}/`)).text()).toContain('This is the Tidemark volume main');
   });
 
@@ -54,24 +60,26 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await grid.getByText('empty').count()).toBe(1);
     expect(await grid.getByText('U+200B').count()).toBe(1);
     await page.getByText('3 rows').waitFor();
+    await button(page, 'Schema').click();
+    await page.getByText('CREATE TABLE city(').waitFor();
   });
 
   it('gathers edits by keyboard, writes them as reviewed, and undoes them', async () => {
     const page = await open('#/main/data/city');
     await page.getByRole('grid').getByText('Porto').click();
-    await page.getByRole('grid').focus();
     await page.keyboard.press('Enter');
     await page.keyboard.type("O'Porto");
     await page.keyboard.press('Enter');
     await page.keyboard.press('Control+s');
-    await page.getByText("UPDATE city SET name = 'O''Porto' WHERE id = 2;").waitFor();
+    await page.getByText("UPDATE city SET name = 'O''Porto' WHERE id = 2;", { exact: true }).waitFor();
     expect(await cluster.sql('SELECT name FROM city WHERE id = 2')).toEqual([['Porto']]);
-    await page.getByRole('button', { name: 'Write' }).click();
+    await page.keyboard.press('Enter');
     await page.getByText('1 row of city written').waitFor();
     expect(await cluster.sql('SELECT name FROM city WHERE id = 2')).toEqual([["O'Porto"]]);
     await cluster.sql('UPDATE city SET people = 7 WHERE id = 1');
-    await page.getByRole('button', { name: 'Undo' }).click();
+    await find(page, 'Undo');
     await page.getByText('Undone').waitFor();
+    await page.getByRole('gridcell', { name: 'Porto', exact: true }).waitFor();
     expect(await cluster.sql('SELECT name, people FROM city WHERE id < 3')).toEqual([
       ['Lisbon', 7],
       ['Porto', 231_000],
@@ -84,6 +92,8 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.keyboard.type('1');
     await page.keyboard.press('Enter');
     await cluster.sql("UPDATE city SET note = 'changed by others' WHERE id = 3");
+    await find(page, 'Cluster');
+    await find(page, 'city');
     await page.getByRole('button', { name: 'Review' }).click();
     await page.getByRole('button', { name: 'Write' }).click();
     await page.getByText('A row that you edited has changed since; nothing was written.').waitFor();
@@ -105,11 +115,27 @@ describe.skipIf(isSkipped)('the console', () => {
     const page = await open(`#/main/sql?q=${encodeURIComponent(endless)}`);
     await page.getByRole('textbox', { name: 'SQL' }).waitFor();
     await page.keyboard.press('Control+Enter');
-    await page.getByRole('button', { name: 'Stop' }).click();
+    const running = async () => JSON.stringify(await cluster.admin('GET', 'statements'));
+    await expect.poll(running, PATIENCE).toContain('RECURSIVE');
+    await button(page, 'Stop').click();
     await page.getByText('Stopped.').waitFor();
-    await expect
-      .poll(async () => ((await cluster.admin('GET', 'statements')) as { statements: [] }).statements.length)
-      .toBe(0);
+    await expect.poll(running, PATIENCE).not.toContain('RECURSIVE');
+  });
+
+  it('asks before it repeats a write whose answer was lost', async () => {
+    const page = await open(
+      `#/main/sql?q=${encodeURIComponent('UPDATE city SET people = people + 1 WHERE id = 2')}`,
+    );
+    await page.route('**/pipeline', async (route) => {
+      if (!/"execute".*UPDATE/.test(route.request().postData() ?? '')) return route.continue();
+      await route.fetch();
+      await route.abort();
+    });
+    await page.getByRole('textbox', { name: 'SQL' }).press('Control+Enter');
+    await page.getByText('OUTCOME_UNKNOWN').waitFor();
+    await button(page, 'Run').click();
+    await page.getByRole('dialog', { name: 'Run it again?' }).waitFor();
+    expect(await cluster.sql('SELECT people FROM city WHERE id = 2')).toEqual([[231_001]]);
   });
 
   it('opens a commit into its rows, and brings deleted ones back', async () => {
@@ -125,20 +151,94 @@ describe.skipIf(isSkipped)('the console', () => {
   it('clones a moment, and tells the command that does the same', async () => {
     const page = await open('#/main/history');
     await page.getByRole('button', { name: 'Clone' }).click();
-    await page.keyboard.type('dev');
-    await page.getByText('tidemark clone main dev').waitFor();
+    await page.getByLabel('Name of the clone').fill('dev');
+    await page.getByText(`tidemark clone main dev --url ${cluster.url}`).waitFor();
     await page.keyboard.press('Enter');
     await page.waitForURL(/#\/dev\//);
     expect(await cluster.sql('SELECT count(*) FROM city', 'dev/')).toEqual([[3]]);
   });
 
-  it('finds tables and actions by a few letters', async () => {
-    const page = await open('#/main/cluster');
+  it('merges a clone after a dry run', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'feature' });
+    await cluster.sql("UPDATE city SET note = 'merged' WHERE id = 1", 'feature/');
+    const page = await open('#/feature/history');
+    await button(page, 'Merge').click();
+    const merge = button(page.getByRole('dialog'), 'Merge');
+    expect(await merge.isDisabled()).toBe(true);
+    await button(page, 'Try it').click();
+    await page.getByText('0 put in, 1 changed, 0 deleted').waitFor();
+    await merge.click();
+    await button(page, 'What changed').click();
+    await page.getByRole('cell', { name: 'merged' }).waitFor();
+    expect(await cluster.sql('SELECT note FROM city WHERE id = 1')).toEqual([['merged']]);
+  });
+
+  it('goes back to the moment in its head, and forward again', async () => {
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'trip' });
+    await cluster.admin('POST', 'volumes/trip/snapshots', { name: 'full' });
+    await cluster.sql('DELETE FROM city', 'trip/');
+    const page = await open('#/trip@full/history');
+    const rowsAfter = async (label: string) => {
+      await button(page, label).click();
+      await page.getByLabel('Type trip to confirm').fill('trip');
+      await page.keyboard.press('Enter');
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+      return cluster.sql('SELECT count(*) FROM city', 'trip/');
+    };
+    expect(await rowsAfter('Go back here')).toEqual([[3]]);
+    await page.reload();
+    await page.getByText('Snapshots and backtracks').click();
+    expect(await rowsAfter('Go forward')).toEqual([[0]]);
+  });
+
+  it('lists the statements that took time, and opens their plans', async () => {
+    await cluster.sql('SELECT name FROM city WHERE id IN (1, 2, 3) AND people > 5');
+    const page = await open('#/main/insights');
+    await page.getByRole('application').press('ArrowLeft');
+    await button(page, 'Show all').waitFor();
+    await button(page, 'SELECT name FROM city WHERE id IN (?, …) AND people > ?').click();
+    await page.getByText('SEARCH city USING INTEGER PRIMARY KEY').waitFor();
+  });
+
+  it('fits every screen into the width of a telephone', async () => {
+    const page = await open(`#/main/sql?q=${encodeURIComponent('SELECT *, * FROM city')}`, {
+      viewport: { width: 360, height: 700 },
+    });
+    await page.getByRole('textbox', { name: 'SQL' }).press('Control+Enter');
+    const shown = {
+      SQL: 'Lisbon',
+      Data: '3 rows',
+      History: 'lsn:',
+      Cluster: 'Compute nodes',
+      Insights: 'Cache hits',
+    };
+    for (const [screen, text] of Object.entries(shown)) {
+      await find(page, screen);
+      await page.getByText(text).first().waitFor();
+      const widths = await page.locator('html, main').evaluateAll((all) => all.map((one) => one.scrollWidth));
+      expect(widths, screen).toEqual([360, 360]);
+    }
+  });
+
+  it('works at a compute node that only follows, and moves the volume there', async () => {
+    const { nodes } = (await cluster.admin('GET', 'topology')) as Topology;
+    const other = nodes.find(
+      ({ volumes }) => !volumes.some(({ name, role }) => name === 'main' && role === 'holder'),
+    )!;
+    opened = await openConsole(other.url, '#/main@-0s/data/city');
+    const { page } = opened;
+    await page.getByText(/as it was, .*\d\d:\d\d/).waitFor();
+    await page.getByText('Lisbon').waitFor();
+    await find(page, 'Back to now');
+    await find(page, 'Cluster');
     await page.getByText('Safe on 6 of 6; a zone may fail').waitFor();
-    await page.keyboard.press('Control+k');
-    await page.keyboard.type('cit');
-    await page.getByRole('option', { name: 'city' }).waitFor();
-    await page.keyboard.press('Enter');
-    await page.getByRole('grid', { name: 'Rows of city' }).waitFor();
+    const reader = createClient({ url: `${other.url}/main~read/` });
+    await reader.execute('SELECT * FROM city');
+    reader.close();
+    const line = page.getByRole('listitem').filter({ hasText: other.url });
+    await line.getByText('follows main, up to date').waitFor();
+    await button(line, 'Move it here').click();
+    await button(page, 'Move').click();
+    await line.getByText('holds main').waitFor();
   });
 });

@@ -1,30 +1,53 @@
 /** The console where things are large, broken or not allowed. */
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
+  button,
   closeBrowser,
+  find,
   isSkipped,
+  MAIN,
   openConsole,
+  PATIENCE,
   startCluster,
   type TestCluster,
   type TestPage,
 } from './browser.ts';
 
 const TOKEN = 'a-token-for-tests';
+/** For tests that first make what is large. */
+const LARGE = { timeout: 600_000 };
 
 describe.skipIf(isSkipped)('the console, when it is hard', () => {
   let cluster: TestCluster;
   let opened: TestPage | null = null;
 
+  let keys: string;
+
+  const token = (...args: string[]): string =>
+    execFileSync(process.execPath, [MAIN, 'token', ...args], {
+      cwd: keys,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    }).trim();
+
   beforeAll(async () => {
-    cluster = await startCluster(['--storage-processes', '6'], { TIDEMARK_AUTH_TOKEN: TOKEN });
-    await cluster.sql('CREATE TABLE many(id INTEGER PRIMARY KEY, size INTEGER)');
-    await cluster.sql(
-      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20000) INSERT INTO many SELECT i, i % 100 FROM n',
-    );
+    keys = mkdtempSync(join(tmpdir(), 'tidemark-console-'));
+    token('keygen');
+    cluster = await startCluster(['--storage-processes', '6'], {
+      TIDEMARK_AUTH_TOKEN: TOKEN,
+      TIDEMARK_AUTH_KEYS: join(keys, 'tidemark-token.pub'),
+    });
+    await cluster.sql("CREATE TABLE city AS SELECT 'Lisbon' AS name");
+    await cluster.admin('POST', 'clones', { source: 'main', name: 'dev' });
   });
   afterAll(async () => {
     await closeBrowser();
     await cluster?.stop();
+    rmSync(keys, { recursive: true });
   });
   afterEach(async () => {
     const { page, faults } = opened ?? {};
@@ -33,11 +56,10 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     expect(faults ?? []).toEqual([]);
   });
 
-  const open = async (hash: string, prepare?: (page: TestPage['page']) => Promise<unknown>) => {
+  const open = async (hash: string, given = TOKEN) => {
     opened = await openConsole(cluster.url, hash);
     const { page } = opened;
-    await prepare?.(page);
-    await page.getByLabel('Token').fill(TOKEN);
+    await page.getByLabel('Token').fill(given);
     await page.keyboard.press('Enter');
     await page.getByRole('navigation', { name: 'Screens' }).waitFor();
     return page;
@@ -60,44 +82,48 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     await page.getByLabel('Token').waitFor();
   });
 
-  it('reads a large table by key, counts to a bound, and asks before it sorts all of it', async () => {
-    const page = await open('#/main/data/many');
-    const asked: string[] = [];
-    page.on('request', (request) => asked.push(request.postData() ?? ''));
-    await page.getByText('more than 10,000 rows').waitFor();
-    const grid = page.getByRole('grid');
-    await grid.focus();
-    for (let i = 0; i < 12; i++) await page.keyboard.press('PageDown');
-    await expect.poll(async () => Number(await grid.getAttribute('aria-rowcount'))).toBeGreaterThan(400);
-    expect(await grid.getByRole('row').count()).toBeLessThan(80);
-    expect(asked.join('')).not.toMatch(/OFFSET/i);
-    await page.getByRole('columnheader', { name: 'size' }).getByRole('button').click();
-    await page.getByText('No index has size in order').waitFor();
+  it('offers nothing that writes to a token that may only read, and asks for nothing that it may not', async () => {
+    const page = await open('', token('create', '--volume', 'dev', '--role', 'read', '--expires', '1h'));
+    await page.waitForURL(/#\/dev\//);
+    const refused: string[] = [];
+    page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
+    await page.getByText('Read-only').waitFor();
+    await page.getByText('Lisbon').dblclick();
+    await page.getByRole('dialog').getByText('Lisbon').waitFor();
+    expect(await page.getByRole('textbox').count()).toBe(0);
+    await page.keyboard.press('Escape');
+    const writing = button(page, /^(Row|Delete|New volume|Clone|Snapshot|Merge|More|Check|Add|Actions)/);
+    const shown = { Data: 'Lisbon', History: 'Commits', Cluster: 'az1-a', Insights: 'Cache hits' };
+    for (const [screen, text] of Object.entries(shown)) {
+      await find(page, screen);
+      await page.getByText(text).first().waitFor();
+      expect(await writing.count(), screen).toBe(0);
+    }
+    expect(refused).toEqual([]);
   });
 
-  it('filters hundreds of volumes while typing, and draws those in sight', async () => {
-    const [main] = ((await cluster.admin('GET', 'tree')) as { volumes: object[] }).volumes;
-    const volumes = Array.from({ length: 500 }, (_, i) => ({ ...main, name: `app-${i}`, volume: i + 2 }));
-    const page = await open('#/main/data', (opening) =>
-      opening.route('**/-/tree', (route) => route.fulfill({ json: { volumes: [main, ...volumes] } })),
-    );
-    const side = page.getByRole('navigation', { name: 'Volumes' });
-    await side.getByText('501').waitFor();
-    expect(await side.getByRole('link').count()).toBeLessThan(80);
-    await side.getByRole('searchbox').fill('app-49');
-    await expect.poll(() => side.getByRole('link').count()).toBe(11);
-  });
-
-  it('offers nothing that writes to whom may only read', async () => {
-    const me = { role: 'read', volumes: ['main'], canWrite: false, canAdminister: false };
-    const page = await open('#/main/data/many', (opening) =>
-      opening.route('**/-/me', (route) => route.fulfill({ json: me })),
+  it('follows the role on each volume, and keeps edits while it asks for a new token', async () => {
+    const page = await open(
+      '#/main',
+      token('create', '--volume', 'dev', '--role', 'write', '--grant', 'main=read', '--expires', '1h'),
     );
     await page.getByText('Read-only').waitFor();
-    await page.getByRole('grid').getByText('1', { exact: true }).first().dblclick();
-    expect(await page.getByRole('button', { name: 'Row', exact: true }).count()).toBe(0);
-    expect(await page.getByRole('button', { name: 'New volume' }).count()).toBe(0);
-    expect(await page.getByRole('grid').getByRole('textbox').count()).toBe(0);
+    await find(page, 'dev');
+    await button(page, 'Row').waitFor();
+    await page.getByText('Lisbon').dblclick();
+    await page.keyboard.type('Lisboa\n');
+    rmSync(join(keys, 'tidemark-token.key'));
+    rmSync(join(keys, 'tidemark-token.pub'));
+    token('keygen');
+    await page
+      .getByLabel('Token')
+      .fill(token('create', '--volume', 'dev', '--role', 'write', '--expires', '1h'));
+    await page.keyboard.press('Enter');
+    await button(page, 'Review').click();
+    await button(page, 'Write').click();
+    await button(page, 'What changed').waitFor();
+    expect(await button(page, 'Undo').count()).toBe(0);
+    expect(await cluster.sql('SELECT name FROM city', 'dev/')).toEqual([['Lisboa']]);
   });
 
   it('goes on without a zone, says so, and reads on without a quorum', async () => {
@@ -108,16 +134,64 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     try {
       await page.getByText('Safe on 4 of 6; if one more fails, writes wait').waitFor();
       await page.getByText('does not answer').first().waitFor();
+      await page.locator('.node.gone .node-error').first().waitFor();
       cluster.signal('az2-a', 'SIGSTOP');
       frozen.push('az2-a');
       await page.getByText('Only 3 of 6 answer: reads go on, writes wait').waitFor();
       await page.getByRole('link', { name: 'Data' }).click();
-      await page.getByRole('grid').getByText('1', { exact: true }).first().waitFor();
-      await page.getByText('No quorum').first().waitFor();
+      await page.getByRole('grid').getByText('Lisbon').waitFor();
+      await page.getByText('Editing, the past and comparisons are off').waitFor();
+      expect(await button(page, 'Row').count()).toBe(0);
+      await find(page, 'History');
+      await page.getByText('The past is out of reach').waitFor();
     } finally {
       for (const node of frozen) cluster.signal(node, 'SIGCONT');
     }
-    await page.getByRole('link', { name: 'Cluster' }).click();
+    await page.getByRole('slider', { name: 'Moment' }).waitFor();
+    await find(page, 'Cluster');
     await page.getByText('Safe on 6 of 6; a zone may fail').waitFor();
+    await button(page, 'Check all data').click();
+    await button(page, 'Check').click();
+    await page.getByText('All data checked: no damage').waitFor();
+  });
+
+  it('filters 500 volumes while typing, draws those in sight, and asks about one', LARGE, async () => {
+    for (let first = 0; first < 500; first += 10)
+      await Promise.all(
+        Array.from({ length: 10 }, (_, i) => cluster.admin('POST', 'volumes', { name: `app-${first + i}` })),
+      );
+    const page = await open('#/main/data');
+    const asked: string[] = [];
+    page.on('request', (request) => asked.push(request.url()));
+    const side = page.getByRole('navigation', { name: 'Volumes' });
+    await side.getByText('502').waitFor();
+    await side.getByRole('link', { name: 'main' }).waitFor();
+    expect(await side.getByRole('link').count()).toBeLessThan(80);
+    await side.getByRole('searchbox').fill('app-49');
+    await expect.poll(() => side.getByRole('link').count(), PATIENCE).toBe(11);
+    await page.waitForRequest(/pulse\?volume=main/);
+    expect(asked.join()).not.toContain('app-');
+  });
+
+  it('reads ten million rows by key, counts to a bound, and asks before it sorts them', LARGE, async () => {
+    await cluster.sql('CREATE TABLE many(id INTEGER PRIMARY KEY, size INTEGER)');
+    // In small commits, each of which is durable long before its time is up.
+    const ones = `json_each('${JSON.stringify(new Array(500).fill(1))}')`;
+    for (let i = 0; i < 40; i++) await cluster.sql(`INSERT INTO many(size) SELECT 1 FROM ${ones}, ${ones}`);
+    const page = await open('#/main/data/many?sort=-id');
+    const asked: string[] = [];
+    page.on('request', (request) => asked.push(request.postData() ?? ''));
+    await page.getByText('more than 10,000 rows').waitFor();
+    const grid = page.getByRole('grid');
+    await grid.getByText('10000000').waitFor();
+    await grid.press('Control+End');
+    await expect.poll(() => grid.getAttribute('aria-rowcount'), PATIENCE).toBe('401');
+    expect(await grid.getByRole('row').count()).toBeLessThan(80);
+    expect(asked.join()).toContain('"9999801"');
+    expect(asked.join()).not.toMatch(/OFFSET/i);
+    await button(page, 'Count all').click();
+    await page.getByText('10,000,000 rows').waitFor();
+    await button(grid, 'size').click();
+    await page.getByText('No index has size in order').waitFor();
   });
 });

@@ -26,8 +26,9 @@ const CITIES = [
 /** What differs from run to run. */
 function withoutTimes(outline: string): string {
   return outline
+    .replace(/\d+ [A-Z][a-z]+, (?=\d\d:)/g, '')
     .replace(/\d+ (?:second|minute)s? ago|\bnow\b/g, 'ago')
-    .replace(/\d[\d:,.]*(?: [AP]M)?/g, '#');
+    .replace(/\d[\d:,.]*/g, '#');
 }
 
 describe.skipIf(isSkipped)('a picture of the console', () => {
@@ -61,10 +62,10 @@ describe.skipIf(isSkipped)('a picture of the console', () => {
   ] as const)('shows the %s screen as it is', async (name, hash, colorScheme) => {
     const { page, faults } = await openConsole(cluster.url, hash, {
       colorScheme,
-      viewport: { width: 1120, height: 640 },
+      viewport: { width: 1120, height: 660 },
       deviceScaleFactor: 2,
     });
-    await page.getByText('Safe', { exact: true }).waitFor();
+    await page.getByRole('link', { name: 'dev' }).waitFor();
     if (name === 'data') {
       await page.getByText('9 rows').waitFor();
       await page.getByRole('grid').getByText('643452').dblclick();
@@ -72,6 +73,7 @@ describe.skipIf(isSkipped)('a picture of the console', () => {
       await page.keyboard.press('Enter');
     } else await page.getByRole('button', { name: /lsn:/ }).first().click();
     if (name === 'history') await page.getByText('Naples').waitFor();
+    await page.getByText('Safe', { exact: true }).waitFor();
     await page.mouse.move(0, 0);
     if (isTaking) await page.screenshot({ path: `${FOLDER}/console-${name}.png` });
     const outline = await page.locator('body').ariaSnapshot();

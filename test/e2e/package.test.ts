@@ -9,7 +9,7 @@ import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
-it('packs the command, the module, its types and the messages of the wire', () => {
+it('packs the command, the module, its types, the console and the messages of the wire', () => {
   const packed = execFileSync('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'], { cwd: ROOT });
   const [{ files }] = JSON.parse(packed.toString()) as [{ files: readonly { path: string }[] }];
   const paths = files.map(({ path }) => path);
@@ -17,7 +17,9 @@ it('packs the command, the module, its types and the messages of the wire', () =
   const named = [bin.tidemark, exports['.'].types, exports['.'].default].map((path) =>
     path.replace('./', ''),
   );
-  expect(paths).toEqual(expect.arrayContaining([...named, 'dist/proto/tidemark.proto']));
+  expect(paths).toEqual(
+    expect.arrayContaining([...named, 'dist/proto/tidemark.proto', 'dist/console/index.html.gz']),
+  );
   expect(paths.filter((path) => /^dist\/\.|\.ts$/.test(path) && !path.endsWith('.d.ts'))).toEqual([]);
 });
 

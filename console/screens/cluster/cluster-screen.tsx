@@ -1,59 +1,62 @@
 /** The Cluster screen: whether the data is safe, and who keeps it. */
-import { useState } from 'preact/hooks';
+import { stopDraining } from '../../actions/node-work.ts';
 import { admin, type ClusterReport, type NodeSummary, type PulseNode } from '../../api/admin.ts';
 import { Line } from '../../charts/line.tsx';
 import { Popover } from '../../design/popover.tsx';
 import { Trouble } from '../../design/trouble.tsx';
 import { bytesText } from '../../grid/cell.ts';
-import { useAnswer, usePoll } from '../../state/answer.ts';
+import { type NodeQuestion, openAction } from '../../state/actions.ts';
+import { useAnswer, useRepeated } from '../../state/answer.ts';
 import { heartbeat } from '../../state/cluster.ts';
 import { healthOf, zonesOf } from '../../state/health.ts';
 import { sentence, tellFailure } from '../../state/notices.ts';
 import type { Place } from '../../state/place.ts';
-import { meOf, session } from '../../state/session.ts';
+import { revision } from '../../state/revision.ts';
+import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
-import { NodeDialog, type NodeQuestion } from './node-dialogs.tsx';
-import { scrub, stopDraining } from './node-work.ts';
+import { ComputeNodes } from './compute-nodes.tsx';
 import { Operations } from './operations.tsx';
 import { PACE_MS, usePace } from './pace.ts';
 import '../../charts/charts.css';
 import './cluster.css';
 
-const NODES_MS = 5_000;
+const NODES_MS = 10_000;
+const STATEMENTS_MS = 2_000;
 
 export function ClusterScreen({ here }: { readonly here: Place }) {
   const beat = useStore(heartbeat);
-  const me = meOf(useStore(session));
-  const nodes = useAnswer(() => admin.nodes(), []);
-  const status = useAnswer(() => admin.status(), []);
-  const [question, setQuestion] = useState<NodeQuestion | null>(null);
-  usePoll(
-    async () => {
-      await new Promise((resolve) => setTimeout(resolve, NODES_MS));
-      nodes.again();
-      status.again();
-    },
+  const rights = useRights();
+  const seesCluster = rights.has('read', CLUSTER);
+  const isAdmin = rights.has('admin', CLUSTER);
+  const version = useStore(revision);
+  const nodes = useRepeated(
+    useAnswer(async () => (seesCluster ? admin.nodes() : []), [], version),
     NODES_MS,
-    [],
   );
   const pulse = beat?.volume === here.volume ? beat.pulse : null;
   const known = mergeNodes(nodes.value ?? [], pulse?.nodes ?? []);
+  // The status looks at every volume: it is asked only for why a node does not answer.
+  const wantsErrors = seesCluster && !known.every(answers);
+  const status = useRepeated(
+    useAnswer(async () => (wantsErrors ? admin.status() : null), [wantsErrors]),
+    NODES_MS,
+  );
   return (
     <div class="cluster">
       <header>
         <Sentence volume={here.volume} />
-        {me.canAdminister && (
+        {isAdmin && (
           <div class="row wraps">
-            <button type="button" class="button" onClick={scrub} title="tidemark scrub">
+            <button type="button" class="button" onClick={() => openAction({ kind: 'scrub' })}>
               Check all data
             </button>
-            <button type="button" class="button" onClick={() => setQuestion({ kind: 'add' })}>
+            <button type="button" class="button" onClick={() => openAction({ kind: 'add-node' })}>
               Add a node
             </button>
           </div>
         )}
       </header>
-      <Operations />
+      {seesCluster && <Operations />}
       {nodes.error !== null && known.length === 0 && <Trouble error={nodes.error} again={nodes.again} />}
       <div class="zones">
         {zonesOf(known).map((az) => (
@@ -66,18 +69,22 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
                   <NodeLine
                     key={node.nodeId}
                     node={node}
+                    isLagKnown={pulse?.role === 'holder'}
                     error={errorOf(status.value, node.nodeId)}
-                    onQuestion={me.canAdminister ? setQuestion : null}
+                    onQuestion={isAdmin ? openAction : null}
                   />
                 ))}
             </ul>
           </section>
         ))}
       </div>
-      <ComputeNodes status={status.value} />
-      <Statements status={status.value} mayEnd={me.canAdminister} onEnded={status.again} />
-      {question !== null && (
-        <NodeDialog question={question} nodes={nodes.value ?? []} onClose={() => setQuestion(null)} />
+      {seesCluster ? (
+        <>
+          <ComputeNodes volume={here.volume} />
+          <Statements mayEnd={isAdmin} />
+        </>
+      ) : (
+        <p class="soft">Compute nodes and running work are shown to tokens that may read all volumes.</p>
       )}
     </div>
   );
@@ -87,23 +94,25 @@ function Sentence({ volume }: { readonly volume: string }) {
   const beat = useStore(heartbeat);
   const pace = usePace(volume);
   if (beat === null || beat.volume !== volume) return <div class="sentence" />;
-  if (beat.error !== null) return <Trouble error={beat.error} />;
   const { pulse } = beat;
-  if (pulse === null) {
+  if (pulse === null) return <Trouble error={beat.error} />;
+  const { kind, text } = healthOf(pulse);
+  if (pulse.role === null) {
     return (
       <div class="sentence">
-        <h1>{volume} is at rest</h1>
-        <p class="soft">A compute node opens it when it is used.</p>
+        <h1 class={`state ${kind}`}>{text}</h1>
+        <p class="soft">
+          {volume} is at rest. A compute node opens it when it is used, which takes a quorum.
+        </p>
       </div>
     );
   }
-  const { kind, text } = healthOf(pulse);
   const now = Math.round(pace.at(-1)?.value ?? 0);
   return (
     <div class="sentence">
       <h1 class={`state ${kind}`}>{text}</h1>
       <p class="soft number">
-        {volume} is durable up to {pulse.vdl.toLocaleString('en')}
+        {volume} is durable up to LSN {pulse.vdl.toLocaleString('en')}
         {pulse.headLsn > pulse.vdl && `, ${(pulse.headLsn - pulse.vdl).toLocaleString('en')} more under way`}{' '}
         · {now.toLocaleString('en')} records a second
       </p>
@@ -140,25 +149,33 @@ function mergeNodes(summaries: readonly NodeSummary[], pulses: readonly PulseNod
   });
 }
 
+function answers({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>): boolean {
+  return pulse?.connected ?? summary?.reachable ?? false;
+}
+
 interface NodeLineProps {
   readonly node: ShownNode;
+  /** Only a volume's holder knows it. */
+  readonly isLagKnown: boolean;
   readonly error: string | null;
   readonly onQuestion: ((question: NodeQuestion) => void) | null;
 }
 
-function NodeLine({ node: { nodeId, pulse, summary }, error, onQuestion }: NodeLineProps) {
-  const isUp = pulse?.connected ?? summary?.reachable ?? false;
+function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
+  const isUp = answers({ pulse, summary });
   const lag = pulse?.lagRecords ?? 0;
   const state = !isUp ? 'gone' : lag > 0 ? 'worn' : 'good';
   const word = !isUp
     ? 'does not answer'
     : summary?.draining
       ? 'being emptied'
-      : pulse === null
-        ? `nothing of this volume`
-        : lag > 0
-          ? `${lag.toLocaleString('en')} records behind`
-          : 'up to date';
+      : !isLagKnown
+        ? 'answers'
+        : pulse === null
+          ? `nothing of this volume`
+          : lag > 0
+            ? `${lag.toLocaleString('en')} records behind`
+            : 'up to date';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>
       <div class="node-name">
@@ -171,7 +188,15 @@ function NodeLine({ node: { nodeId, pulse, summary }, error, onQuestion }: NodeL
         )}
         {summary?.diskBytes != null && <span title="What it stores">{bytesText(summary.diskBytes)}</span>}
         {onQuestion !== null && (
-          <Popover label="…" hint={`What to do with ${nodeId}`} buttonClass="button plain icon">
+          <Popover
+            label={
+              <span role="img" aria-label={`Actions for ${nodeId}`}>
+                …
+              </span>
+            }
+            hint={`What to do with ${nodeId}`}
+            buttonClass="button plain icon"
+          >
             {(close) => (
               <NodeChoices
                 nodeId={nodeId}
@@ -226,53 +251,15 @@ function errorOf(status: ClusterReport | null, nodeId: string): string | null {
   return status?.nodes.find((node) => node.nodeId === nodeId)?.error ?? null;
 }
 
-function ComputeNodes({ status }: { readonly status: ClusterReport | null }) {
-  const nodes = status?.computeNodes ?? [];
-  if (nodes.length === 0) return null;
-  return (
-    <section>
-      <h2>Compute nodes</h2>
-      <ul class="lines">
-        {nodes.map(({ computeId, url, label, reachable, volumes }) => {
-          const held = volumes.filter(({ role }) => role === 'holder').map(({ name }) => name);
-          return (
-            <li key={computeId}>
-              <b class={`state ${reachable ? 'good' : 'gone'}`}>{computeId}</b>
-              <span class="soft">{url}</span>
-              {label !== null && <span class="badge">{label}</span>}
-              <span class="soft fills">
-                {!reachable
-                  ? 'does not answer'
-                  : held.length === 0
-                    ? 'holds no volume'
-                    : `holds ${listed(held)}`}
-              </span>
-            </li>
-          );
-        })}
-      </ul>
-    </section>
-  );
-}
-
-const LISTED = 5;
-
-function listed(names: readonly string[]): string {
-  const shown = names.slice(0, LISTED).join(', ');
-  return names.length > LISTED ? `${shown} and ${names.length - LISTED} more` : shown;
-}
-
 /** Shorter ones come and go. */
 const SHOWN_FROM_MS = 500;
 
-interface StatementsProps {
-  readonly status: ClusterReport | null;
-  readonly mayEnd: boolean;
-  readonly onEnded: () => void;
-}
-
-function Statements({ status, mayEnd, onEnded }: StatementsProps) {
-  const long = (status?.statements ?? []).filter(({ ageMs }) => ageMs >= SHOWN_FROM_MS);
+function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
+  const running = useRepeated(
+    useAnswer(() => admin.statements(), []),
+    STATEMENTS_MS,
+  );
+  const long = (running.value ?? []).filter(({ ageMs }) => ageMs >= SHOWN_FROM_MS);
   if (long.length === 0) return null;
   return (
     <section>
@@ -289,7 +276,7 @@ function Statements({ status, mayEnd, onEnded }: StatementsProps) {
                 type="button"
                 class="button"
                 title={`tidemark kill ${id}`}
-                onClick={() => admin.killStatement(id).then(onEnded, tellFailure)}
+                onClick={() => admin.killStatement(id).then(running.again, tellFailure)}
               >
                 End
               </button>

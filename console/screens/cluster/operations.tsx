@@ -1,6 +1,6 @@
 /** Long operations of the whole cluster, whoever has begun them. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
-import { useAnswer, usePoll } from '../../state/answer.ts';
+import { useAnswer, useRepeated } from '../../state/answer.ts';
 
 const AGAIN_MS = 2_000;
 
@@ -14,12 +14,22 @@ const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
 
 export function Operations() {
   const operations = useAnswer(() => admin.operations(), []);
-  usePoll(async () => operations.again(), AGAIN_MS, []);
-  const running = (operations.value ?? []).filter(({ endedAtMicros }) => endedAtMicros === null);
+  useRepeated(operations, AGAIN_MS);
+  const shown = (operations.value ?? []).filter(
+    ({ endedAtMicros, error }) => endedAtMicros === null || error !== null,
+  );
   return (
     <>
-      {running.map(({ id, kind, target, done, total }) => {
+      {shown.map(({ id, kind, target, done, total, error }) => {
         const title = `${WORDS[kind] ?? kind} ${target || 'all data'}`;
+        if (error !== null) {
+          return (
+            <div key={id} class="work failed" role="status">
+              <b>{title} failed</b>
+              <span>{error}</span>
+            </div>
+          );
+        }
         const share = total === null || total === 0 ? null : done / total;
         return (
           <div key={id} class="work" role="status">

@@ -6,6 +6,9 @@ import { heartbeat } from '../../state/cluster.ts';
 /** How far back it is shown. */
 export const PACE_MS = 60_000;
 
+/** A take-over or a backtrack skips millions of LSNs, which no record ever had. */
+const NEW_RUN_LSNS = 5_000_000;
+
 /** Redo records per second, over the last minute. */
 export function usePace(volume: string): readonly Point[] {
   const [points, setPoints] = useState<readonly Point[]>([]);
@@ -15,11 +18,11 @@ export function usePace(volume: string): readonly Point[] {
     setPoints([]);
     return heartbeat.subscribe(() => {
       const beat = heartbeat.value;
-      if (beat?.volume !== volume || beat.pulse === null) return;
+      if (beat?.volume !== volume || beat.pulse?.role == null) return;
       const now = { at: performance.now(), vdl: beat.pulse.vdl };
       const before = last.current;
       last.current = now;
-      if (before === null) return;
+      if (before === null || now.vdl - before.vdl >= NEW_RUN_LSNS) return;
       const value = Math.max(0, now.vdl - before.vdl) / Math.max(0.001, (now.at - before.at) / 1_000);
       setPoints((known) => [...known.filter(({ at }) => at > now.at - PACE_MS), { at: now.at, value }]);
     });

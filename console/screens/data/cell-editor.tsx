@@ -1,5 +1,5 @@
 /** A value being typed, in its cell. Enter takes it, Escape leaves it as it was. */
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Value } from '../../api/value.ts';
 import type { Cell } from '../../grid/cell.ts';
 import type { TableColumn } from '../../state/schema.ts';
@@ -16,7 +16,7 @@ export function CellEditor({ column, cell, onEnd }: CellEditorProps) {
   const input = useRef<HTMLInputElement>(null);
   const before = 'text' in cell ? cell.text : '';
   const isOver = useRef(false);
-  useEffect(() => {
+  useLayoutEffect(() => {
     input.current?.focus();
     input.current?.select();
   }, []);
@@ -32,7 +32,7 @@ export function CellEditor({ column, cell, onEnd }: CellEditorProps) {
   return (
     <input
       ref={input}
-      value={before}
+      defaultValue={before}
       aria-label={column.name}
       spellcheck={false}
       placeholder={cell.type === 'null' ? 'NULL' : ''}

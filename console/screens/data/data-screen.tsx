@@ -1,25 +1,23 @@
 /** The Data screen: the tables, and the rows of one. */
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { Trouble } from '../../design/trouble.tsx';
 import { useAnswer } from '../../state/answer.ts';
 import { formatPlace, go, type Place, placeWith, source } from '../../state/place.ts';
-import { readSchema, schema, type Table } from '../../state/schema.ts';
-import { useStore } from '../../state/store.ts';
+import { readAgain } from '../../state/revision.ts';
+import { useRights } from '../../state/rights.ts';
+import { type Table, useSchema } from '../../state/schema.ts';
 import { readShape } from './shape.ts';
 import { TableRows } from './table-rows.tsx';
 import './data.css';
 
 export function DataScreen({ here }: { readonly here: Place }) {
   const from = source(here);
-  const known = useStore(schema);
-  useEffect(() => {
-    void readSchema(from);
-  }, [from]);
-  if (known === null || known.source !== from) return <p class="waiting">Reading the schema…</p>;
+  const known = useSchema(from);
+  if (known === null) return <p class="waiting">Reading the schema…</p>;
   if (known.error !== null) {
     return (
       <div class="empty">
-        <Trouble error={known.error} again={() => readSchema(from)} />
+        <Trouble error={known.error} again={readAgain} />
       </div>
     );
   }
@@ -55,7 +53,11 @@ function OneTable({
 }) {
   const shape = useAnswer((signal) => readShape(from, table, signal), [from, table]);
   if (shape.error !== null) return <Trouble error={shape.error} again={shape.again} />;
-  return shape.value === null ? <div /> : <TableRows from={from} shape={shape.value} here={here} />;
+  return shape.value === null ? (
+    <p class="waiting">Reading…</p>
+  ) : (
+    <TableRows from={from} shape={shape.value} here={here} />
+  );
 }
 
 /** More are filtered by typing. */
@@ -116,10 +118,11 @@ function TableList({
 }
 
 function NoTables({ here }: { readonly here: Place }) {
+  const rights = useRights();
   return (
     <div class="empty">
       <h2>{here.moment === null ? 'Nothing in here yet' : 'Nothing was in here then'}</h2>
-      {here.moment === null && (
+      {here.moment === null && rights.can('schema', here.volume) && (
         <>
           <p>Make a table in SQL, or bring a SQLite file along:</p>
           <code>tidemark import FILE.sqlite {here.volume}</code>

@@ -1,6 +1,7 @@
 /** The edits as SQL, before anything is written. */
 import { useState } from 'preact/hooks';
 import { ApiError } from '../../api/ask.ts';
+import { Command, quoted } from '../../design/command.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Trouble } from '../../design/trouble.tsx';
@@ -9,6 +10,7 @@ import type { Shape } from './shape.ts';
 import { RowsChanged } from './write.ts';
 
 interface ReviewProps {
+  readonly volume: string;
   readonly shape: Shape;
   readonly edits: Edits;
   readonly onRemove: (name: string) => void;
@@ -17,7 +19,7 @@ interface ReviewProps {
   readonly onClose: () => void;
 }
 
-export function Review({ shape, edits, onRemove, onWrite, onReadAgain, onClose }: ReviewProps) {
+export function Review({ volume, shape, edits, onRemove, onWrite, onReadAgain, onClose }: ReviewProps) {
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>(null);
   const run = async (): Promise<void> => {
@@ -32,8 +34,10 @@ export function Review({ shape, edits, onRemove, onWrite, onReadAgain, onClose }
     }
   };
   // Whoever does not know whether it was written looks first.
-  const mustLook =
-    error instanceof RowsChanged || (error instanceof ApiError && error.code === 'OUTCOME_UNKNOWN');
+  const isUnknown = error instanceof ApiError && error.code === 'OUTCOME_UNKNOWN';
+  const mustLook = error instanceof RowsChanged || isUnknown;
+  const leave = isUnknown ? onReadAgain : onClose;
+  const script = ['BEGIN;', ...[...edits.values()].map((edit) => editSql(shape, edit)), 'COMMIT;'].join(' ');
   const button = mustLook ? (
     <button type="button" class="button main" onClick={onReadAgain}>
       Read again
@@ -47,10 +51,10 @@ export function Review({ shape, edits, onRemove, onWrite, onReadAgain, onClose }
     <Dialog
       title="Review"
       isWide
-      onClose={onClose}
+      onClose={leave}
       footer={
         <>
-          <button type="button" class="button plain" onClick={onClose}>
+          <button type="button" class="button plain" onClick={leave}>
             Back
           </button>
           {button}
@@ -73,6 +77,7 @@ export function Review({ shape, edits, onRemove, onWrite, onReadAgain, onClose }
           </li>
         ))}
       </ul>
+      <Command text={`tidemark sql ${volume} -e ${quoted(script)}`} />
       {error !== null && <Trouble error={error} />}
     </Dialog>
   );

@@ -1,5 +1,5 @@
 /** The rows of a table as they are read: page after page, as far as somebody has scrolled. */
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { execute } from '../../api/sql.ts';
 import {
   type Anchor,
@@ -63,7 +63,7 @@ export function useRows(source: string, shape: Shape, view: View, round: number)
     [source, shape, view],
   );
 
-  useEffect(() => {
+  useLayoutEffect(() => {
     void read(NOTHING);
     return () => {
       const controller = reading.current;
@@ -92,6 +92,7 @@ export interface Count {
   readonly rows: number;
   /** False: there are more. */
   readonly isWhole: boolean;
+  readonly isCountingAll: boolean;
   readonly countAll: () => void;
 }
 
@@ -99,8 +100,8 @@ export interface Count {
 export function useCount(source: string, shape: Shape, view: View, round: number): Count | null {
   const [count, setCount] = useState<{ rows: number; isWhole: boolean } | null>(null);
   const [isAll, setAll] = useState(false);
-  useEffect(() => setAll(false), [source, shape, view]);
-  useEffect(() => {
+  useLayoutEffect(() => setAll(false), [source, shape, view]);
+  useLayoutEffect(() => {
     const controller = new AbortController();
     const limit = isAll ? null : COUNTED_ROWS + 1;
     const { sql, args } = countQuery(shape, view, limit);
@@ -111,9 +112,9 @@ export function useCount(source: string, shape: Shape, view: View, round: number
         const isWhole = limit === null || found < limit;
         setCount({ rows: isWhole ? found : COUNTED_ROWS, isWhole });
       },
-      () => setCount(null),
+      () => controller.signal.aborted || setCount(null),
     );
     return () => controller.abort();
   }, [source, shape, view, isAll, round]);
-  return count && { ...count, countAll: () => setAll(true) };
+  return count && { ...count, isCountingAll: isAll, countAll: () => setAll(true) };
 }

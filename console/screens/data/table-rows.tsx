@@ -1,27 +1,22 @@
 /** The rows of one table: sorted, filtered, edited. What is chosen stands in the address. */
-import { useMemo, useState } from 'preact/hooks';
+import { useMemo, useRef, useState } from 'preact/hooks';
 import { tellCommit } from '../../actions/committed.ts';
 import { Icon } from '../../design/icon.tsx';
 import { Trouble } from '../../design/trouble.tsx';
 import { Grid, type Spot } from '../../grid/grid.tsx';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
-import { meOf, session } from '../../state/session.ts';
+import { readAgain, revision } from '../../state/revision.ts';
+import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { CellEditor } from './cell-editor.tsx';
-import {
-  type Edit,
-  type Edits,
-  editedCells,
-  nameOfRow,
-  withDeletion,
-  withoutEdit,
-  withValue,
-} from './edits.ts';
+import { type Edit, editedCells, nameOfRow, withDeletion, withoutEdit, withValue } from './edits.ts';
 import { FilterChips, FilterForm } from './filters.tsx';
 import { nameSql } from './literal.ts';
-import { COUNTED_ROWS, type ShownRow, type View } from './paging.ts';
+import { COUNTED_ROWS, type Filter, OPERATORS, type ShownRow, type View } from './paging.ts';
+import { NO_EDITS, usePendingEdits } from './pending-edits.ts';
 import { Review } from './review.tsx';
 import { type Count, useCount, useRows } from './rows.ts';
+import { SchemaDialog } from './schema-dialog.tsx';
 import type { Shape } from './shape.ts';
 import { SortQuestion } from './sort-question.tsx';
 import { ValueDialog } from './value-dialog.tsx';
@@ -33,13 +28,13 @@ interface TableRowsProps {
   readonly here: Place;
 }
 
-const NO_EDITS: Edits = new Map();
-
 export function TableRows({ from, shape, here }: TableRowsProps) {
   const { table } = shape;
-  const me = meOf(useStore(session));
-  const [round, setRound] = useState(0);
-  const [edits, setEdits] = useState(NO_EDITS);
+  const rights = useRights();
+  const round = useStore(revision);
+  const [edits, setEdits] = usePendingEdits(from, table.name);
+  const current = useRef<Spot | null>(null);
+  const [showsSchema, setShowsSchema] = useState(false);
   const [edited, setEdited] = useState<Spot | null>(null);
   const [opened, setOpened] = useState<Spot | null>(null);
   const [isReviewing, setReviewing] = useState(false);
@@ -47,7 +42,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const view = useMemo(() => viewOf(here.query), [here.query.sort, here.query.filters]);
   const rows = useRows(from, shape, view, round);
   const count = useCount(from, shape, view, round);
-  const mayEdit = here.moment === null && me.canWrite && shape.keys.length > 0;
+  const mayEdit = here.moment === null && rights.can('write', here.volume) && shape.keys.length > 0;
 
   const added = [...edits].filter(([, edit]) => edit.kind === 'insert');
   const editOf = (row: number): Edit | undefined =>
@@ -77,7 +72,8 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     const { name } = table.columns[column]!;
     const isDown = view.sort?.column === name && !view.sort.isDown;
     const sort = view.sort?.column === name && view.sort.isDown ? null : { column: name, isDown };
-    const isQuick = sort === null || shape.indexed.has(name) || (count?.isWhole ?? false);
+    const isQuick =
+      sort === null || shape.indexed.has(name) || (count?.isWhole === true && count.rows <= COUNTED_ROWS);
     if (isQuick) show({ sort });
     else setAsked(sort);
   };
@@ -108,7 +104,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   };
   const onKey = (event: KeyboardEvent, spot: Spot): boolean => {
     const isWithControl = event.ctrlKey || event.metaKey;
-    if (event.key === 's' && isWithControl && edits.size > 0) {
+    if (event.key === 's' && isWithControl && mayEdit && edits.size > 0) {
       setReviewing(true);
       return true;
     }
@@ -133,7 +129,6 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     const { commitLsn } = await write(here.volume, shape, [...edits.values()]);
     const changed = edits.size === 1 ? '1 row' : `${edits.size} rows`;
     setEdits(NO_EDITS);
-    setRound(round + 1);
     tellCommit(here.volume, `${changed} of ${table.name} written`, commitLsn);
   };
 
@@ -151,6 +146,21 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
             <span class="word">Row</span>
           </button>
         )}
+        {mayEdit && (
+          <button
+            type="button"
+            class="button icon"
+            title="Delete the current row"
+            aria-label="Delete the current row"
+            disabled={lines.length === 0}
+            onClick={() => remove(current.current!.row)}
+          >
+            <Icon name="minus" />
+          </button>
+        )}
+        <button type="button" class="button" onClick={() => setShowsSchema(true)}>
+          Schema
+        </button>
         <a
           class="button"
           href={formatPlace(
@@ -164,7 +174,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           class="button icon"
           title="Read again"
           aria-label="Read again"
-          onClick={() => setRound(round + 1)}
+          onClick={readAgain}
         >
           <Icon name="again" />
         </button>
@@ -177,6 +187,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           sorted: view.sort?.column === name ? (view.sort.isDown ? 'down' : 'up') : null,
         }))}
         rows={lines}
+        spot={current}
         classOfRow={(row) =>
           ({ insert: 'new', delete: 'deleted', update: '' })[editOf(row)?.kind ?? 'update']
         }
@@ -186,19 +197,21 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         onKey={onKey}
         onNearEnd={rows.more}
         editor={
-          edited && {
-            ...edited,
-            view: (
-              <CellEditor
-                column={table.columns[edited.column]!}
-                cell={lines[edited.row]![edited.column]!}
-                onEnd={(value) => {
-                  if (value !== null) takeValue(edited, value);
-                  setEdited(null);
-                }}
-              />
-            ),
-          }
+          edited === null || edited.row >= lines.length
+            ? null
+            : {
+                ...edited,
+                view: (
+                  <CellEditor
+                    column={table.columns[edited.column]!}
+                    cell={lines[edited.row]![edited.column]!}
+                    onEnd={(value) => {
+                      if (value !== null) takeValue(edited, value);
+                      setEdited(null);
+                    }}
+                  />
+                ),
+              }
         }
         footer={<Foot rows={rows} isKeyless={shape.keys.length === 0} />}
       />
@@ -210,7 +223,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           <button type="button" class="button plain" onClick={() => setEdits(NO_EDITS)}>
             Discard
           </button>
-          <button type="button" class="button main" onClick={() => setReviewing(true)}>
+          <button type="button" class="button main" disabled={!mayEdit} onClick={() => setReviewing(true)}>
             Review
           </button>
         </div>
@@ -223,6 +236,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
       )}
       {isReviewing && (
         <Review
+          volume={here.volume}
           shape={shape}
           edits={edits}
           onRemove={(name) => setEdits(withoutEdit(edits, name))}
@@ -230,11 +244,12 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           onWrite={save}
           onReadAgain={() => {
             setEdits(NO_EDITS);
-            setRound(round + 1);
+            readAgain();
             setReviewing(false);
           }}
         />
       )}
+      {showsSchema && <SchemaDialog from={from} table={table.name} onClose={() => setShowsSchema(false)} />}
       {asked !== null && (
         <SortQuestion
           column={asked.column}
@@ -265,8 +280,8 @@ function CountText({ count }: { readonly count: Count | null }) {
   return (
     <span class="soft number">
       more than {COUNTED_ROWS.toLocaleString('en')} rows{' '}
-      <button type="button" class="button text" onClick={count.countAll}>
-        Count all
+      <button type="button" class="button text" disabled={count.isCountingAll} onClick={count.countAll}>
+        {count.isCountingAll ? 'Counting…' : 'Count all'}
       </button>
     </span>
   );
@@ -282,7 +297,7 @@ function Foot({
   if (rows.error !== null) {
     return (
       <div class="grid-foot">
-        <Trouble error={rows.error} />
+        <Trouble error={rows.error} again={readAgain} />
       </div>
     );
   }
@@ -316,8 +331,16 @@ function viewOf({ sort, filters }: Readonly<Record<string, string>>): View {
 function filtersOf(text: string | undefined): View['filters'] {
   try {
     const filters: unknown = JSON.parse(text ?? '[]');
-    return Array.isArray(filters) ? (filters as View['filters']) : [];
+    return Array.isArray(filters) ? filters.filter(isFilter) : [];
   } catch {
     return [];
   }
+}
+
+function isFilter(given: Partial<Filter> | null): given is Filter {
+  return (
+    typeof given?.column === 'string' &&
+    typeof given.value === 'string' &&
+    Object.hasOwn(OPERATORS, String(given.operator))
+  );
 }

@@ -4,7 +4,7 @@
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { timeText } from '../../state/moment.ts';
-import { knownStamps, type Past, stampOfLsn } from './past.ts';
+import { backtracksIn, knownStamps, type Past, stampOfLsn } from './past.ts';
 
 export interface Span {
   readonly fromMicros: number;
@@ -50,7 +50,6 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
   const clamp = (micros: number): number => Math.max(fromMicros, Math.min(toMicros, micros));
   const isInSight = (micros: number): boolean => micros >= fromMicros && micros <= toMicros;
   const marks = marksOf(past).filter(({ micros }) => isInSight(micros));
-  const oldest = past.window.oldestMicros;
   const chosenX = x(clamp(chosenMicros));
   const choose = (event: PointerEvent): void => {
     const { left } = box.current!.getBoundingClientRect();
@@ -106,13 +105,7 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
             <title>Backups: restore as a new volume</title>
           </rect>
         ))}
-        <line
-          class="base"
-          x1={oldest === null ? EDGE_PX : x(clamp(oldest))}
-          x2={width - EDGE_PX}
-          y1={BASE}
-          y2={BASE}
-        />
+        <line class="base" x1={x(clamp(past.oldestMicros))} x2={width - EDGE_PX} y1={BASE} y2={BASE} />
         <Density past={past} span={span} width={width} />
         {ticksOf(span, width).map((micros) => (
           <g key={micros} class="tick">
@@ -125,7 +118,7 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
         {inLanes(marks, x, width).map(({ kind, name, micros, lane, isLeft }) => {
           const y = FIRST_LANE + lane * LANE_PX;
           return (
-            <g key={`${kind} ${name}`} class={`mark ${kind}`}>
+            <g key={`${kind} ${name} ${micros}`} class={`mark ${kind}`}>
               <line x1={x(micros)} x2={x(micros)} y1={y} y2={BASE} />
               <circle cx={x(micros)} cy={y} r={4} />
               <text x={x(micros) + (isLeft ? -8 : 8)} y={y + 4} class={isLeft ? 'left' : ''}>
@@ -138,7 +131,7 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
           );
         })}
         <g class="chosen">
-          <line x1={chosenX} x2={chosenX} y1={8} y2={BASE + 8} />
+          <line x1={chosenX} x2={chosenX} y1={BASE - 46} y2={BASE} />
           <circle cx={chosenX} cy={BASE} r={6} />
         </g>
       </svg>
@@ -160,14 +153,15 @@ function inLanes(
   const ends = new Array<number>(LANES).fill(-Infinity);
   return [...marks]
     .sort((a, b) => a.micros - b.micros)
-    .map((mark) => {
+    .flatMap((mark) => {
       const length = 16 + mark.name.length * LETTER_PX;
       const isLeft = x(mark.micros) + length > width;
       const begin = x(mark.micros) - (isLeft ? length : 4);
-      const free = ends.findIndex((end) => end < begin);
-      const lane = free < 0 ? ends.indexOf(Math.min(...ends)) : free;
+      const lane = ends.findIndex((end) => end < begin);
+      // Among hundreds of clones, names that find no room are left out.
+      if (lane < 0) return [];
       ends[lane] = begin + length;
-      return { ...mark, lane, isLeft };
+      return [{ ...mark, lane, isLeft }];
     });
 }
 
@@ -215,27 +209,16 @@ function marksOf(past: Past): readonly Mark[] {
   return [
     ...past.snapshots.flatMap(({ name, lsn }) => ofLsn('snapshot', name, lsn)),
     ...past.timeline.clones.flatMap(({ name, lsn }) => ofLsn('clone', name, lsn)),
-    ...backtracksIn(past).map(({ run, openedAtMicros }) => ({
+    ...backtracksIn(past.timeline).map(({ micros }) => ({
       kind: 'backtrack' as const,
-      name: `taken back #${run}`,
-      micros: openedAtMicros,
+      name: 'backtrack',
+      micros,
     })),
   ];
 }
 
-/** A run that does not go on from the end of the one before. */
-function backtracksIn({
-  timeline: { runs },
-}: Past): readonly { readonly run: number; readonly openedAtMicros: number }[] {
-  return runs.flatMap(({ run, parent, openedAtMicros }) => {
-    const before = runs.find((one) => one.run === parent?.run);
-    const isBack = before?.lastLsn != null && parent !== null && parent.lsn < before.lastLsn;
-    return isBack && openedAtMicros > 0 ? [{ run, openedAtMicros }] : [];
-  });
-}
-
 const SECOND = 1_000_000;
-const TICK_SECONDS = [1, 5, 15, 60, 300, 900, 3_600, 10_800, 21_600, 43_200, 86_400];
+const TICK_SECONDS = [1, 2, 5, 15, 30, 60, 120, 300, 900, 1_800, 3_600, 10_800, 21_600, 43_200, 86_400];
 const TICK_PX = 90;
 
 function ticksOf({ fromMicros, toMicros }: Span, width: number): readonly number[] {

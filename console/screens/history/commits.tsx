@@ -1,9 +1,10 @@
 /** The commits, the newest first. Each opens into the rows that it changed; deleted ones can be ticked. */
 import { useState } from 'preact/hooks';
-import { bringBack, type PickedRow } from '../../actions/bring-back.ts';
+import { bringBack, type PickedRow, selectsOf } from '../../actions/bring-back.ts';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
 import { around, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';
+import { Command, quoted } from '../../design/command.tsx';
 import { agoText, timeText } from '../../state/moment.ts';
 import { tellFailure } from '../../state/notices.ts';
 import { readOlder } from './past.ts';
@@ -14,19 +15,20 @@ interface CommitsProps {
   readonly hasMore: boolean;
   readonly chosenLsn: number | null;
   readonly mayWrite: boolean;
+  readonly mayUndo: boolean;
   readonly onChoose: (commit: Commit) => void;
 }
 
-export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, onChoose }: CommitsProps) {
-  const [older, setOlder] = useState<readonly Commit[]>([]);
-  const [hasOlder, setHasOlder] = useState(hasMore);
+export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo, onChoose }: CommitsProps) {
+  const [paged, setPaged] = useState({ after: newest, commits: newest, hasOlder: hasMore });
+  // Older pages belong to the list that they go on from: behind a newer one they would leave a gap.
+  const { commits: known, hasOlder } =
+    paged.after[0]?.lsn === newest[0]?.lsn ? paged : { commits: newest, hasOlder: hasMore };
   const [opened, setOpened] = useState<number | null>(null);
-  const known = [...newest, ...older.filter(({ lsn }) => lsn < (newest.at(-1)?.lsn ?? Infinity))];
   const readOn = async (): Promise<void> => {
     try {
       const { commits, more } = await readOlder(volume, known.at(-1)!);
-      setOlder([...older, ...commits]);
-      setHasOlder(more);
+      setPaged({ after: newest, commits: [...known, ...commits], hasOlder: more });
     } catch (error) {
       tellFailure(error);
     }
@@ -52,7 +54,7 @@ export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, onChoose
                 <span class="soft">{agoText(committedAtMicros)}</span>
                 <code class="soft">lsn:{lsn}</code>
               </button>
-              {isOpen && <CommitRows volume={volume} lsn={lsn} mayWrite={mayWrite} />}
+              {isOpen && <CommitRows volume={volume} lsn={lsn} mayWrite={mayWrite} mayUndo={mayUndo} />}
             </li>
           );
         })}
@@ -70,9 +72,10 @@ interface CommitRowsProps {
   readonly volume: string;
   readonly lsn: number;
   readonly mayWrite: boolean;
+  readonly mayUndo: boolean;
 }
 
-function CommitRows({ volume, lsn, mayWrite }: CommitRowsProps) {
+function CommitRows({ volume, lsn, mayWrite, mayUndo }: CommitRowsProps) {
   const [picked, setPicked] = useState<ReadonlyMap<string, PickedRow>>(new Map());
   const [isBusy, setBusy] = useState(false);
   const [from, to] = around(volume, lsn);
@@ -100,9 +103,16 @@ function CommitRows({ volume, lsn, mayWrite }: CommitRowsProps) {
       />
       {mayWrite && (
         <div class="row wraps">
-          <button type="button" class="button" disabled={isBusy} onClick={() => act(() => undo(volume, lsn))}>
-            Undo this commit
-          </button>
+          {mayUndo && picked.size === 0 && (
+            <button
+              type="button"
+              class="button"
+              disabled={isBusy}
+              onClick={() => act(() => undo(volume, lsn))}
+            >
+              Undo this commit
+            </button>
+          )}
           {picked.size > 0 && (
             <button
               type="button"
@@ -118,6 +128,10 @@ function CommitRows({ volume, lsn, mayWrite }: CommitRowsProps) {
               Bring {picked.size === 1 ? '1 row' : `${picked.size} rows`} back
             </button>
           )}
+          {mayUndo && picked.size === 0 && <Command text={`tidemark merge ${from} ${volume} --base ${to}`} />}
+          {selectsOf([...picked.values()]).map((sql) => (
+            <Command key={sql} text={`tidemark restore-rows ${from} ${quoted(sql)}`} />
+          ))}
         </div>
       )}
     </div>

@@ -1,23 +1,26 @@
 /** The History screen: any moment of the volume, and what can be done with it. */
 import { useState } from 'preact/hooks';
-import { MergeDialog } from '../../actions/merge-dialog.tsx';
+import { Icon } from '../../design/icon.tsx';
 import { Trouble } from '../../design/trouble.tsx';
 import { openAction } from '../../state/actions.ts';
 import { useAnswer } from '../../state/answer.ts';
 import { volumes } from '../../state/cluster.ts';
-import { agoText, look, timeText } from '../../state/moment.ts';
+import { agoText, look, stamps, timeText } from '../../state/moment.ts';
 import { tellFailure } from '../../state/notices.ts';
 import { go, type Place } from '../../state/place.ts';
-import { meOf, session } from '../../state/session.ts';
+import { revision } from '../../state/revision.ts';
+import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { Axis, type Span } from './axis.tsx';
 import { Commits } from './commits.tsx';
-import { type Past, readPast } from './past.ts';
+import { Landmarks } from './landmarks.tsx';
+import { Menu } from './menu.tsx';
+import { backtracksIn, type Past, readPast } from './past.ts';
 import './history.css';
 
 export function HistoryScreen({ here }: { readonly here: Place }) {
   const { volume } = here;
-  const past = useAnswer(() => readPast(volume), [volume]);
+  const past = useAnswer(() => readPast(volume), [volume], useStore(revision));
   if (past.value === null) {
     return (
       <div class="history">
@@ -29,7 +32,7 @@ export function HistoryScreen({ here }: { readonly here: Place }) {
       </div>
     );
   }
-  return <VolumePast key={volume} volume={volume} past={past.value} again={past.again} />;
+  return <VolumePast key={here.moment} here={here} past={past.value} again={past.again} />;
 }
 
 const MICROS = 1_000;
@@ -48,17 +51,22 @@ interface Chosen {
 }
 
 interface VolumePastProps {
-  readonly volume: string;
+  readonly here: Place;
   readonly past: Past;
   readonly again: () => void;
 }
 
-function VolumePast({ volume, past, again }: VolumePastProps) {
-  const me = meOf(useStore(session));
-  const [readAtMs] = useState(Date.now());
-  const [span, setSpan] = useState<Span>(() => spanOf(past, null, readAtMs));
-  const [chosen, setChosen] = useState<Chosen | null>(null);
-  const [isMerging, setMerging] = useState(false);
+function VolumePast({ here, past, again }: VolumePastProps) {
+  const { volume, moment } = here;
+  const rights = useRights();
+  const mayBranch = rights.can('branch', volume);
+  const [spanMs, setSpanMs] = useState<number | null>(null);
+  const span = spanOf(past, spanMs);
+  const stamp = useStore(stamps).get(`${volume}@${moment}`) ?? past.oldestMicros;
+  const ofHead =
+    moment === null ? null : { micros: stamp, at: moment, lsn: Number(moment.slice('lsn:'.length)) };
+  const [picked, setChosen] = useState<Chosen | null>(null);
+  const chosen = picked ?? ofHead;
   const others = (useStore(volumes)?.all ?? []).filter(({ name }) => name !== volume);
   const shown = chosen?.micros ?? span.toMicros;
   const source = chosen === null ? volume : `${volume}@${chosen.at}`;
@@ -76,13 +84,20 @@ function VolumePast({ volume, past, again }: VolumePastProps) {
               key={label}
               type="button"
               class="button plain"
-              onClick={() => setSpan(spanOf(past, ms, Date.now()))}
+              aria-pressed={ms === spanMs}
+              onClick={() => setSpanMs(ms)}
             >
               {label}
             </button>
           ))}
-          <button type="button" class="button plain" onClick={again}>
-            Read again
+          <button
+            type="button"
+            class="button plain icon"
+            title="Read again"
+            aria-label="Read again"
+            onClick={again}
+          >
+            <Icon name="again" />
           </button>
         </div>
       </div>
@@ -90,7 +105,9 @@ function VolumePast({ volume, past, again }: VolumePastProps) {
         past={past}
         span={span}
         chosenMicros={shown}
-        onChoose={(micros) => setChosen(chosenAt(past, micros))}
+        onChoose={(micros) =>
+          setChosen(micros >= span.toMicros && moment === null ? null : chosenAt(past, micros))
+        }
       />
       <div class="row wraps">
         {chosen !== null && !isInBackup && (
@@ -120,34 +137,34 @@ function VolumePast({ volume, past, again }: VolumePastProps) {
             What changed since
           </button>
         )}
-        {me.canAdminister && !isInBackup && (
-          <>
-            <button
-              type="button"
-              class="button"
-              onClick={() => openAction({ kind: 'clone', volume, at: chosen?.at ?? null })}
-            >
-              Clone
-            </button>
-            <button
-              type="button"
-              class="button"
-              onClick={() => openAction({ kind: 'snapshot', volume, at: chosen?.at ?? null })}
-            >
-              Snapshot
-            </button>
-            {chosen !== null && (
-              <button
-                type="button"
-                class="button"
-                onClick={() => openAction({ kind: 'backtrack', volume, to: chosen.at })}
-              >
-                Go back here
-              </button>
-            )}
-          </>
+        {rights.canSomewhere('branch') && !isInBackup && (
+          <button
+            type="button"
+            class="button"
+            onClick={() => openAction({ kind: 'clone', volume, at: chosen?.at ?? null })}
+          >
+            Clone
+          </button>
         )}
-        {me.canAdminister && isInBackup && (
+        {mayBranch && !isInBackup && (
+          <button
+            type="button"
+            class="button"
+            onClick={() => openAction({ kind: 'snapshot', volume, at: chosen?.at ?? null })}
+          >
+            Snapshot
+          </button>
+        )}
+        {mayBranch && chosen !== null && !isInBackup && (
+          <button
+            type="button"
+            class="button"
+            onClick={() => openAction({ kind: 'backtrack', volume, to: chosen.at })}
+          >
+            Go back here
+          </button>
+        )}
+        {rights.canSomewhere('admin') && isInBackup && (
           <button
             type="button"
             class="button main"
@@ -157,75 +174,72 @@ function VolumePast({ volume, past, again }: VolumePastProps) {
           </button>
         )}
         <span class="fills" />
-        {others.length > 0 && <CompareWith source={source} others={others.map(({ name }) => name)} />}
-        {others.length > 0 && me.canWrite && (
-          <button type="button" class="button" onClick={() => setMerging(true)}>
+        {!isInBackup && others.length > 0 && (
+          <CompareWith source={source} others={others.map(({ name }) => name)} />
+        )}
+        {!isInBackup && others.some(({ name }) => rights.can('branch', name)) && (
+          <button type="button" class="button" onClick={() => openAction({ kind: 'merge', from: source })}>
             Merge
           </button>
         )}
+        {rights.can('admin', volume) && <VolumeMenu volume={volume} />}
       </div>
+      <Landmarks volume={volume} past={past} mayBranch={mayBranch} />
       <section>
-        <h2>Commits</h2>
+        <h2>
+          Commits{' '}
+          {past.hasMore && <small class="soft">The axis has bars for the newest {past.commits.length}</small>}
+        </h2>
         <Commits
           volume={volume}
           newest={past.commits}
           hasMore={past.hasMore}
           chosenLsn={chosen?.lsn ?? null}
-          mayWrite={me.canWrite}
+          mayWrite={moment === null && rights.can('write', volume)}
+          mayUndo={mayBranch}
           onChoose={({ lsn, committedAtMicros }) =>
             setChosen({ micros: committedAtMicros, at: `lsn:${lsn}`, lsn })
           }
         />
       </section>
-      {isMerging && <MergeDialog from={source} onClose={() => setMerging(false)} />}
     </div>
   );
 }
 
 function CompareWith({ source, others }: { readonly source: string; readonly others: readonly string[] }) {
-  return (
-    <select
-      class="field"
-      aria-label={`Compare ${source} with`}
-      value=""
-      onChange={(event) => {
-        const other = event.currentTarget.value;
-        event.currentTarget.value = '';
-        openAction({ kind: 'changes', from: source, to: other, title: `From ${source} to ${other}` });
-      }}
-    >
-      <option value="" disabled>
-        Compare with…
-      </option>
-      {others.map((name) => (
-        <option key={name}>{name}</option>
-      ))}
-    </select>
+  const choices = others.map(
+    (to) => [to, { kind: 'changes', from: source, to, title: `From ${source} to ${to}` }] as const,
   );
+  return <Menu label="Compare" choices={choices} />;
+}
+
+function VolumeMenu({ volume }: { readonly volume: string }) {
+  const choices = [
+    ['Change the window', { kind: 'window', volume }],
+    [`Drop ${volume}`, { kind: 'drop', volume }],
+  ] as const;
+  return <Menu label="More" choices={choices} />;
 }
 
 /** `ms` null: as far as anything is kept. */
-function spanOf({ window, timeline }: Past, ms: number | null, nowMs: number): Span {
-  const toMicros = nowMs * MICROS;
+function spanOf({ oldestMicros, nowMicros: toMicros, timeline }: Past, ms: number | null): Span {
   if (ms !== null) return { fromMicros: toMicros - ms * MICROS, toMicros };
-  const oldest = Math.min(
-    window.oldestMicros ?? toMicros - 60_000 * MICROS,
-    ...timeline.backups.map(({ fromMicros }) => fromMicros),
-  );
-  const length = Math.max(toMicros - oldest, 60_000 * MICROS);
-  return { fromMicros: toMicros - length * 1.02, toMicros };
+  const oldest = Math.min(oldestMicros, ...timeline.backups.map(({ fromMicros }) => fromMicros));
+  return { fromMicros: Math.min(oldest, toMicros - 1_000 * MICROS), toMicros };
 }
 
 /** On a commit where one is near: it has a name that nothing changes. */
-function chosenAt({ commits }: Past, micros: number): Chosen {
+function chosenAt({ commits, timeline }: Past, micros: number): Chosen {
+  // Before a backtrack the volume showed commits that are not in the list.
+  const isListed = backtracksIn(timeline).every((backtrack) => backtrack.micros <= micros);
   const before = commits.find(({ committedAtMicros }) => committedAtMicros <= micros);
-  if (before !== undefined) return { micros, at: `lsn:${before.lsn}`, lsn: before.lsn };
+  if (isListed && before !== undefined) return { micros, at: `lsn:${before.lsn}`, lsn: before.lsn };
   return { micros, at: new Date(micros / MICROS).toISOString(), lsn: null };
 }
 
-function isBeforeWindow({ window, timeline }: Past, micros: number): boolean {
+function isBeforeWindow({ oldestMicros, timeline }: Past, micros: number): boolean {
   const isBacked = timeline.backups.some(
     ({ fromMicros, toMicros }) => micros >= fromMicros && micros <= toMicros,
   );
-  return isBacked && (window.oldestMicros === null || micros < window.oldestMicros);
+  return isBacked && micros < oldestMicros;
 }

@@ -2,6 +2,10 @@
 import { admin, type Commit, type HistoryWindow, type Snapshot, type Timeline } from '../../api/admin.ts';
 
 export interface Past {
+  /** Where the window begins. */
+  readonly oldestMicros: number;
+  /** When this was read; never before the newest commit, whatever the browser's clock says. */
+  readonly nowMicros: number;
   readonly window: HistoryWindow;
   readonly snapshots: readonly Snapshot[];
   readonly timeline: Timeline;
@@ -20,7 +24,20 @@ export async function readPast(volume: string): Promise<Past> {
     admin.timeline(volume),
     admin.commits(volume, null, FIRST_COMMITS),
   ]);
-  return { window, snapshots, timeline, commits: commits.commits, hasMore: commits.more };
+  const nowMicros = Math.max(Date.now() * 1_000, commits.commits[0]?.committedAtMicros ?? 0);
+  // No commit stands at the floor of a volume that is younger than its window.
+  const bornMicros =
+    timeline.runs.find(({ openedAtMicros }) => openedAtMicros > 0)?.openedAtMicros ?? nowMicros;
+  const oldestMicros = window.oldestMicros ?? Math.max(bornMicros, nowMicros - window.windowMs * 1_000);
+  return {
+    oldestMicros,
+    nowMicros,
+    window,
+    snapshots,
+    timeline,
+    commits: commits.commits,
+    hasMore: commits.more,
+  };
 }
 
 export function readOlder(volume: string, before: Commit): ReturnType<typeof admin.commits> {
@@ -58,4 +75,20 @@ export function knownStamps({ window, snapshots, timeline, commits }: Past): rea
       committedAtMicros === null ? [] : [{ lsn, committedAtMicros }],
     ),
   ];
+}
+
+export interface Backtrack {
+  readonly micros: number;
+  /** What the volume showed until then: the way forward again. */
+  readonly leftLsn: number;
+}
+
+/** Runs that do not go on from the end of the one before them. */
+export function backtracksIn({ runs }: Pick<Timeline, 'runs'>): readonly Backtrack[] {
+  return runs.flatMap(({ parent, openedAtMicros }, i) => {
+    const before = runs[i - 1];
+    if (before?.lastLsn == null || parent === null || openedAtMicros === 0) return [];
+    const goesOn = parent.run === before.run && parent.lsn >= before.lastLsn;
+    return goesOn ? [] : [{ micros: openedAtMicros, leftLsn: before.lastLsn }];
+  });
 }

@@ -1,14 +1,14 @@
 /** The Insights screen: what statements wait for, and which of them take the time. */
-import { useMemo, useState } from 'preact/hooks';
-import { admin, type Insights, type StatementPattern } from '../../api/admin.ts';
-import { ApiError } from '../../api/ask.ts';
-import { LAYERS, type Layer, Load, type Stretch } from '../../charts/load.tsx';
+import { useState } from 'preact/hooks';
+import { admin, type InsightsReport, type StatementReport } from '../../api/admin.ts';
+import { LAYERS, type Layer, Load, POINT_MS, type Stretch } from '../../charts/load.tsx';
 import { Line } from '../../charts/line.tsx';
-import { Dialog } from '../../design/dialog.tsx';
 import { Trouble } from '../../design/trouble.tsx';
-import { useAnswer, usePoll } from '../../state/answer.ts';
-import { formatPlace, type Place, placeWith, source } from '../../state/place.ts';
-import { Plan } from '../sql/plan.tsx';
+import { useAnswer, useRepeated } from '../../state/answer.ts';
+import { stamps, timeText } from '../../state/moment.ts';
+import { type Place, source } from '../../state/place.ts';
+import { useStore } from '../../state/store.ts';
+import { durationText, StatementDialog, Waits } from './statement-dialog.tsx';
 import '../../charts/charts.css';
 import '../sql/sql.css';
 import './insights.css';
@@ -20,65 +20,74 @@ const SPANS = [
 ] as const;
 const MINUTE_MS = 60_000;
 const AGAIN_MS = 5_000;
+/** A selection is asked about once the pointer rests. */
+const DRAG_REST_MS = 120;
 
 export function InsightsScreen({ here }: { readonly here: Place }) {
   const { volume } = here;
   const [minutes, setMinutes] = useState<number>(15);
   const [selected, setSelected] = useState<Stretch | null>(null);
-  const [nowMs, setNow] = useState(Date.now());
-  const [opened, setOpened] = useState<StatementPattern | null>(null);
-  const span = { fromMs: nowMs - minutes * MINUTE_MS, toMs: nowMs };
-  const all = useAnswer(() => admin.insights(volume, span.fromMs, span.toMs), [volume, minutes]);
+  const [opened, setOpened] = useState<StatementReport | null>(null);
+  const stamp = useStore(stamps).get(source(here)) ?? null;
+  const all = useAnswer(
+    async () => {
+      const toMs = Math.ceil((stamp === null ? Date.now() : stamp / 1_000) / POINT_MS) * POINT_MS;
+      const fromMs = toMs - minutes * MINUTE_MS;
+      return { span: { fromMs, toMs }, ...(await admin.insights(volume, fromMs, toMs)) };
+    },
+    [volume, stamp],
+    minutes,
+  );
   const part = useAnswer(
-    async () => (selected === null ? null : admin.insights(volume, selected.fromMs, selected.toMs)),
+    async (signal) => {
+      if (selected === null) return null;
+      await new Promise((resolve) => setTimeout(resolve, DRAG_REST_MS));
+      signal.throwIfAborted();
+      return admin.insights(volume, selected.fromMs, selected.toMs);
+    },
     [volume, selected],
   );
-  usePoll(
-    async () => {
-      // What is being looked at closely stays as it is.
-      if (selected !== null) return;
-      setNow(Date.now());
-      all.again();
-    },
-    AGAIN_MS,
-    [volume, minutes, selected === null],
-  );
+  // What is being looked at closely stays as it is.
+  useRepeated(all, AGAIN_MS, selected === null && stamp === null);
   if (all.value === null) {
     return (
       <div class="insights">
         {all.error === null ? (
           <p class="waiting">Reading…</p>
         ) : (
-          <NoInsights error={all.error} again={all.again} />
+          <Trouble error={all.error} again={all.again} />
         )}
       </div>
     );
   }
-  const statements = (selected === null ? all.value : part.value)?.statements ?? [];
+  const { span } = all.value;
+  const shown = selected === null ? all : part;
   return (
     <div class="insights">
       <header class="row wraps">
         <h1 class="fills">What {volume} waits for</h1>
-        {SPANS.map(([label, length]) => (
-          <button
-            key={label}
-            type="button"
-            class="button plain"
-            aria-pressed={minutes === length}
-            onClick={() => {
-              setMinutes(length);
-              setSelected(null);
-            }}
-          >
-            {label}
-          </button>
-        ))}
+        <div class="row" role="group" aria-label="Shown span">
+          {SPANS.map(([label, length]) => (
+            <button
+              key={label}
+              type="button"
+              class="button plain"
+              aria-pressed={minutes === length}
+              onClick={() => {
+                setMinutes(length);
+                setSelected(null);
+              }}
+            >
+              {label}
+            </button>
+          ))}
+        </div>
       </header>
       <Load points={all.value.load} span={span} selected={selected} onSelect={setSelected} />
       <ul class="row wraps legend">
         {(Object.keys(LAYERS) as Layer[]).map((layer) => (
           <li key={layer}>
-            <span class={`swatch ${layer}`} />
+            <span class={`swatch layer ${layer}`} />
             {LAYERS[layer]}
           </li>
         ))}
@@ -86,76 +95,48 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
           {selected === null ? (
             'Drag to select a stretch'
           ) : (
-            <button type="button" class="button text" onClick={() => setSelected(null)}>
-              Show all of it
-            </button>
+            <>
+              {timeText(1_000 * selected.fromMs)} to {timeText(1_000 * selected.toMs)}{' '}
+              <button type="button" class="button text" onClick={() => setSelected(null)}>
+                Show all
+              </button>
+            </>
           )}
         </li>
       </ul>
       <Metrics metrics={all.value.metrics} span={span} />
-      <Statements statements={statements} onOpen={setOpened} />
+      {shown.error !== null && <Trouble error={shown.error} again={shown.again} />}
+      {shown.value !== null && <Statements statements={shown.value.statements} onOpen={setOpened} />}
       {opened !== null && (
-        <Dialog
-          title="Statement"
-          isWide
-          onClose={() => setOpened(null)}
-          footer={
-            <a class="button" href={formatPlace(placeWith({ screen: 'sql', query: { q: opened.sql } }))}>
-              Open in SQL
-            </a>
-          }
-        >
-          <pre>{opened.sql}</pre>
-          <h3>Plan</h3>
-          <Plan from={source(here)} sql={opened.sql} />
-        </Dialog>
+        <StatementDialog from={source(here)} statement={opened} onClose={() => setOpened(null)} />
       )}
     </div>
   );
 }
 
-function NoInsights({ error, again }: { readonly error: Error; readonly again: () => void }) {
-  if (!(error instanceof ApiError) || !error.isNotBuilt) return <Trouble error={error} again={again} />;
-  return (
-    <div class="empty">
-      <h2>Not measured here</h2>
-      <p>
-        This compute node is of a release that keeps no insights. Its figures are at /metrics, for Prometheus.
-      </p>
-    </div>
-  );
-}
-
 interface MetricsProps {
-  readonly metrics: Insights['metrics'];
+  readonly metrics: InsightsReport['metrics'];
   readonly span: Stretch;
 }
 
 function Metrics({ metrics, span }: MetricsProps) {
-  const last = metrics.at(-1);
-  const figures = useMemo(
-    () =>
-      [
-        ['Commits a second', last?.commits, metrics.map(({ at, commits }) => ({ at, value: commits })), ''],
-        ['Until durable', last?.ackMs, metrics.map(({ at, ackMs }) => ({ at, value: ackMs ?? 0 })), ' ms'],
-        [
-          'Pages found in memory',
-          last?.cacheHits == null ? null : 100 * last.cacheHits,
-          metrics.map(({ at, cacheHits }) => ({ at, value: cacheHits ?? 0 })),
-          ' %',
-        ],
-      ] as const,
-    [metrics],
-  );
+  // Where nothing was committed or read there is no figure, which is not a figure of zero.
+  const series = (name: 'commits' | 'ackMs' | 'cacheHits', scale = 1) =>
+    metrics.flatMap(({ at, [name]: value }) => (value === null ? [] : [{ at, value: scale * value }]));
+  const figures = [
+    { label: 'Commits a second', points: series('commits'), unit: '' },
+    { label: 'Until durable', points: series('ackMs'), unit: ' ms' },
+    { label: 'Cache hits', points: series('cacheHits', 100), unit: ' %' },
+  ].map((figure) => ({ ...figure, value: figure.points.at(-1)?.value }));
   return (
     <div class="figures">
-      {figures.map(([label, value, points, unit]) => (
+      {figures.map(({ label, value, points, unit }) => (
         <figure key={label}>
           <figcaption>
             <span class="soft">{label}</span>
             <b class="number">{value == null ? '–' : `${value.toFixed(value < 10 ? 1 : 0)}${unit}`}</b>
           </figcaption>
-          <Line label={label} points={points} from={span.fromMs} to={span.toMs} />
+          <Line label={label} points={points} from={span.fromMs} to={span.toMs} maxGap={POINT_MS} />
         </figure>
       ))}
     </div>
@@ -163,13 +144,14 @@ function Metrics({ metrics, span }: MetricsProps) {
 }
 
 interface StatementsProps {
-  readonly statements: readonly StatementPattern[];
-  readonly onOpen: (statement: StatementPattern) => void;
+  readonly statements: readonly StatementReport[];
+  readonly onOpen: (statement: StatementReport) => void;
 }
 
 function Statements({ statements, onOpen }: StatementsProps) {
   const longest = Math.max(1e-9, ...statements.map(({ totalMs }) => totalMs));
-  if (statements.length === 0) return <p class="soft">No statement ran in that time.</p>;
+  if (statements.length === 0)
+    return <p class="soft">No statement is known of that time. Compute nodes remember their last hour.</p>;
   return (
     <div class="top-statements">
       <table>
@@ -194,11 +176,11 @@ function Statements({ statements, onOpen }: StatementsProps) {
                   <button type="button" class="statement" onClick={() => onOpen(statement)} title={sql}>
                     <code>{sql}</code>
                   </button>
-                  <meter min={0} max={longest} value={totalMs} aria-label="Share of the time" />
+                  <Waits statement={statement} fullMs={longest} />
                 </td>
-                <td class="digits">{timeText(totalMs)}</td>
+                <td class="digits">{durationText(totalMs)}</td>
                 <td class="digits">{calls.toLocaleString('en')}</td>
-                <td class="digits">{timeText(p95Ms)}</td>
+                <td class="digits">{durationText(p95Ms)}</td>
                 <td class="digits">{rowsRead.toLocaleString('en')}</td>
                 <td class="digits">{rowsReturned.toLocaleString('en')}</td>
               </tr>
@@ -208,9 +190,4 @@ function Statements({ statements, onOpen }: StatementsProps) {
       </table>
     </div>
   );
-}
-
-function timeText(ms: number): string {
-  if (ms < 10) return `${ms.toFixed(1)} ms`;
-  return ms < 10_000 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(1)} s`;
 }

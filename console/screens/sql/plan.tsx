@@ -1,5 +1,5 @@
 /** How SQLite goes about a statement: what it searches by an index, and what it reads from end to end. */
-import { execute } from '../../api/sql.ts';
+import { describe, execute } from '../../api/sql.ts';
 import { Trouble } from '../../design/trouble.tsx';
 import { useAnswer } from '../../state/answer.ts';
 
@@ -34,7 +34,15 @@ function Steps({ steps, parent }: { readonly steps: readonly Step[]; readonly pa
 }
 
 async function readPlan(from: string, sql: string, signal: AbortSignal): Promise<readonly Step[]> {
-  const { rows } = await execute(from, `EXPLAIN QUERY PLAN ${sql}`, [], signal);
+  const explain = `EXPLAIN QUERY PLAN ${sql}`;
+  // Every parameter must have a value, although none is read.
+  const { params } = await describe(from, explain, signal);
+  const { rows } = await execute(
+    from,
+    explain,
+    params.map(() => ({ type: 'null' })),
+    signal,
+  );
   return rows.map(([id, parent, , detail]) => ({
     id: plain(id),
     parent: plain(parent),

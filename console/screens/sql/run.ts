@@ -1,6 +1,8 @@
 /** Runs what was written: reads as they come, up to a bound; writes to their end. */
+import { ApiError, committing } from '../../api/ask.ts';
 import { type Column, describe, execute, executeAll, readRows } from '../../api/sql.ts';
 import type { Value } from '../../api/value.ts';
+import { leavesTransactionOpen } from './statements.ts';
 
 export const MAX_ROWS = 1_000;
 
@@ -17,12 +19,21 @@ export interface Outcome {
 }
 
 export async function run(place: string, sqls: readonly string[], signal: AbortSignal): Promise<Outcome> {
+  // Whoever saw BEGIN succeed would trust a ROLLBACK to take back what they run next.
+  if (leavesTransactionOpen(sqls)) {
+    throw new ApiError(0, {
+      code: 'BAD_REQUEST',
+      message: 'nothing was run: a transaction cannot stay open from one run to the next',
+      nextStep: 'select all of it, from BEGIN to COMMIT, and run the selection',
+    });
+  }
   const startedMs = performance.now();
   const [sql = ''] = sqls;
   if (sqls.length > 1) {
     const { results, commitLsn } = await executeAll(
       place,
       sqls.map((one) => ({ sql: one })),
+      signal,
     );
     const last = results.findLast(({ cols }) => cols.length > 0) ?? results.at(-1)!;
     const changedRows = results.reduce((sum, { affected_row_count }) => sum + affected_row_count, 0);
@@ -35,8 +46,8 @@ export async function run(place: string, sqls: readonly string[], signal: AbortS
   }
   const { is_readonly } = await describe(place, sql, signal);
   if (is_readonly) return read(place, sql, signal, startedMs);
-  const result = await execute(place, sql, [], signal);
-  return { ...outcomeOf(result, startedMs), isWrite: true, commitLsn: result.commit_lsn ?? null };
+  const result = await committing(execute(place, sql, [], signal));
+  return { ...outcomeOf(result, startedMs), isWrite: true, commitLsn: result.commit_lsn };
 }
 
 async function read(place: string, sql: string, signal: AbortSignal, startedMs: number): Promise<Outcome> {

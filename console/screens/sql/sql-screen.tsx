@@ -12,7 +12,8 @@ import { Grid } from '../../grid/grid.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
 import { refreshVolumes } from '../../state/cluster.ts';
 import { go, type Place, source } from '../../state/place.ts';
-import { readSchema, schema } from '../../state/schema.ts';
+import { readAgain } from '../../state/revision.ts';
+import { useSchema } from '../../state/schema.ts';
 import { useStore } from '../../state/store.ts';
 import { Editor, type EditorHandle } from './editor.tsx';
 import { forgetAll, pastStatements, remember } from './past-statements.ts';
@@ -24,6 +25,8 @@ import './sql.css';
 /** What is written stays while other screens are looked at. */
 const drafts = new Map<string, string>();
 
+const NO_TABLES = [] as const;
+
 type Ran =
   | { readonly kind: 'running'; readonly sql: string; readonly stop: () => void }
   | { readonly kind: 'done'; readonly sql: string; readonly outcome: Outcome }
@@ -31,17 +34,17 @@ type Ran =
 
 export function SqlScreen({ here }: { readonly here: Place }) {
   const from = source(here);
-  const known = useStore(schema);
+  const known = useSchema(from);
   const editor = useRef<EditorHandle | null>(null);
   const [ran, setRan] = useState<Ran | null>(null);
-  const [showsPlan, setShowsPlan] = useState(false);
+  /** The statement whose plan is shown in the place of the result. */
+  const [planned, setPlanned] = useState<string | null>(null);
   /** May be written already: it is not run again without a question. */
   const [doubted, setDoubted] = useState<readonly Piece[] | null>(null);
   const given = here.query.q;
 
-  useEffect(() => {
-    if (schema.value?.source !== from) void readSchema(from);
-  }, [from]);
+  // A result is of one moment.
+  useEffect(() => () => setRan(null), [from]);
   useEffect(() => {
     if (given === undefined) return;
     // An address fills in SQL and never runs it; from then on the text is the editor's.
@@ -65,6 +68,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
     const sql = textOf(pieces);
     const controller = new AbortController();
     setRan({ kind: 'running', sql, stop: () => controller.abort() });
+    setPlanned(null);
     remember(sql);
     try {
       const outcome = await run(
@@ -75,14 +79,20 @@ export function SqlScreen({ here }: { readonly here: Place }) {
       setRan({ kind: 'done', sql, outcome });
       if (!outcome.isWrite) return;
       const rows = outcome.changedRows === 1 ? '1 row' : `${outcome.changedRows} rows`;
-      if (outcome.commitLsn !== null) tellCommit(here.volume, `Written: ${rows}`, outcome.commitLsn);
-      void readSchema(from);
+      if (outcome.commitLsn !== null)
+        tellCommit(
+          here.volume,
+          outcome.changedRows === 0 ? 'Written' : `Written: ${rows}`,
+          outcome.commitLsn,
+        );
+      else readAgain();
       void refreshVolumes();
     } catch (error) {
       setRan({
         kind: 'failed',
         sql,
-        error: controller.signal.aborted ? new Error('stopped') : (error as Error),
+        error:
+          controller.signal.aborted && !(error instanceof ApiError) ? new Error('stopped') : (error as Error),
       });
       const [only] = pieces;
       if (error instanceof ApiError && error.offset !== null && pieces.length === 1)
@@ -94,9 +104,8 @@ export function SqlScreen({ here }: { readonly here: Place }) {
     <div class="sql">
       <div class="sql-editor">
         <Editor
-          key={here.volume}
           start={given ?? drafts.get(here.volume) ?? ''}
-          tables={known?.source === from ? known.tables : []}
+          tables={known?.tables ?? NO_TABLES}
           onChange={(text) => drafts.set(here.volume, text)}
           onRun={start}
           handle={editor}
@@ -121,22 +130,21 @@ export function SqlScreen({ here }: { readonly here: Place }) {
         )}
         <kbd class="soft">Ctrl Enter</kbd>
         <span class="fills" />
-        {ran !== null && ran.kind !== 'running' && (
-          <button
-            type="button"
-            class="button plain"
-            aria-pressed={showsPlan}
-            onClick={() => setShowsPlan((before) => !before)}
-          >
-            {showsPlan ? 'Result' : 'Plan'}
-          </button>
-        )}
+        <button
+          type="button"
+          class="button"
+          title="How the statement at the cursor would be run"
+          aria-pressed={planned !== null}
+          onClick={() => setPlanned(planned === null ? (chosenPieces(editor.current)[0]?.sql ?? null) : null)}
+        >
+          Plan
+        </button>
         <Past onChoose={(sql) => editor.current?.replace(sql)} />
       </div>
       <section class="outcome" aria-label="Result" aria-live="polite">
-        {ran !== null && showsPlan && ran.kind !== 'running' ? (
+        {planned !== null ? (
           <div class="padded">
-            <Plan from={from} sql={ran.sql} />
+            <Plan from={from} sql={planned} />
           </div>
         ) : (
           <Shown ran={ran} />

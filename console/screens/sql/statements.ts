@@ -29,3 +29,22 @@ export function statementAt(text: string, at: number): Piece | null {
   const pieces = statementsIn(text);
   return pieces.find(({ to }) => at <= to) ?? pieces.at(-1) ?? null;
 }
+
+export function leavesTransactionOpen(sqls: readonly string[]): boolean {
+  /** Savepoints by name; null stands for BEGIN. */
+  let open: (string | null)[] = [];
+  for (const sql of sqls) {
+    const words: readonly string[] =
+      sql
+        .replace(/--.*|\/\*[\s\S]*?\*\//g, ' ')
+        .toUpperCase()
+        .match(/\w+/g) ?? [];
+    const [verb] = words;
+    const name = words.at(-1) ?? '';
+    if (verb === 'BEGIN') open.push(null);
+    else if (verb === 'SAVEPOINT') open.push(name);
+    else if (verb === 'RELEASE' && open.includes(name)) open = open.slice(0, open.lastIndexOf(name));
+    else if (verb === 'COMMIT' || verb === 'END' || (verb === 'ROLLBACK' && !words.includes('TO'))) open = [];
+  }
+  return open.length > 0;
+}

@@ -1,9 +1,10 @@
 /** What the page knows without a browser: addresses, health in words, the order of volumes, statements of a text. */
 import { describe, expect, it } from 'vitest';
-import type { VolumeNode } from '../../../console/api/admin.ts';
+import type { Timeline, VolumeNode } from '../../../console/api/admin.ts';
 import { linesOf } from '../../../console/frame/volume-tree.ts';
 import { partsOf } from '../../../console/grid/cell.ts';
-import { statementAt, statementsIn } from '../../../console/screens/sql/statements.ts';
+import { backtracksIn } from '../../../console/screens/history/past.ts';
+import { leavesTransactionOpen, statementAt, statementsIn } from '../../../console/screens/sql/statements.ts';
 import { healthOf } from '../../../console/state/health.ts';
 import { formatPlace, parsePlace } from '../../../console/state/place.ts';
 
@@ -28,7 +29,7 @@ describe('the sentence about a volume', () => {
       'Only 2 of 6 answer: writes wait, and so does what is not in memory',
     ],
   ])('with %j gone', (down, text) => {
-    expect(healthOf({ nodes: nodes(down) }).text).toBe(text);
+    expect(healthOf({ nodes: nodes(down), obstacle: null }).text).toBe(text);
   });
 });
 
@@ -95,5 +96,32 @@ describe('the statement at the cursor', () => {
 describe('text in a cell', () => {
   it('shows what nobody would see', () => {
     expect(partsOf('a\u202eb\n ').map(({ text }) => text)).toEqual(['a', 'U+202E', 'b', '↵', '␠']);
+  });
+});
+
+describe('a run of statements', () => {
+  it.each([
+    ['/* careful */ begin immediate; DELETE FROM t', true],
+    ['BEGIN; DELETE FROM t; ROLLBACK', false],
+    ['BEGIN; SAVEPOINT a; ROLLBACK TO a; RELEASE a', true],
+    ['SAVEPOINT a; SAVEPOINT b; RELEASE SAVEPOINT a', false],
+    ['CREATE TRIGGER t AFTER INSERT ON a BEGIN SELECT 1; END', false],
+  ])('%s leaves a transaction open: %s', (text, isOpen) => {
+    expect(leavesTransactionOpen(statementsIn(text).map(({ sql }) => sql))).toBe(isOpen);
+  });
+});
+
+describe('backtracks', () => {
+  it('are the ways back and forward, and no take-over', () => {
+    const runs = [
+      { run: 0, parent: null, lastLsn: 9, openedAtMicros: 1 },
+      { run: 1, parent: { run: 0, lsn: 9 }, lastLsn: 19, openedAtMicros: 2 },
+      { run: 2, parent: { run: 1, lsn: 15 }, lastLsn: 29, openedAtMicros: 3 },
+      { run: 3, parent: { run: 1, lsn: 19 }, lastLsn: null, openedAtMicros: 4 },
+    ] as unknown as Timeline['runs'];
+    expect(backtracksIn({ runs })).toEqual([
+      { micros: 3, leftLsn: 19 },
+      { micros: 4, leftLsn: 29 },
+    ]);
   });
 });

@@ -1,0 +1,67 @@
+/** The compute nodes: which one holds the shown volume, which follow it and how closely, and what else each has. */
+import { admin, type TopologyNode } from '../../api/admin.ts';
+import { openAction } from '../../state/actions.ts';
+import { useAnswer, useRepeated } from '../../state/answer.ts';
+import { hasQuorum } from '../../state/cluster.ts';
+import { revision } from '../../state/revision.ts';
+import { useRights } from '../../state/rights.ts';
+import { useStore } from '../../state/store.ts';
+
+const AGAIN_MS = 2_000;
+const LISTED = 3;
+
+export function ComputeNodes({ volume }: { readonly volume: string }) {
+  const topology = useAnswer(() => admin.topology(), [], useStore(revision));
+  useRepeated(topology, AGAIN_MS);
+  const mayMove = useRights().can('admin', volume);
+  const isWhole = useStore(hasQuorum);
+  // The one that answers comes first, and behind a load balancer that changes.
+  const nodes = [...(topology.value ?? [])].sort((a, b) => a.computeId.localeCompare(b.computeId));
+  if (nodes.length === 0) return null;
+  const held = nodes
+    .flatMap(({ volumes }) => volumes)
+    .find(({ name, role }) => name === volume && role === 'holder');
+  return (
+    <section aria-label="Compute nodes">
+      <h2>Compute nodes</h2>
+      <ul class="lines">
+        {nodes.map((node) => (
+          <li key={`${node.computeId} ${node.url}`}>
+            <b class={`state ${node.reachable ? 'good' : 'gone'}`}>{node.computeId}</b>
+            {node.label !== null && <span class="badge">{node.label}</span>}
+            <span class="number">{roleText(node, volume, held?.vdl ?? null)}</span>
+            <span class="soft fills">{[node.url, ...otherVolumes(node, volume)].join(' · ')}</span>
+            {mayMove && node.reachable && held !== undefined && !node.volumes.includes(held) && (
+              <button
+                type="button"
+                class="button"
+                onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}
+              >
+                Move it here
+              </button>
+            )}
+          </li>
+        ))}
+      </ul>
+      {!isWhole && <p class="soft">Without a quorum, other compute nodes may be missing here.</p>}
+    </section>
+  );
+}
+
+function roleText({ reachable, volumes }: TopologyNode, volume: string, holderVdl: number | null): string {
+  if (!reachable) return 'does not answer';
+  const own = volumes.find(({ name }) => name === volume);
+  if (own === undefined) return 'stands by';
+  if (own.role === 'holder') return `holds ${volume}`;
+  if (holderVdl === null) return `follows ${volume}`;
+  const lag = holderVdl - own.vdl;
+  return `follows ${volume}, ${lag > 0 ? `${lag.toLocaleString('en')} records behind` : 'up to date'}`;
+}
+
+function otherVolumes({ volumes }: TopologyNode, volume: string): readonly string[] {
+  return Object.entries({ holder: 'holds', follower: 'follows' }).flatMap(([role, verb]) => {
+    const names = volumes.filter((one) => one.role === role && one.name !== volume).map(({ name }) => name);
+    const more = names.length > LISTED ? ` and ${names.length - LISTED} more` : '';
+    return names.length === 0 ? [] : [`${verb} ${names.slice(0, LISTED).join(', ')}${more}`];
+  });
+}

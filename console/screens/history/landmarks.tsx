@@ -1,0 +1,59 @@
+/** Moments to come back to: snapshots, and what backtracks have left. */
+import { openAction } from '../../state/actions.ts';
+import { timeText } from '../../state/moment.ts';
+import { formatPlace, placeWith } from '../../state/place.ts';
+import { backtracksIn, type Past } from './past.ts';
+
+interface LandmarksProps {
+  readonly volume: string;
+  readonly past: Past;
+  readonly mayBranch: boolean;
+}
+
+export function Landmarks({ volume, past, mayBranch }: LandmarksProps) {
+  const backtracks = backtracksIn(past.timeline).filter(({ leftLsn }) => leftLsn >= past.window.floorLsn);
+  const count = past.snapshots.length + backtracks.length;
+  if (count === 0) return null;
+  const linkTo = (moment: string): string => formatPlace(placeWith({ moment, screen: 'data' }));
+  return (
+    <details class="landmarks">
+      <summary>
+        Snapshots and backtracks <span class="soft number">{count}</span>
+      </summary>
+      <ul>
+        {past.snapshots.map(({ name, committedAtMicros }) => (
+          <li key={name} class="row wraps">
+            <a href={linkTo(name)}>{name}</a>
+            <span class="soft">{committedAtMicros !== null && timeText(committedAtMicros)}</span>
+            {mayBranch && (
+              <button
+                type="button"
+                class="button"
+                onClick={() => openAction({ kind: 'drop-snapshot', volume, name })}
+              >
+                Drop
+              </button>
+            )}
+          </li>
+        ))}
+        {backtracks.map(({ micros, leftLsn }) => (
+          <li key={leftLsn} class="row wraps">
+            <a href={linkTo(`lsn:${leftLsn}`)}>Before the backtrack</a>
+            <span class="soft">{timeText(micros)}</span>
+            {mayBranch && (
+              <button
+                type="button"
+                class="button"
+                onClick={() =>
+                  openAction({ kind: 'backtrack', volume, to: `lsn:${leftLsn}`, isForward: true })
+                }
+              >
+                Go forward
+              </button>
+            )}
+          </li>
+        ))}
+      </ul>
+    </details>
+  );
+}

@@ -1,0 +1,8 @@
+/** Counts the changes made from this page, so that screens read again what they show. */
+import { Store } from './store.ts';
+
+export const revision = new Store(0);
+
+export function readAgain(): void {
+  revision.set(revision.value + 1);
+}
