@@ -20,7 +20,10 @@ export function scrub(): void {
 
 function moved(last: OperationProgress): string {
   return last.kind === 'end'
-    ? [`${last.movedSegments} segments moved`, ...last.notes].join('. ')
+    ? [
+        `${last.movedSegments} ${last.movedSegments === 1 ? 'segment' : 'segments'} moved.`,
+        ...last.notes,
+      ].join(' ')
     : 'it goes on';
 }
 

@@ -21,6 +21,11 @@ export function tell(text: string, actions: Notice['actions'] = [], detail: stri
   if (actions.length === 0) setTimeout(() => dismiss(id), SHOWN_MS);
 }
 
+/** Of long work, at whose end nobody may be looking: stays until it is read. */
+export function tellEnd(text: string): void {
+  show({ kind: 'done', text, detail: null, actions: [] });
+}
+
 /** Stays until it is read. */
 export function tellFailure(error: unknown): void {
   const { message, nextStep } = error as Error & { readonly nextStep?: string | null };

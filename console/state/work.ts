@@ -1,6 +1,6 @@
 /** Work that takes a while, begun here: its end is told on whichever screen the user is by then. */
 import { refreshVolumes } from './cluster.ts';
-import { tell, tellFailure } from './notices.ts';
+import { tellEnd, tellFailure } from './notices.ts';
 
 /** `steps` ends with the last word; what comes before is shown by the Cluster screen, to everybody. */
 export async function watch<T>(
@@ -11,7 +11,7 @@ export async function watch<T>(
   try {
     let last: T | null = null;
     for await (const step of steps) last = step;
-    tell(`${title}: ${last === null ? 'done' : wordOf(last)}`);
+    tellEnd(`${title}: ${last === null ? 'done' : wordOf(last)}`);
   } catch (error) {
     tellFailure(error);
   }

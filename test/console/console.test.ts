@@ -27,6 +27,10 @@ describe.skipIf(isSkipped)('the console', () => {
       "INSERT INTO city(name, people, note) VALUES ('Lisbon', 545000, NULL), ('Porto', 231000, ''), ('Faro', 67000, 'sea\u200b')",
     );
     await cluster.sql('CREATE VIEW broken AS SELECT * FROM gone');
+    // Either may have opened it first.
+    const [first] = ((await cluster.admin('GET', 'topology')) as Topology).nodes;
+    if (!first!.volumes.some(({ role }) => role === 'holder'))
+      await cluster.admin('POST', 'volumes/main/failover', { to: first!.computeId });
   });
   afterAll(async () => {
     await closeBrowser();

@@ -153,6 +153,13 @@ function answers({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>): bool
   return pulse?.connected ?? summary?.reachable ?? false;
 }
 
+function stateText({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>, isLagKnown: boolean): string {
+  if (summary?.draining) return summary.segments === 0 ? 'emptied' : 'being emptied';
+  if (!isLagKnown) return 'answers';
+  if (pulse === null) return 'nothing of this volume';
+  return pulse.lagRecords > 0 ? `${pulse.lagRecords.toLocaleString('en')} records behind` : 'up to date';
+}
+
 interface NodeLineProps {
   readonly node: ShownNode;
   /** Only a volume's holder knows it. */
@@ -165,17 +172,7 @@ function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuest
   const isUp = answers({ pulse, summary });
   const lag = pulse?.lagRecords ?? 0;
   const state = !isUp ? 'gone' : lag > 0 ? 'worn' : 'good';
-  const word = !isUp
-    ? 'does not answer'
-    : summary?.draining
-      ? 'being emptied'
-      : !isLagKnown
-        ? 'answers'
-        : pulse === null
-          ? `nothing of this volume`
-          : lag > 0
-            ? `${lag.toLocaleString('en')} records behind`
-            : 'up to date';
+  const word = isUp ? stateText({ pulse, summary }, isLagKnown) : 'does not answer';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>
       <div class="node-name">
