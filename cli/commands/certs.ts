@@ -96,9 +96,7 @@ async function create(
   for (const name of names) {
     const paths = pathsOf(name);
     const isThere = existsSync(paths.cert);
-    const hosts = [
-      ...new Set([...(wanted ?? (isThere ? hostsOf(certificateAt(paths.cert)) : [])), ...LOOPBACK]),
-    ];
+    const hosts = [...new Set([...(wanted ?? (isThere ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
     const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
     if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
     say(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Made'} ${describe(paths.cert)}`);
@@ -166,6 +164,17 @@ function describe(path: string): string {
     return `${path}: ${what}; ${expiryMsOf(cert) < Date.now() ? 'EXPIRED on' : 'valid until'} ${day}`;
   });
   return lines.join('\n');
+}
+
+function formerHosts(path: string): readonly string[] {
+  try {
+    return hostsOf(certificateAt(path));
+  } catch (error) {
+    throw bad(
+      `${(error as Error).message}, so its hosts cannot be kept`,
+      'Name them with --host, or delete the file.',
+    );
+  }
 }
 
 function certificateAt(path: string): X509Certificate {
