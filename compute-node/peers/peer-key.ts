@@ -10,7 +10,9 @@ export const PEER_PATH = '/-/peer';
 const HEADER = 'tidemark-peer';
 /** Of a client's request that is passed on: who the client is, and until when (access/caller.ts). */
 export const CLIENT = 'tidemark-client';
-/** Of the answer to that: which life of which compute node has given it, percent-encoded. */
+/** Of a WebSocket that is passed on, before its client has shown a token: the address that it came from. */
+export const CLIENT_ADDRESS = 'tidemark-client-address';
+/** Of the answer to a request: which life of which compute node has given it, percent-encoded. */
 export const ANSWERED_BY = 'tidemark-answered-by';
 
 export function peerHeaders(secret: string, life: string): Readonly<Record<string, string>> {

@@ -17,6 +17,7 @@ import type { Act, AuditLog } from './access/audit-log.ts';
 const WITH_OBJECT = new Set(['CREATE', 'DROP', 'ALTER', 'SHOW']);
 /** Before that. */
 const MODIFIERS = new Set(['TEMP', 'TEMPORARY', 'UNIQUE', 'VIRTUAL']);
+const BEHIND_WITH = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/i;
 /** Longer scripts are not taken apart. */
 const MAX_SCRIPT_LENGTH = 256 * 1024;
 const MAX_TEXT_LENGTH = 4_096;
@@ -127,9 +128,23 @@ class AuditedConnection implements EngineConnection {
 /** `CREATE TABLE`, `INSERT`. Names and values stand behind that. */
 function actOf(sql: string): string {
   const [first = '?', ...more] = firstWords(sql, 4);
+  if (first === 'WITH') return actBehindWith(sql);
   if (!WITH_OBJECT.has(first)) return first;
   const object = more.find((word) => !MODIFIERS.has(word));
   return object === undefined ? first : `${first} ${object}`;
+}
+
+/** `WITH old AS (…) DELETE …` is a DELETE. */
+function actBehindWith(sql: string): string {
+  let depth = 0;
+  let isBehindBracket = false;
+  for (const { kind, text } of tokensOf(sql.slice(0, MAX_SCRIPT_LENGTH))) {
+    if (isBehindBracket && kind === 'word' && BEHIND_WITH.test(text)) return text.toUpperCase();
+    const step = kind !== 'other' ? 0 : text === '(' ? 1 : text === ')' ? -1 : 0;
+    depth += step;
+    isBehindBracket = step < 0 && depth === 0;
+  }
+  return 'WITH';
 }
 
 /** What is in it, each once. */

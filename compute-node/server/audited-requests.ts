@@ -14,6 +14,10 @@ export interface Asked {
   /** null: it was not let in. */
   client: Caller | null;
   isAdmin: boolean;
+  /** Of a request for SQL. */
+  volume: string | null;
+  /** `ok`, or the code of what went wrong. */
+  outcome: string;
 }
 
 const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
@@ -23,8 +27,7 @@ const LOGGED_GET = 'GET volumes/NAME/database';
 export async function recordRequest(
   audit: AuditLog,
   request: IncomingMessage,
-  { client, isAdmin }: Asked,
-  outcome: string,
+  { client, isAdmin, volume, outcome }: Asked,
 ): Promise<void> {
   // Whoever passes a client's request on has told of it.
   if (client?.isPassedOn === true) return;
@@ -34,7 +37,7 @@ export async function recordRequest(
   audit.record({
     client: client?.name ?? null,
     from: client?.from ?? request.socket.remoteAddress ?? null,
-    volumes: call === null ? [] : await volumesOf(call, request),
+    volumes: call !== null ? await volumesOf(call, request) : volume === null ? [] : [volume],
     act: `${request.method} ${(request.url ?? '').replace(/\?.*$/s, '')}`,
     outcome,
   });

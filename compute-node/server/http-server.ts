@@ -157,7 +157,7 @@ class RunningServer implements HttpServer {
     this.#server.on('upgrade', (request, socket, head) => {
       const { acceptPeer } = this.#options;
       const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
-      if (refusal !== null) refuseSocket(socket, refusal);
+      if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
       else if (request.url === PEER_PATH && acceptPeer !== undefined)
         acceptPeer(request, socket as Socket, head);
       else this.#wsServer.upgrade(request, socket as Socket, head);
@@ -222,17 +222,16 @@ class RunningServer implements HttpServer {
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const asked: Asked = { client: null, isAdmin: false };
-    let outcome = 'ok';
+    const asked: Asked = { client: null, isAdmin: false, volume: null, outcome: 'ok' };
     try {
       await this.#handle(request, response, asked);
     } catch (error) {
-      outcome = reportError(error).code;
+      asked.outcome = reportError(error).code;
       if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
       replyError(response, error);
     }
     const { audit } = this.#context;
-    if (audit !== null) await recordRequest(audit, request, asked, outcome);
+    if (audit !== null) await recordRequest(audit, request, asked);
     // Kept alive, it would hold up the end of the server.
     if (this.#isClosing) {
       if (response.closed) this.#server.closeIdleConnections();
@@ -244,6 +243,7 @@ class RunningServer implements HttpServer {
     // The response knows already that it is to have no body.
     if (request.method === 'HEAD') request.method = 'GET';
     const route = parseRouteOf(request, response);
+    if (route.kind === 'volume') asked.volume = route.volume;
     // Probes carry no token and learn nothing of the data; many of them speak no TLS.
     const isProbe = route.kind === 'page' && PROBES.has(route.page);
     const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
@@ -263,8 +263,11 @@ class RunningServer implements HttpServer {
       asked.client = client;
       const { admin } = this.#options;
       if (admin === null) throw noSuchEndpoint(request.method ?? 'GET', '-/');
+      const onOutcome = (outcome: string): void => {
+        asked.outcome = outcome;
+      };
       const passOn: PassOn = (to, body) =>
-        this.#context.passingOn.pass({ to, client, body, request, response });
+        this.#context.passingOn.pass({ to, client, body, request, response, onOutcome });
       // What a compute node asks for itself may be passed on, once.
       return admin(request, response, request.headers[CLIENT] === undefined ? passOn : null, client);
     }

@@ -47,6 +47,8 @@ export interface WsConnectionOptions<T extends Part> {
   readonly webSocket: WebSocket;
   /** Under the WebSocket. */
   readonly socket: Socket;
+  /** The client's address, also where another compute node stands between. */
+  readonly from: string | null;
   readonly version: HranaVersion;
   readonly encoding: WsEncoding<T>;
   readonly volume: string;
@@ -214,7 +216,7 @@ export class WsConnection<T extends Part> {
       this.#connect = connector(this.#context.resolveVolume, volume, {
         isNearby: place !== null,
         grants: client.grants,
-        client: { name: client.name, from: this.#from },
+        client: { name: client.name, from: this.#options.from },
       });
     } else if (client.subject !== this.#client.subject) {
       throw new SessionError(
@@ -237,7 +239,7 @@ export class WsConnection<T extends Part> {
     const report = reportError(error);
     this.#context.audit?.record({
       client: null,
-      from: this.#from,
+      from: this.#options.from,
       volumes: [this.#options.volume],
       act: 'hello',
       outcome: report.code,
@@ -246,10 +248,6 @@ export class WsConnection<T extends Part> {
     this.#status = 'broken';
     this.#webSocket.close(1008, closeReason(report.message));
     this.#endStreams();
-  }
-
-  get #from(): string | null {
-    return this.#options.socket.remoteAddress ?? null;
   }
 
   #watchExpiry({ expiresAtMs }: Pick<AccessClient, 'expiresAtMs'>): void {

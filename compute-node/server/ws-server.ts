@@ -14,11 +14,12 @@ import { JSON_ENCODING } from './hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from './hrana/protobuf/encoding.ts';
 import { chooseConsistency, type DefaultConsistencies } from './http-consistency.ts';
 import { JSON_TYPE } from './http-reply.ts';
-import { checkPeer, claimsToBePeer } from '../peers/peer-key.ts';
+import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../peers/peer-key.ts';
 import { NEARBY, parseRoute } from './routes.ts';
 import type { ServerContext } from './server-context.ts';
 import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from './hrana/version.ts';
 import { WsConnection } from './ws-connection.ts';
+import { recordRequest } from './audited-requests.ts';
 
 /** WebSocket close code: a message is too big. */
 const TOO_BIG = 1009;
@@ -66,7 +67,7 @@ export class WsServer {
       this.#context.origins.checkVolumeRequest(request);
       target = upgradeTarget(request, this.#context.defaultConsistency);
     } catch (error) {
-      refuseSocket(socket, error);
+      this.refuse(request, socket, error);
       return;
     }
     const { place } = target;
@@ -91,7 +92,17 @@ export class WsServer {
     );
   }
 
+  refuse(request: IncomingMessage, socket: Duplex, error: unknown): void {
+    const { audit } = this.#context;
+    const asked = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
+    if (audit !== null) void recordRequest(audit, request, asked);
+    refuseSocket(socket, error);
+  }
+
   #accept(target: Target, request: IncomingMessage, socket: Socket, head: Buffer): void {
+    // A claim to be a compute node has been checked by now.
+    const told = claimsToBePeer(request.headers) ? request.headers[CLIENT_ADDRESS] : undefined;
+    const from = typeof told === 'string' ? told : (socket.remoteAddress ?? null);
     // Among others it may be; the library wants it alone.
     request.headers.upgrade = 'websocket';
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
@@ -101,6 +112,7 @@ export class WsServer {
         context: this.#context,
         webSocket,
         socket,
+        from,
         onClosed: () => this.#connections.delete(connection),
       };
       const connection = isProtobuf

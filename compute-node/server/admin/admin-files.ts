@@ -182,8 +182,11 @@ async function tellProgress(
   } catch (error) {
     operation.end(error);
     line({ error: errorBody(error) });
+    // The client has been told; the audit log has not.
+    throw error;
+  } finally {
+    response.end();
   }
-  response.end();
 }
 
 /** Before a large file comes for nothing. False: there is no such volume yet. */

@@ -13,6 +13,7 @@ import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { watchOutcome } from './answer-outcome.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;
 /** Of a client that sends; an upload may take as long as its bytes keep coming. */
@@ -39,6 +40,8 @@ export interface PassedOn {
   readonly body: Uint8Array | null;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
+  /** Hears `ok` or the code of the other node's error; absent: the answer is not looked into. */
+  readonly onOutcome?: (outcome: string) => void;
 }
 
 /** It does not answer. */
@@ -78,16 +81,17 @@ export class PassingOn {
 
   /** Resolves when the client has the answer, or is gone. Rejects NodeGone while nothing was answered. */
   async pass(passed: PassedOn): Promise<void> {
-    const { to, response } = passed;
+    const { to, response, onOutcome } = passed;
     const { secret, url } = await this.#member();
     // What was here before is over.
     if (to.url === url || !/^https?:/.test(to.url)) throw new NodeGone(to, false, null);
     const answer = await this.#ask(passed, secret, false);
-    if (answer === null) return;
+    if (answer === null) return onOutcome?.('OUTCOME_UNKNOWN');
     for (const [name, value] of Object.entries(answer.headers)) {
       if (value !== undefined && !KEPT_BACK.has(name)) response.setHeader(name, value);
     }
     response.writeHead(answer.statusCode ?? 502);
+    const outcome = onOutcome === undefined ? null : watchOutcome(answer);
     try {
       await pipeline(answer, response, { end: false });
       if (Object.keys(answer.trailers).length > 0) response.addTrailers(answer.trailers as Trailers);
@@ -96,6 +100,7 @@ export class PassingOn {
       // One of the two is gone: the client must see that the answer is not whole.
       response.destroy();
     }
+    if (outcome !== null) onOutcome?.(outcome());
   }
 
   close(): void {

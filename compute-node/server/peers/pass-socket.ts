@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
 import { CONNECT_TIMEOUT_MS, NodeGone, targetOf } from './pass-on.ts';
-import { peerHeaders } from '../../peers/peer-key.ts';
+import { CLIENT_ADDRESS, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
@@ -19,6 +19,7 @@ export function passSocket(
   const url = new URL(targetOf(request), to.url);
   const headers: Record<string, string> = {
     ...peerHeaders(secret, to.life),
+    [CLIENT_ADDRESS]: request.socket.remoteAddress ?? '',
     connection: 'upgrade',
     upgrade: 'websocket',
   };

@@ -1,7 +1,9 @@
 import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { WebSocket } from 'ws';
 import {
   type Act,
   AuditLog,
@@ -10,6 +12,9 @@ import {
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { postJson, RawWs, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
 import { TokenMaker } from '../../../../support/token-maker.ts';
+import { sendJson, sendLines } from '../../../../../compute-node/server/admin/admin-http.ts';
+import { CLIENT_ADDRESS, peerHeaders } from '../../../../../compute-node/peers/peer-key.ts';
+import { TidemarkError } from '../../../../../src/base/errors.ts';
 
 let folder: string;
 let path: string;
@@ -58,7 +63,10 @@ describe('the audit log', () => {
     const log = await open({ maxFileBytes: 300 });
     for (let i = 0; i < 40; i += 1) {
       log.record(act(`${i}`));
-      await new Promise((resolve) => setTimeout(resolve, 2));
+      // Lines that wait together go into one file.
+      await expect
+        .poll(() => readFile(path, 'utf8'), { interval: 2, timeout: 60_000 })
+        .toContain(`"act":"${i}"`);
     }
     await log.close();
     expect((await readdir(folder)).length).toBe(10);
@@ -132,7 +140,7 @@ describe('of a server', () => {
     await postJson(`${server.url}/other/v2/pipeline`, batch('select 1'), headers);
     const socket = await RawWs.open(server.wsUrl, ['hrana3'], { jwt: await token() });
     await socket.ask({ type: 'open_stream', stream_id: 1 });
-    await socket.execute(1, 'delete from t');
+    await socket.execute(1, "with replace(a) as (select ')') delete from t");
     socket.close();
     await RawWs.open(server.wsUrl, ['hrana3'], { jwt: 'none' });
     await fetch(`${server.url}/-/clones`, {
@@ -153,6 +161,7 @@ describe('of a server', () => {
       'null hello UNAUTHORIZED',
       'ann POST /-/clones ok',
     ]);
+    expect(lines[5]?.volumes).toEqual(['other']);
     expect(lines[0]).toEqual({
       time: expect.stringMatching(/^20.*Z$/),
       client: 'ann',
@@ -162,6 +171,59 @@ describe('of a server', () => {
       outcome: 'ok',
     });
     expect(JSON.stringify(lines)).not.toContain('secret');
+  });
+
+  it('it tells how an act ended at another compute node, and where the client of one is', async () => {
+    log = await open();
+    const secret = 'of the cluster';
+    async function* failsLate() {
+      yield { pages: 1 };
+      throw new TidemarkError('NO_QUORUM', 'too few');
+    }
+    const holder = await startTestServer({
+      member: { life: 'holder', secret },
+      audit: log,
+      admin: ({ url }, response) => {
+        if (url === '/-/merge') throw new TidemarkError('MERGE_CONFLICT', 'both changed it');
+        return url === '/-/diff' ? sendLines(response, failsLate()) : sendJson(response, 200, {});
+      },
+    });
+    const to = { life: 'holder', url: holder.url };
+    server = await startTestServer({
+      member: { life: 'entry', secret },
+      audit: log,
+      admin: (_request, _response, passOn) => passOn?.(to, new Uint8Array()),
+    });
+    for (const route of ['merge', 'diff', 'clones'])
+      await (await fetch(`${server.url}/-/${route}`, { method: 'POST' })).text();
+    await once(new WebSocket(server.wsUrl, { origin: 'https://elsewhere.example' }), 'error');
+    for (const seal of [peerHeaders(secret, 'holder'), {}]) {
+      const socket = new WebSocket(holder.wsUrl, { headers: { ...seal, [CLIENT_ADDRESS]: '192.0.2.7' } });
+      await once(socket, 'open');
+      for (const message of [
+        { type: 'hello', jwt: null },
+        { type: 'request', request_id: 1, request: { type: 'open_stream', stream_id: 1 } },
+        {
+          type: 'request',
+          request_id: 2,
+          request: { type: 'execute', stream_id: 1, stmt: { sql: 'select 1', want_rows: true } },
+        },
+      ]) {
+        socket.send(JSON.stringify(message));
+        await once(socket, 'message');
+      }
+      socket.close();
+    }
+    await Promise.all([server.close(), holder.close()]);
+    await log.close();
+    expect((await linesOf()).map((line) => `${line.from} ${line.act} ${line.outcome}`)).toEqual([
+      '127.0.0.1 POST /-/merge MERGE_CONFLICT',
+      '127.0.0.1 POST /-/diff NO_QUORUM',
+      '127.0.0.1 POST /-/clones ok',
+      '127.0.0.1 GET / FORBIDDEN',
+      '192.0.2.7 SELECT ok',
+      '127.0.0.1 SELECT ok',
+    ]);
   });
 
   it('it has the texts of statements where they are asked for, and never the values of parameters', async () => {

@@ -1,0 +1,33 @@
+/** How an act of administration ended at the compute node that it was passed on to, read as its answer goes by. */
+import type { IncomingMessage } from 'node:http';
+
+/** An error is the whole answer, or its last line: far shorter than this. */
+const TAIL_BYTES = 64 * 1024;
+
+interface LastLine {
+  readonly code?: string;
+  readonly error?: { readonly code?: string } | null;
+}
+
+/** To be called just before the answer is piped. The result tells `ok` or the error's code, once that is over. */
+export function watchOutcome(answer: IncomingMessage): () => string {
+  let tail = Buffer.alloc(0);
+  if (answer.headers['content-type']?.includes('json') === true) {
+    answer.on('data', (chunk: Buffer) => {
+      tail = Buffer.concat([tail, chunk]).subarray(-TAIL_BYTES);
+    });
+  }
+  return () => {
+    if (!answer.complete) return 'OUTCOME_UNKNOWN';
+    const last = lastLineOf(tail.toString());
+    return (answer.statusCode ?? 500) >= 400 ? (last?.code ?? 'INTERNAL') : (last?.error?.code ?? 'ok');
+  };
+}
+
+function lastLineOf(text: string): LastLine | null {
+  try {
+    return JSON.parse(text.trimEnd().split('\n').at(-1) ?? '') as LastLine | null;
+  } catch {
+    return null;
+  }
+}
