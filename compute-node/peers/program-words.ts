@@ -2,7 +2,7 @@
  * What a program is about, as its text tells before SQLite has seen it: whether any compute node can run it,
  * and whether something of it may last. Where the text leaves a doubt, it may.
  */
-import type { Step } from '../engine/api.ts';
+import type { Condition, Step } from '../engine/api.ts';
 import { firstWords } from '../engine/sql-words.ts';
 import { kindOf, looksLikeRead } from '../engine/worker/sql-text.ts';
 
@@ -36,11 +36,24 @@ export function isReadBatch(steps: readonly Step[]): boolean {
   const { condition } = last;
   if (condition !== null) {
     const commit = rest.pop();
-    const isUnlessCommitted =
-      condition.kind === 'not' && condition.cond.kind === 'ok' && condition.cond.step === steps.length - 2;
-    if (commit === undefined || !isEnd(commit) || !isUnlessCommitted) return false;
+    if (commit === undefined || !isEnd(commit) || !holdsWhileOpen(condition, steps.length - 2)) return false;
   }
   return rest.every(({ statement }) => isPlainRead(statement.sql));
+}
+
+/** Sent outside of a transaction, it only reads, and leaves none open. */
+export function isReadProgram(steps: readonly Step[]): boolean {
+  // `POST /` ends each of its programs with a ROLLBACK, for the case that a transaction is left open.
+  const reads = (step: Step, i: number): boolean => isPlainRead(step.statement.sql) || (i > 0 && isEnd(step));
+  return steps.every(reads) || isReadBatch(steps);
+}
+
+/** It is true whenever the step `commit` has left the transaction open. */
+function holdsWhileOpen(condition: Condition, commit: number): boolean {
+  if (condition.kind === 'and') return condition.conds.every((part) => holdsWhileOpen(part, commit));
+  if (condition.kind !== 'not') return false;
+  const { cond } = condition;
+  return cond.kind === 'is-autocommit' || (cond.kind === 'ok' && cond.step === commit);
 }
 
 function isEnd({ statement }: Step): boolean {
@@ -56,7 +69,7 @@ export function asksOwnState(sql: string): boolean {
 export function mayCommit(program: ProgramText, wasAutocommit: boolean): boolean {
   if (program.kind === 'describe') return false;
   if (program.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(program.sql);
-  if (wasAutocommit && isReadBatch(program.steps)) return false;
+  if (wasAutocommit && isReadProgram(program.steps)) return false;
   let isInTransaction = !wasAutocommit;
   for (const { statement, condition } of program.steps) {
     const { sql } = statement;

@@ -6,6 +6,7 @@
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
@@ -64,6 +65,8 @@ export interface ServedLinkOptions {
 interface Proof {
   isAwaited: boolean;
   awaitedMs: number;
+  /** At the last look during that wait; null: there was none. */
+  vcl: Lsn | null;
 }
 
 interface Following {
@@ -161,15 +164,20 @@ export class ServedLink {
   }
 
   #prove(log: AdministeredLog): void {
-    const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0 };
+    const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0, vcl: null };
     this.#proofs.set(log, proof);
     if (proof.isAwaited) {
-      proof.awaitedMs += ALIVE_INTERVAL_MS;
+      // The proof may stand in line behind a large transaction. While a quorum takes that, it is reached.
+      const { vcl } = log.status();
+      const hasMoved = proof.vcl !== null && vcl > proof.vcl;
+      proof.vcl = vcl;
+      proof.awaitedMs = hasMoved ? 0 : proof.awaitedMs + ALIVE_INTERVAL_MS;
       if (proof.awaitedMs >= SILENT_AFTER_MS) this.#giveUp(log);
       return;
     }
     proof.isAwaited = true;
     proof.awaitedMs = 0;
+    proof.vcl = null;
     const onEnd = (): void => {
       proof.isAwaited = false;
     };

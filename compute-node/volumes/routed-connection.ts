@@ -19,7 +19,7 @@ import type {
   StatementDescription,
   Step,
 } from '../engine/api.ts';
-import { asksOwnState, isPlainRead, isReadBatch } from '../peers/program-words.ts';
+import { asksOwnState, isPlainRead, isReadBatch, isReadProgram } from '../peers/program-words.ts';
 import type { Peer } from '../peers/messages.ts';
 import { NotBegun } from '../peers/remote-connection.ts';
 import type { FollowedVolume } from './followed-volumes.ts';
@@ -124,7 +124,9 @@ export class RoutedConnection implements EngineConnection {
     if (this.#hasLostCounts && this.#misses(steps)) return Promise.reject(lostCounts());
     const mayBeHere = this.#holder?.isHere ?? !this.#isNearby;
     if (isBound || mayBeHere) return this.#runAtHolder(steps, options, isBound);
-    return isRead(steps) ? this.#readNearby(steps, options) : this.#runAtHolder(steps, options, isBound);
+    return isReadProgram(steps)
+      ? this.#readNearby(steps, options)
+      : this.#runAtHolder(steps, options, isBound);
   }
 
   runScript(sql: string, options: Consistency): Promise<ProgramResult> {
@@ -227,7 +229,12 @@ export class RoutedConnection implements EngineConnection {
     const given = { ...options, onEvent: output.onEvent };
     const call = async (connection: EngineConnection): Promise<ProgramResult> =>
       this.#noteSeen(await connection.run(steps, given));
-    return this.#atHolder(call, { isBound, isRead: () => isRead(steps), signal: options.signal, output });
+    return this.#atHolder(call, {
+      isBound,
+      isRead: () => isReadProgram(steps),
+      signal: options.signal,
+      output,
+    });
   }
 
   async #atHolder<T>(call: (connection: EngineConnection) => Promise<T>, program: RoutedProgram): Promise<T> {
@@ -277,10 +284,6 @@ export class RoutedConnection implements EngineConnection {
     this.#hasLostCounts = false;
     return false;
   }
-}
-
-function isRead(steps: readonly Step[]): boolean {
-  return steps.every(({ statement }) => isPlainRead(statement.sql)) || isReadBatch(steps);
 }
 
 /** Invariant 2, and nothing of the connection would be missed. */

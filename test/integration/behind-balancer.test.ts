@@ -124,6 +124,9 @@ describe('clients of a load balancer', () => {
     await expect(nearby.batch(['SELECT 1', 'SELECT * FROM nowhere'], 'read')).rejects.toThrow(
       /no such table/,
     );
+    const body = JSON.stringify({ statements: ['SELECT sum(balance) FROM accounts'] });
+    const plain = await fetch(`${cluster.url('compute-3')}/main~read/`, { method: 'POST', body });
+    expect(await plain.json()).toMatchObject([{ results: { rows: [[ACCOUNTS * 100]] } }]);
     expect(await statements()).toBe(before);
     await nearby.execute('INSERT INTO accounts VALUES (5000, 0)');
     const { rows } = await client.execute('SELECT id FROM accounts WHERE id = 5000');

@@ -3,11 +3,13 @@
  * not: pulse, timeline, commits, one commit undone, long operations; real processes.
  */
 import { createClient } from '@libsql/client';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster } from '../support/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
+/** A compute node leaves out what another does not tell it in time; a page asks again, and so do these tests. */
+const ASKING_AGAIN = { timeout: 30_000, interval: 200 };
 
 let cluster: RealCluster;
 
@@ -32,6 +34,14 @@ async function pipeline(node: string, request: object): Promise<any> {
     requests: [request, { type: 'close' }],
   });
   return body.results[0].response.result;
+}
+
+function holdersPulse(node: string) {
+  return vi.waitFor(async () => {
+    const pulse = await get(node, 'pulse?volume=main');
+    expect(pulse.role).toBe('holder');
+    return pulse;
+  }, ASKING_AGAIN);
 }
 
 /** The LSN that the statement has committed. */
@@ -63,8 +73,10 @@ describe.each(NODES)('asked of %s', (node) => {
 
   it('the pulse is that of the holder', async () => {
     const lsn = await run("INSERT INTO note(text) VALUES ('pulse')");
-    const pulse = await get(node, 'pulse?volume=main');
-    expect(pulse).toMatchObject({ volume: 'main', computeId: 'compute-1', role: 'holder', obstacle: null });
+    const pulse = await holdersPulse(node);
+    expect(pulse).toMatchObject({ volume: 'main', obstacle: null });
+    const { volumes } = await get(pulse.computeId, 'topology?own=true');
+    expect(volumes).toContainEqual(expect.objectContaining({ name: 'main', role: 'holder' }));
     expect(pulse.vdl).toBeGreaterThanOrEqual(lsn as number);
     expect(pulse.headLsn).toBeGreaterThanOrEqual(pulse.vdl);
     expect(pulse.nodes).toHaveLength(6);
@@ -109,7 +121,7 @@ describe.each(NODES)('asked of %s', (node) => {
 
   it('a diff tells the first rows, and counts the others', async () => {
     const lsn = await run('DELETE FROM note WHERE id > 2000');
-    const before = lsn ?? (await get(node, 'pulse?volume=main')).vdl;
+    const before = lsn ?? (await holdersPulse(node)).vdl;
     await run(
       'WITH RECURSIVE n(i) AS (SELECT 2001 UNION ALL SELECT i + 1 FROM n WHERE i < 2010) INSERT INTO note SELECT i, i FROM n',
     );
@@ -142,14 +154,16 @@ describe.each(NODES)('asked of %s', (node) => {
     };
     expect(body).toContain('"done":true');
     for (const other of NODES) {
-      const { operations } = await get(other, 'operations');
-      expect(operations[0]).toMatchObject({
-        kind: 'scrub',
-        target: 'main',
-        error: null,
-        endedAtMicros: expect.any(Number),
-      });
-      expect(operations[0].done).toBe(operations[0].total);
+      await vi.waitFor(async () => {
+        const { operations } = await get(other, 'operations');
+        expect(operations[0]).toMatchObject({
+          kind: 'scrub',
+          target: 'main',
+          error: null,
+          endedAtMicros: expect.any(Number),
+        });
+        expect(operations[0].done).toBe(operations[0].total);
+      }, ASKING_AGAIN);
     }
   });
 });
@@ -166,7 +180,7 @@ it('has a pulse without a quorum, and says what is the matter', async () => {
         obstacle: { code: 'NO_QUORUM', why: expect.stringContaining('az1-a') },
       });
   }
-  const { nodes } = await get('compute-1', 'pulse?volume=main');
+  const { nodes } = await holdersPulse('compute-1');
   const gone = nodes.filter(({ connected }: { connected: boolean }) => !connected);
   expect(gone.map(({ nodeId }: { nodeId: string }) => nodeId)).toEqual(lost);
   await Promise.all(lost.map((name) => cluster.startStorage(name)));

@@ -108,6 +108,7 @@ class Linked {
   readonly intervals = new Intervals();
   /** What the holder is told that wants to know whether it still is one. */
   proof: Promise<void> = Promise.resolve();
+  vcl = 0;
 
   constructor(isHeld = true) {
     const { intervals: timers } = this;
@@ -118,6 +119,7 @@ class Linked {
     const log = {
       name: 'app',
       confirmReadable: () => this.proof,
+      status: () => ({ vcl: this.vcl }),
       vdl: 0,
       headLsn: 1,
       past: { holdReadPoint: () => undefined },
@@ -293,6 +295,13 @@ describe('a program at another compute node', () => {
     }
     expect(linked.client.hasEnded).toBe(false);
     linked.proof = new Promise(() => undefined);
+    // Not while its records become durable: the proof waits behind them.
+    for (let i = 0; i < 20; i += 1) {
+      linked.vcl += 1;
+      linked.intervals.pass();
+      await linked.carryAll();
+    }
+    expect(linked.client.hasEnded).toBe(false);
     for (let i = 0; i < 8; i += 1) {
       linked.intervals.pass();
       await linked.carryAll();
