@@ -21,6 +21,7 @@ import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { finishRegisterMove } from '../log/write/io/register-mover.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
 import type { Engines } from './engines.ts';
+import { LostTerms } from './lost-terms.ts';
 import { type RecentClone, RecentClones } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
 
@@ -52,6 +53,7 @@ const SURVEY_TIMEOUT_MS = 5_000;
 
 export class OpenVolumes {
   readonly #options: OpenVolumesOptions;
+  readonly #lostTerms: LostTerms;
   readonly #registry: VolumeRegistry;
   readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
@@ -59,6 +61,7 @@ export class OpenVolumes {
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
     this.#options = options;
+    this.#lostTerms = new LostTerms(options.clock);
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#open(() => this.#takeOverByName(name), onEnded),
       maxOpenVolumes,
@@ -235,6 +238,7 @@ export class OpenVolumes {
 
   async #open(takeOver: () => Promise<TakenOver>, onEnded: OnEnded): Promise<OpenedVolume> {
     const opening = takeOver().then((takenOver) => this.#openLog(takenOver));
+    this.#lostTerms.watch(opening);
     try {
       const engine = await this.#options.engines.open(opening, onEnded);
       const log = await opening;
@@ -290,6 +294,7 @@ export class OpenVolumes {
       ...(hasEnded === undefined ? {} : { hasEnded }),
       level: directory.level.inForce,
       force: false,
+      patienceMs: this.#lostTerms.patienceMs(name.volume),
       random,
       clock,
       timers,

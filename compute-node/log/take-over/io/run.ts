@@ -58,6 +58,8 @@ export interface TakeOverVolumeOptions {
   readonly awaits?: string;
   /** At the holder's address nobody is, or somebody else. Absent: that cannot be told. */
   readonly hasEnded?: (holder: VolumeHolder) => Promise<boolean>;
+  /** A rival is at work that nobody may hear yet: it is given so long, unless this take-over was ordered. */
+  readonly patienceMs?: number;
   /** Take the volume even from a live holder (failover, on somebody's word). */
   readonly force: boolean;
   /**
@@ -98,7 +100,8 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
   let highest = ownLastEpoch?.number ?? 1;
   let lostRaces = 0;
   let awaitedMs = 0;
-  let rivalUntilMs = startedMs;
+  const isOrdered = options.force || options.awaits !== undefined;
+  let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.patienceMs ?? 0));
   for (let isFirst = true; ; isFirst = false) {
     if (!isFirst || ownLastEpoch === null) {
       const survey = await surveyVolume({ ...options, name: options.name, deadlineMs });

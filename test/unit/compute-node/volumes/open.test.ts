@@ -3,9 +3,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import { StorageLinks } from '../../../../compute-node/cluster/io/storage-links.ts';
 import type { Engine } from '../../../../compute-node/engine/api.ts';
+import { takeOverVolume } from '../../../../compute-node/log/take-over/io/run.ts';
 import type { VolumeLog } from '../../../../compute-node/log/volume-log.ts';
 import type { Engines } from '../../../../compute-node/volumes/engines.ts';
-import { OpenVolumes } from '../../../../compute-node/volumes/open.ts';
+import { OpenVolumes, type OpenVolumesOptions } from '../../../../compute-node/volumes/open.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
@@ -41,7 +42,11 @@ afterEach(async () => {
   transport.close();
 });
 
-function computeNode(computeId: string, engines: Partial<Engines> = {}): OpenVolumes {
+function computeNode(
+  computeId: string,
+  engines: Partial<Engines> = {},
+  more: Partial<OpenVolumesOptions> = {},
+): OpenVolumes {
   const { clients } = transport;
   const { clusterId } = directory.cluster;
   const links = new StorageLinks({ ...common, clients, clusterId, computeId, computeUrl: 'http://here' });
@@ -64,6 +69,7 @@ function computeNode(computeId: string, engines: Partial<Engines> = {}): OpenVol
     commitTimeoutMs: 5_000,
     maxOpenVolumes: 10,
     crc32: nodeCrc32,
+    ...more,
   });
   closing.push(async () => {
     await volumes.close();
@@ -80,6 +86,31 @@ const commit = async (log: VolumeLog): Promise<number> => {
 };
 
 describe('open volumes', () => {
+  it('are left to a successor that has fenced them, and is not heard yet', async () => {
+    // Its patience outlasts the test, however busy this machine is.
+    const clock = {
+      ...nodeClock,
+      now: () => ({ ...nodeClock.now(), monotonicMs: nodeClock.now().monotonicMs / 50 }),
+    };
+    const open: Engines['open'] = async (opening, onEnded) => {
+      (await opening).onDeposed(onEnded as (reason: Error) => void);
+      return engine;
+    };
+    const first = computeNode('c1', { open }, { clock });
+    await first.get('main');
+    let again: Promise<unknown> = Promise.resolve();
+    const takeOver: OpenVolumesOptions['takeOver'] = async (options) => {
+      const takenOver = await takeOverVolume({ ...options, force: true });
+      await expect.poll(() => first.peek('main'), { timeout: 30_000 }).toBeNull();
+      again = first.get('main').catch((error: unknown) => error);
+      await new Promise((resolve) => setTimeout(resolve, 500));
+      return takenOver;
+    };
+    const { log } = await computeNode('c2', {}, { takeOver }).get('main');
+    await commit(log);
+    expect(await again).toMatchObject({ code: 'VOLUME_HELD' });
+  });
+
   it('are not left half open by an engine that does not start: the next who asks opens them anew', async () => {
     const logs: VolumeLog[] = [];
     const volumes = computeNode('c1', {
