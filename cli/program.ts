@@ -45,6 +45,8 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['scrub'], load: async () => (await import('./commands/scrub.ts')).addScrubCommand },
   { names: ['import'], load: async () => (await import('./commands/transfer.ts')).addImportCommand },
   { names: ['export'], load: async () => (await import('./commands/transfer.ts')).addExportCommand },
+  { names: ['backup'], load: async () => (await import('./commands/backup.ts')).addBackupCommand },
+  { names: ['restore'], load: async () => (await import('./commands/restore.ts')).addRestoreCommand },
   { names: ['bench'], load: async () => (await import('./commands/bench.ts')).addBenchCommand },
   {
     names: ['storage-node'],

@@ -10,6 +10,8 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { type SharedDirectory, shareDirectory } from './local-cluster/share-directory.ts';
+import type { BackupConfig } from '../compute-node/backup/config.ts';
+import { keySourceIn } from '../src/adapters/encryption/key-source.ts';
 import { ComputeNode } from '../compute-node/node.ts';
 import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
 import { idleTimers } from '../compute-node/session/idle-timers.ts';
@@ -67,6 +69,8 @@ export interface OpenConfig {
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
   readonly commitTimeoutMs?: number;
+  /** Back up continuously. The master key, if any, comes from the same variables as the storage nodes'. */
+  readonly backup?: OpenBackup;
   /** Default: says nothing. */
   readonly logger?: Logger;
 }
@@ -86,6 +90,8 @@ export interface StorageNodeAddress {
   /** host:port */
   readonly address: string;
 }
+
+export type OpenBackup = Omit<BackupConfig, 'keySource'>;
 
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';
@@ -178,6 +184,7 @@ async function joinCluster(
     maxOpenVolumes: DEFAULT_MAX_OPEN_VOLUMES,
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
+    backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },
     // Whoever starts the storage nodes starts all of them, with this release.
     isLevelRaised: shared !== null,
     logger: config.logger ?? silentLogger,

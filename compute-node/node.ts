@@ -14,6 +14,9 @@ import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
+import type { Backups } from './backup/backups.ts';
+import type { BackupConfig } from './backup/config.ts';
+import type { BackupDestination } from './backup/destination.ts';
 import { nameOfLife, newLife } from './cluster/compute-life.ts';
 import { askComputeNode, type Credentials, type Question } from './cluster/io/ask-compute-node.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
@@ -95,11 +98,15 @@ export interface ComputeNodeOptions {
    * with the data then.
    */
   readonly isLevelRaised?: boolean;
+  /** Absent: no backups are made. */
+  readonly backup?: BackupConfig;
   readonly logger: Logger;
 }
 
 /** Of a connection for questions to another compute node: it ends here long before it does there. */
 const IDLE_CONNECTION_MS = 4_000;
+/** How long the end waits for a backup's store, before the volumes are closed and again after. */
+const LAST_UPLOADS_MS = 2_000;
 
 export class ComputeNode {
   readonly #options: ComputeNodeOptions;
@@ -133,12 +140,21 @@ export class ComputeNode {
   readonly filler: VolumeFillerOnNode;
   /** Compares, merges, and brings rows back. */
   readonly differences: Differences;
+  /** null: none are made. */
+  readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
 
   /**
    * Connects to the storage nodes and joins their cluster (makes it, the first time). Rejects NO_QUORUM,
    * WRONG_CLUSTER.
    */
   static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
+    const destination =
+      options.backup === undefined
+        ? null
+        : await (await import('./backup/destination.ts')).BackupDestination.open(
+            options.backup,
+            options.logger,
+          );
     const level = new ProcessLevel({ who: `compute node ${options.computeId}` });
     const connect = (node: ClusterNode) =>
       options.connect?.(node, level) ?? new GrpcStorageNodeClient(node, level, options.tls);
@@ -156,11 +172,12 @@ export class ComputeNode {
         isLevelRaised: options.isLevelRaised === true,
       });
       nodes.update(directory.cluster.nodes);
-      const node = new ComputeNode(options, nodes, directory, connect);
+      const node = new ComputeNode(options, nodes, directory, connect, destination);
       void node.#computeNodes.enter();
       return node;
     } catch (error) {
       nodes.close();
+      destination?.close();
       throw error;
     }
   }
@@ -170,6 +187,7 @@ export class ComputeNode {
     nodes: NodeClients,
     directory: VolumeDirectory,
     connect: (node: ClusterNode) => StorageNodeClient,
+    destination: BackupDestination | null,
   ) {
     this.#options = options;
     this.#nodes = nodes;
@@ -256,8 +274,11 @@ export class ComputeNode {
       connect,
       access: (name) => this.members(name),
     });
+    const parts = { ...environment, directory, volumes: this.#volumes, links: this.#links, crc32: nodeCrc32 };
+    this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
     const context: TimelineContext = {
       ...environment,
+      backups: this.backup?.volumes,
       directory,
       volumes: this.#volumes,
       holders: httpHolderAccess(this.#credentials),
@@ -328,6 +349,7 @@ export class ComputeNode {
   ): Promise<{ name: string; volume: string }> {
     const { pgPages, windowMs } = this.#options;
     const created = await this.#directory.createVolume(name, { pgPages, windowMs, ...how });
+    this.backup?.volumes.onChanged(name);
     return { name: created.name, volume: created.volume };
   }
 
@@ -483,6 +505,7 @@ export class ComputeNode {
 
   /** Before it is closed: what is open here moves to other compute nodes, where there are any. */
   async leave(): Promise<void> {
+    await this.backup?.volumes.stop(0);
     // Nobody can take anything over then.
     if (!(await this.#computeNodes.leave())) return;
     const next = await this.#computeNodes.others().catch(() => []);
@@ -528,7 +551,10 @@ export class ComputeNode {
   async close(): Promise<void> {
     await this.filler.close();
     await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);
+    await this.backup?.volumes.stop(LAST_UPLOADS_MS);
     await this.#volumes.close();
+    await this.backup?.volumes.finish(LAST_UPLOADS_MS);
+    this.backup?.destination.close();
     for (const link of [...this.#served]) link.close();
     await this.#peers.close();
     this.#credentials.agents.close();

@@ -1,6 +1,7 @@
 /** The compute node's admin interface under /-/ : plain HTTP, so that `status` works when SQL does not. */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { LevelReport } from '../../compute-node/cluster/level-report.ts';
 import { Readable } from 'node:stream';
 import type { EngineStatus } from '../../compute-node/engine/api.ts';
@@ -14,7 +15,6 @@ import type { TopologyNode } from '../../compute-node/topology.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { StatusReply } from '../../src/messages/status.ts';
-import type { DatabaseFile } from './database-file.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, type Target } from './target.ts';
 import { unreachable } from './unreachable.ts';
@@ -51,6 +51,8 @@ export interface ClusterReport {
   readonly windows: Readonly<Record<string, HistoryWindow>>;
   /** Absent: the compute node is of a release that knows no others. */
   readonly computeNodes?: readonly TopologyNode[];
+  /** null, absent: none are made. */
+  readonly backup?: BackupStatus | null;
   /** The oldest first. Absent: the compute node is of an older release. */
   readonly statements?: readonly RunningStatement[];
 }
@@ -65,6 +67,14 @@ export interface MovedVolume {
 export interface VolumeEntry {
   readonly name: string;
   readonly volume: string | null;
+}
+
+/** A database on its way to a compute node. */
+export interface SentDatabase {
+  /** What errors call it. */
+  readonly path: string;
+  readonly sizeBytes: number;
+  chunks(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 }
 
 export interface ImportOutcome {
@@ -176,12 +186,13 @@ export class AdminClient {
   /** Uploads a SQLite database file; `onProgress` is told by the server, once all of it has arrived. */
   async importDatabase(
     volume: string,
-    file: DatabaseFile,
-    { isPartial }: { readonly isPartial: boolean },
+    file: SentDatabase,
+    { isPartial, foreignKeys }: { readonly isPartial: boolean; readonly foreignKeys?: boolean },
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void = () => undefined,
   ): Promise<ImportOutcome> {
     const query = new URLSearchParams({ file: file.path, ...(isPartial ? { partial: 'true' } : {}) });
+    if (foreignKeys !== undefined) query.set('foreign-keys', String(foreignKeys));
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = this.#open('PUT', `/-/volumes/${encodeURIComponent(volume)}/database?${query}`, {
         'content-type': 'application/vnd.sqlite3',
@@ -346,9 +357,12 @@ async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
 }
 
 /** Tells how many bytes have gone by. */
-function* counted(chunks: Iterable<Uint8Array>, onPassed: (bytes: number) => void): Generator<Uint8Array> {
+async function* counted(
+  chunks: ReturnType<SentDatabase['chunks']>,
+  onPassed: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
   let bytes = 0;
-  for (const chunk of chunks) {
+  for await (const chunk of chunks) {
     yield chunk;
     bytes += chunk.length;
     onPassed(bytes);

@@ -9,6 +9,7 @@ import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
+import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { serve } from '../process/serve.ts';
 import {
@@ -190,6 +191,7 @@ const SETTINGS = {
     help: 'raise the level of the cluster by itself, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
+  ...BACKUP_SETTINGS,
   ...LOG_SETTINGS,
 } as const;
 
@@ -215,6 +217,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       const config: ComputeNodeConfig = {
         ...rest,
         computeId: id,
+        backup: backupConfigOf(rest),
         host: host ?? DEFAULT_HOST,
         port: port ?? DEFAULT_PORT,
         nodes: required(nodes, SETTINGS.nodes),

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { type MasterKeys, newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient, type NodeReport } from '../client/admin.ts';
+import { BackupClient } from '../client/backups.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -57,16 +58,20 @@ export function addKeysCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     keys
       .command('retire')
-      .description('Take all master keys but the newest out of a file, once no storage node needs them.')
+      .description(
+        'Take all master keys but the newest out of a file, once no storage node and no backup needs them.',
+      )
       .argument('<FILE>'),
   ).action(async (file: string, flags: TargetFlags) => {
     const { keys: known, text } = await readKeys(file);
     const { id } = known.newest;
-    const { nodes } = await new AdminClient(targetOf(flags, context)).status();
+    const admin = new AdminClient(targetOf(flags, context));
+    const { nodes, backup } = await admin.status();
     refuseWhileNeeded(nodes, id);
+    if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
     await replace(file, `${lineOfNewest(text)}\n`);
     say(
-      `${file} has master key ${id} alone.\nBackups made before it came still need the one that they were made with.\n`,
+      `${file} has master key ${id} alone.\nCopies of disks or of a backup that were taken before it came still need an old one.\n`,
     );
   });
 }

@@ -93,7 +93,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
     });
 }
 
-async function refuseExisting(path: string): Promise<void> {
+export async function refuseExisting(path: string): Promise<void> {
   const exists = await stat(path).then(
     () => true,
     () => false,

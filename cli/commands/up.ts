@@ -14,6 +14,7 @@ import {
   type EncryptionSettings,
   encryptionVariables,
 } from '../process/encryption-settings.ts';
+import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
 import { formatDuration } from '../terminal/progress.ts';
@@ -36,6 +37,7 @@ interface UpFlags extends ShellFlags, Omit<EncryptionSettings, 'encryptionKey'> 
   readonly storageNodes?: string;
   readonly storageProcesses?: string;
   readonly computeNodes?: string;
+  readonly backup?: string;
   readonly ephemeral?: boolean;
   readonly sql?: boolean;
 }
@@ -71,6 +73,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
       '--encryption-key-command <CMD>',
       `${ENCRYPTION_SETTINGS.encryptionKeyCommand.help} (TIDEMARK_ENCRYPTION_KEY_COMMAND)`,
     )
+    .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
   addSharedFlags(command, SHARED_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
@@ -90,6 +93,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     wholeNumber(1, MAX_STORAGE_NODES),
   );
   const computeNodes = parsed('--compute-nodes', flags.computeNodes, wholeNumber(1, MAX_COMPUTE_NODES));
+  const backupUrl = flags.backup ?? (context.env.TIDEMARK_BACKUP || null);
+  const backup = backupUrl === null ? '' : BACKUP_SETTINGS.backup.parse(backupUrl);
   if (flags.ephemeral === true && flags.data !== undefined) {
     throw new TidemarkError('BAD_REQUEST', '--ephemeral and --data exclude each other', {
       nextStep: 'Leave out one of them.',
@@ -126,7 +131,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
           storageProcesses: storageProcesses ?? undefined,
           computeNodes: computeNodes ?? undefined,
           commandPath: context.commandPath,
-          env: { ...context.env, ...encryptionVariables(flags), ...tlsVariables(tlsSettings) },
+          env: { ...context.env, ...encryptionVariables(flags), ...tlsVariables(tlsSettings), TIDEMARK_BACKUP: backup },
           onEvent: (event) => reporter.onEvent(event),
         },
         (starting) => {
@@ -143,15 +148,17 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       flags.sql === true,
       tlsSettings.httpsCert === undefined ? tlsSettings.clusterCa : undefined,
     );
-    if (flags.sql !== true) {
-      await stop.requested;
-      return;
-    }
     const target = parseTarget(
       connectUrl(started.url),
       context.env.TIDEMARK_AUTH_TOKEN ?? null,
       tls === null ? undefined : pinnedAgent(tls),
     );
+    if (backup !== '')
+      context.stderr.write(await (await import('./backup.ts')).firstBackupText(target, context));
+    if (flags.sql !== true) {
+      await stop.requested;
+      return;
+    }
     const { runShellInteractive, runShellScript, stdinText } = await import('./sql.ts');
     if (isScript) {
       stop.leavesScriptToInterrupt();

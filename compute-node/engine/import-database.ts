@@ -67,14 +67,12 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
     const convertTo =
       folder === null ? null : { path: join(folder, 'converted.sqlite'), key: newScratchKey() };
     const { pages, patches, notes } = await check(file, shape, convertTo, workerUrl);
-    const handle = await open(convertTo?.path ?? file.path, 'r');
-    const key = (convertTo ?? scratch)?.key;
+    const handle = await openPages(convertTo?.path ?? file.path, (convertTo ?? scratch)?.key ?? null);
     return {
       pages,
       notes,
       read: async (firstPage, count) => {
-        const stored = await readPages(handle, firstPage, count);
-        const bytes = key === undefined ? stored : decryptSectors(key, stored, firstPage - 1);
+        const bytes = await handle.read(firstPage, count);
         applyPatches(patches, bytes, (firstPage - 1) * PAGE_SIZE_BYTES);
         return bytes;
       },
@@ -87,6 +85,21 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
     await leave();
     throw error;
   }
+}
+
+/** `key`: of a scratch file. */
+export async function openPages(
+  path: string,
+  key: Uint8Array | null,
+): Promise<Pick<ImportSource, 'read' | 'close'>> {
+  const handle = await open(path, 'r');
+  return {
+    read: async (firstPage, count) => {
+      const stored = await readPages(handle, firstPage, count);
+      return key === null ? stored : decryptSectors(key, stored, firstPage - 1);
+    },
+    close: () => handle.close(),
+  };
 }
 
 /** Hands all pages to the volume. Returns the last CPL; nothing is visible before it. */

@@ -81,6 +81,8 @@ export interface CheckSetup {
   readonly convertTo: { readonly path: string; readonly key: Uint8Array } | null;
   /** SQLite's quick check reads all of it. */
   readonly isReadWhole: boolean;
+  /** Indexes are held against their tables, too. */
+  readonly isThorough?: boolean;
   /** Virtual tables whose modules are not here are left out. */
   readonly isPartial: boolean;
 }

@@ -86,6 +86,11 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'The volume has no such snapshot.',
     advice: '`tidemark snapshot` lists them.',
   },
+  NO_BACKUP: {
+    status: 404,
+    meaning: 'No backup is made, or it does not have that volume or moment.',
+    advice: '`tidemark backup list` shows what can be restored.',
+  },
   NODE_NOT_FOUND: {
     status: 404,
     meaning: 'No storage node of that id belongs to the cluster.',

@@ -1,5 +1,6 @@
 /** The compute node's figures for Prometheus, all of them from memory. */
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
+import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
 import type { ComputeNode } from '../node.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
@@ -28,6 +29,8 @@ export function metricsText(
     );
   const perStatement = (pick: (volume: VolumeInsights) => number): readonly Sample[] =>
     measured.map((volume) => [{ volume: volume.name }, pick(volume)]);
+  const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
+    node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
   return prometheusText([
     gauge('up_seconds', 'For how long the process has been running.', [[{}, process.uptime()]]),
     counter('cpu_seconds_total', 'Processor time of the process.', [[{}, processorSeconds()]]),
@@ -155,6 +158,16 @@ export function metricsText(
       'storage_node_read_seconds',
       'Average page read latency.',
       perNode((n) => seconds(n.readLatencyMs)),
+    ),
+    gauge(
+      'backup_lag_seconds',
+      'For how long the oldest commit has waited that cannot be restored yet.',
+      perBackup(({ lagMs }) => lagMs / 1000),
+    ),
+    gauge(
+      'backup_failing_volumes',
+      'Volumes whose backup fails, or has failed its last trial restore.',
+      node.backup === null ? [] : [[{}, node.backup.volumes.failingCount]],
     ),
   ]);
 }

@@ -14,6 +14,7 @@ import { AuditLog } from './access/audit-log.ts';
 import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/admin.ts';
+import type { BackupConfig } from '../backup/config.ts';
 import type { EngineLimits } from '../engine/api.ts';
 import type { DefaultConsistencies } from './http-consistency.ts';
 import { startHttpServer } from './http-server.ts';
@@ -78,6 +79,8 @@ export interface ComputeNodeConfig {
   readonly idleCloseMs?: number;
   /** See ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
+  /** Absent: no backups are made. */
+  readonly backup?: BackupConfig;
   readonly logger: Logger;
 }
 
@@ -95,7 +98,7 @@ export const DEFAULT_MAX_OPEN_VOLUMES = 64;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 
-export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls'>>): EngineLimits {
+export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup'>>): EngineLimits {
   return {
     pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
     maxTransactionBytes: config.maxTransactionBytes ?? 256 * MIB,
@@ -191,6 +194,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       ...(config.label === undefined ? {} : { label: config.label }),
       ...(config.idleCloseMs === 0 ? {} : { idleCloseMs: config.idleCloseMs ?? DEFAULT_IDLE_CLOSE_MS }),
       ...(config.slowStatementMs ? { slowStatementMs: config.slowStatementMs } : {}),
+      backup: config.backup,
       isLevelRaised: config.autoUpgrade === true,
       logger,
     });

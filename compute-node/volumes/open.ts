@@ -48,6 +48,14 @@ export interface OpenVolumesOptions {
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
 
+/** Who works beside the clients of every volume that is opened. */
+export interface VolumeWatcher {
+  /** Before anything is handed to the log. */
+  onOpened(log: AdministeredLog): void;
+  /** It is to stay open, however idle. */
+  needs(name: string): boolean;
+}
+
 const IDLE_PASTS_INTERVAL_MS = 30_000;
 const SURVEY_TIMEOUT_MS = 5_000;
 
@@ -57,6 +65,7 @@ export class OpenVolumes {
   readonly #registry: VolumeRegistry;
   readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
+  #watcher: VolumeWatcher | null = null;
 
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
@@ -100,6 +109,18 @@ export class OpenVolumes {
     const opened = await this.peek(name)?.catch(() => null);
     await opened?.engine.drain(drainMs);
     await this.#registry.end(name, reason);
+  }
+
+  /** Before the first one is opened. */
+  watch(watcher: VolumeWatcher): void {
+    this.#watcher = watcher;
+  }
+
+  /** For work that needs a holder. The volume is closed again unless somebody else has come for it. */
+  async visit(name: string, work: () => Promise<void>): Promise<void> {
+    const opened = await this.get(name);
+    await work();
+    if (this.#registry.isAskedForOnce(opened)) await this.#closeUnused(name);
   }
 
   /** Open, or being opened: without asking anyone. */
@@ -223,17 +244,20 @@ export class OpenVolumes {
 
   #closeIdle(idleCloseMs: number): void {
     const nowMs = this.#options.clock.now().monotonicMs;
-    for (const name of this.#registry.idleSince(nowMs - idleCloseMs, nowMs)) {
-      // Connections that rest go on with the volume when it is open again, wherever.
-      const reason = new TidemarkError(
-        'DEPOSED',
-        `volume '${name}' was closed: nobody had used it for a while`,
-        {
-          nextStep: 'Send it again: it is opened when it is used.',
-        },
-      );
-      void this.#registry.end(name, reason).catch(() => undefined);
-    }
+    for (const name of this.#registry.idleSince(nowMs - idleCloseMs, nowMs))
+      if (this.#watcher?.needs(name) !== true) void this.#closeUnused(name);
+  }
+
+  #closeUnused(name: string): Promise<void> {
+    // Connections that rest go on with the volume when it is open again, wherever.
+    const reason = new TidemarkError(
+      'DEPOSED',
+      `volume '${name}' was closed: nobody had used it for a while`,
+      {
+        nextStep: 'Send it again: it is opened when it is used.',
+      },
+    );
+    return this.#registry.end(name, reason).catch(() => undefined);
   }
 
   async #open(takeOver: () => Promise<TakenOver>, onEnded: OnEnded): Promise<OpenedVolume> {
@@ -263,6 +287,7 @@ export class OpenVolumes {
       commitTimeoutMs,
       logger,
     });
+    this.#watcher?.onOpened(log);
     void finishRegisterMove(directory, takenOver.name, log.members, logger);
     return log;
   }

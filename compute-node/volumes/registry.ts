@@ -46,6 +46,7 @@ interface OpenEntry<T extends OpenedPast> {
   readonly opening: Promise<T>;
   opened: T | null;
   lastUsed: number;
+  timesAskedFor: number;
   /** Uses that no connection tells of. */
   holds: number;
   /** When the last look at idle ones found it so. */
@@ -107,7 +108,16 @@ export class VolumeRegistry {
 
   /** The volume, if it is open or being opened. */
   peek(name: string): Promise<OpenedVolume> | null {
-    return this.#volumes.get(name)?.opening ?? null;
+    const entry = this.#volumes.get(name);
+    if (entry === undefined) return null;
+    entry.timesAskedFor += 1;
+    return entry.opening;
+  }
+
+  /** Nobody has it but who had it opened. */
+  isAskedForOnce(opened: OpenedVolume): boolean {
+    const entry = this.#volumes.get(opened.name);
+    return entry?.opened === opened && entry.timesAskedFor === 1 && isUnused(entry);
   }
 
   /**
@@ -209,6 +219,7 @@ export class VolumeRegistry {
     let entry = entries.get(key);
     if (entry === undefined) entry = this.#enter(entries, key, open);
     entry.lastUsed = ++this.#uses;
+    entry.timesAskedFor += 1;
     entry.wasIdle = false;
     entry.holds += holds;
     return entry;
@@ -232,6 +243,7 @@ export class VolumeRegistry {
       opening,
       opened: null,
       lastUsed: 0,
+      timesAskedFor: 0,
       holds: 0,
       wasIdle: false,
       activity: null,

@@ -103,6 +103,12 @@ export const ROUTES = {
   'POST /-/nodes': { cluster: 'admin', what: 'adds one' },
   'POST /-/nodes/NAME/drain': { cluster: 'admin', what: 'empties one' },
   'POST /-/nodes/NAME/replace': { cluster: 'admin', what: 'puts one in the place of another' },
+  'GET /-/backup': { cluster: 'read', what: 'how far backups are' },
+  'GET /-/backups': { cluster: 'read', what: 'what can be restored' },
+  'POST /-/volumes/NAME/backup': { volume: 'admin', what: 'brings its backup up to date' },
+  'POST /-/volumes/NAME/verify-backup': { volume: 'admin', what: 'tries a restore of it' },
+  'POST /-/restores': { cluster: 'admin', what: 'restores a backup as a new volume' },
+  'POST /-/backup-keys': { cluster: 'admin', what: 'takes old master keys out of the backup' },
   'POST /-/scrub': { cluster: 'admin', what: 'checks all that is stored' },
 } as const satisfies Readonly<Record<string, RouteEntry>>;
 

@@ -6,7 +6,9 @@
 import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { KIB } from '../base/limits.ts';
+import { TidemarkError } from '../base/errors.ts';
+import { formatBytes } from '../base/format-bytes.ts';
+import { GIB, KIB } from '../base/limits.ts';
 
 export interface FreeSpace {
   /** For this process, not only for root. Infinite where the file system does not say. */
@@ -33,6 +35,9 @@ export interface SpaceTools {
 /** Of a unit that nobody tells: rather too little room than too much. */
 const CAUTIOUS_UNIT_BYTES = 4 * KIB;
 const DF_TIMEOUT_MS = 5_000;
+/** Well above what storage nodes need to go on taking writes, and on a small disk above their share. */
+const SPARE_BYTES = GIB;
+const SPARE_SHARE = 0.7;
 
 const TOOLS: SpaceTools = {
   statfs,
@@ -51,6 +56,23 @@ export function freeSpaceOf(directory: string, tools: SpaceTools = TOOLS): ReadF
     unitBytes ??= counts.frsize ?? (await unitByDf(directory, counts, tools));
     return { freeBytes: bavail * unitBytes, totalBytes: blocks * unitBytes };
   };
+}
+
+/** For what must give way to storage nodes on the same disk. Throws DISK_FULL. */
+export function requireSpareRoom(
+  { freeBytes, totalBytes }: FreeSpace,
+  sizeBytes: number,
+  path: string,
+): void {
+  const neededBytes = sizeBytes + Math.min(SPARE_BYTES, totalBytes * SPARE_SHARE);
+  if (freeBytes >= neededBytes) return;
+  throw new TidemarkError(
+    'DISK_FULL',
+    `${path} has ${formatBytes(freeBytes)} free, and needs ${formatBytes(neededBytes)}`,
+    {
+      nextStep: 'Free space there. The last of it is left to storage nodes, which may share the disk.',
+    },
+  );
 }
 
 async function unitByDf(directory: string, { blocks, bsize }: Counts, { df }: SpaceTools): Promise<number> {

@@ -24,7 +24,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { FIRST_LEVEL, HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { KEY_FILES, openVault, writeKey } from './directory-keys.ts';
-import { makeDirectory, replaceFile } from './durable-files.ts';
+import { makeDirectory, replaceFile } from '../../src/adapters/durable-files.ts';
 
 /** Older builds look at the first, and at the other when the first is damaged. */
 const IDENTITY_FILES = ['tidemark.json', 'tidemark.copy.json'] as const;

@@ -9,7 +9,7 @@ import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { Vault, wrapperOf } from '../../src/adapters/encryption/vault.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
-import { replaceFile } from './durable-files.ts';
+import { replaceFile } from '../../src/adapters/durable-files.ts';
 
 export const KEY_FILES = ['encryption.json', 'encryption.copy.json'] as const;
 const VERSION = 1;

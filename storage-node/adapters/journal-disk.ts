@@ -15,7 +15,7 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { fileError } from '../../src/adapters/file-trouble.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { makeDirectory, replaceFile, sync } from './durable-files.ts';
+import { makeDirectory, replaceFile, sync } from '../../src/adapters/durable-files.ts';
 import { WriteTimes } from './journal-write-times.ts';
 import { IS_SYNCED_BY_WRITE } from './system-syncs.ts';
 

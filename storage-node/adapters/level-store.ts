@@ -12,7 +12,7 @@ import { fileError } from '../../src/adapters/file-trouble.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
-import { makeDirectory, sync } from './durable-files.ts';
+import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { finishSyncs } from './system-syncs.ts';
 
 export interface LevelStoreOptions {

@@ -7,7 +7,7 @@
 import { constants } from 'node:fs';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { sync } from './durable-files.ts';
+import { sync } from '../../src/adapters/durable-files.ts';
 
 /**
  * A write to a file that was opened with O_DSYNC is on the disk when it returns. Elsewhere a sync has to

@@ -199,6 +199,10 @@ export class StandIns {
     });
   }
 
+  get isAnyNeeded(): boolean {
+    return this.#known.size > 0;
+  }
+
   /** Runs `work` until it lacks nothing. */
   during<T>(work: () => T): T {
     for (;;) {

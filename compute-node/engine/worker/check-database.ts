@@ -170,7 +170,11 @@ class Check {
       if (except.has(String(table))) continue;
       const what = table === null ? '1' : quoted(String(table));
       const reason = said(() =>
-        standIns.during(() => String(db.query(`PRAGMA quick_check(${what})`)[0]?.[0])),
+        standIns.during(() => {
+          // An index is in the order of the real collation or function, which its stand-in does not know.
+          const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
+          return String(db.query(`PRAGMA ${check}(${what})`)[0]?.[0]);
+        }),
       );
       if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's check: ${reason}`, RECOVER);
     }

@@ -112,75 +112,89 @@ export async function importDatabase(
       name: options.get('file')?.slice(0, MAX_NAME_LENGTH) || 'the file',
       isPartial: options.get('partial') === 'true',
     });
-    if (!isThere && node.filler.isPossible && source.pages > 0)
-      await fillNewVolume(node, name, source, response);
-    else await importThroughLog(node, { name, isThere }, source, response);
+    const opened = source;
+    const foreignKeys = options.has('foreign-keys') ? options.get('foreign-keys') !== 'false' : undefined;
+    const into = { name, isThere, foreignKeys, signal: closingOf(response) };
+    await tellProgress(node.underWay.begin('import', name), response, async (tell) => {
+      const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
+        tell(progress, progress.doneBytes, progress.totalBytes),
+      );
+      return { pages, lsn, notes: opened.notes };
+    });
   } finally {
     await source?.close();
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-/** Whoever asked for it and is gone would not know that it is there: then nothing is left of it. */
-async function fillNewVolume(
-  node: ComputeNode,
-  name: string,
-  source: ImportSource,
-  response: ServerResponse,
-): Promise<void> {
-  const filling = await node.filler.open(name);
-  const onClosed = (): void => void filling.abort();
-  response.once('close', onClosed);
-  if (response.destroyed) onClosed();
-  await tellProgress(node.underWay.begin('import', name), response, source, async (line) => {
-    try {
-      return await fillWithDatabase(filling, source, line);
-    } catch (error) {
-      await filling.abort();
-      throw error;
-    } finally {
-      response.off('close', onClosed);
-    }
-  });
+export interface LoadedInto {
+  readonly name: string;
+  /** And empty. */
+  readonly isThere: boolean;
+  /** undefined: as the volume has it, or a new one would. */
+  readonly foreignKeys: boolean | undefined;
+  /** Whoever asked for it and is gone would not know that a new volume is there: then nothing is left of it. */
+  readonly signal: AbortSignal;
 }
 
-async function importThroughLog(
+/** By filling where that is possible, else through the log. */
+export async function loadDatabase(
   node: ComputeNode,
-  { name, isThere }: { readonly name: string; readonly isThere: boolean },
+  { name, isThere, foreignKeys, signal }: LoadedInto,
   source: ImportSource,
-  response: ServerResponse,
-): Promise<void> {
-  if (!isThere) await node.ensureVolume(name);
-  const { engine } = await node.volume(name);
-  await tellProgress(node.underWay.begin('import', name), response, source, async (line) => {
-    try {
-      return await engine.importDatabase(source, line);
-    } catch (error) {
+  onProgress: (progress: TransferProgress) => void,
+): Promise<{ readonly pages: number; readonly lsn: number }> {
+  if (isThere || !node.filler.isPossible || source.pages === 0) {
+    if (!isThere) await node.ensureVolume(name);
+    const { engine } = await node.volume(name);
+    if (foreignKeys !== undefined) await node.timelines.changeSettings(name, { foreignKeys });
+    return engine.importDatabase(source, onProgress).catch((error: unknown) => {
       throw isThere ? error : withEmptyVolume(error, name);
-    }
-  });
+    });
+  }
+  const filling = await node.filler.open(name, { foreignKeys });
+  const abort = (): void => void filling.abort();
+  signal.addEventListener('abort', abort);
+  if (signal.aborted) abort();
+  try {
+    const filled = await fillWithDatabase(filling, source, onProgress);
+    node.backup?.volumes.onChanged(name);
+    return filled;
+  } catch (error) {
+    await filling.abort();
+    throw error;
+  } finally {
+    signal.removeEventListener('abort', abort);
+  }
 }
 
-/** A line for each step, and one for the end, whatever that is. */
-async function tellProgress(
+export function closingOf(response: ServerResponse): AbortSignal {
+  const closing = new AbortController();
+  response.once('close', () => closing.abort());
+  if (response.destroyed) closing.abort();
+  return closing.signal;
+}
+
+/** A line for each step, and one for the end, whatever that is. What fails before the first has a status. */
+export async function tellProgress(
   operation: OperationUnderWay,
   response: ServerResponse,
-  { notes }: ImportSource,
-  work: (
-    line: (progress: TransferProgress) => void,
-  ) => Promise<{ readonly pages: number; readonly lsn: number }>,
+  work: (tell: (step: object, done: number, total: number | null) => void) => Promise<object>,
 ): Promise<void> {
-  response.writeHead(200, { 'content-type': 'application/x-ndjson' });
-  const line = (value: unknown): void => void response.write(`${JSON.stringify(value)}\n`);
+  const line = (value: object): void => {
+    if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/x-ndjson' });
+    response.write(`${JSON.stringify(value)}\n`);
+  };
   try {
-    const { pages, lsn } = await work((progress) => {
-      operation.progress(progress.doneBytes, progress.totalBytes);
-      line(progress);
+    const outcome = await work((step, done, total) => {
+      operation.progress(done, total);
+      line(step);
     });
     operation.end();
-    line({ done: true, pages, lsn, notes });
+    line({ done: true, ...outcome });
   } catch (error) {
     operation.end(error);
+    if (!response.headersSent) throw error;
     line({ error: errorBody(error) });
     // The client has been told; the audit log has not.
     throw error;
@@ -190,7 +204,7 @@ async function tellProgress(
 }
 
 /** Before a large file comes for nothing. False: there is no such volume yet. */
-async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boolean> {
+export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boolean> {
   checkVolumeName(name);
   if (!(await node.volumes()).some((volume) => volume.name === name)) return false;
   const { engine } = await node.volume(name);
@@ -202,7 +216,7 @@ async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boole
     await connection.close();
   }
   throw new TidemarkError('NOT_EMPTY', `volume '${name}' has tables already`, {
-    nextStep: 'Import into a new volume: name one that is not there yet.',
+    nextStep: 'Name a new volume: one that is not there yet.',
   });
 }
 

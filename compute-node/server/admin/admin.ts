@@ -34,6 +34,12 @@
  *   POST /-/diff                       {from, to, table?, format?, rowsPerTable?}: VOLUME or VOLUME@WHEN each; NDJSON lines, or a changeset
  *   POST /-/merge                      {from, into, base?, policy?: "abort" | "ours" | "theirs", dryRun?}
  *   POST /-/restore-rows               {from: "VOLUME@WHEN", select, overwrite?, dryRun?}
+ *   GET  /-/backup                     {url, keepMs, masterKey, volumes}: how far backups are; ?own=true: of what is held here
+ *   GET  /-/backups                    {backups: […]}: all that the store has
+ *   POST /-/volumes/NAME/backup        {} → {isCurrent}: uploads what is durable now
+ *   POST /-/volumes/NAME/verify-backup {} → {atMicros, problem}: a trial restore
+ *   POST /-/restores                   {volume, at?, id?, name}; progress as NDJSON lines
+ *   POST /-/backup-keys                {newest, retire: […]}: those master keys open the backup no more
  *   POST /-/scrub                      {volume?: "NAME", node?: "NODE"}; progress as NDJSON lines
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -41,6 +47,16 @@ import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { roleAt } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type AdminExchange, atHolder, type PassOn } from './admin-at-holder.ts';
+import {
+  backedUpTimes,
+  backupStatus,
+  flushBackup,
+  listBackups,
+  ownBackups,
+  restoreBackup,
+  retireBackupKeys,
+  verifyBackup,
+} from './admin-backup.ts';
 import { readCall } from './admin-call.ts';
 import { requireRoles, rightsOf } from './admin-access.ts';
 import { bringRowsBack, mergeVolumes, tellDiff } from './admin-diff.ts';
@@ -146,7 +162,10 @@ async function answer(
     case 'POST volumes/NAME/members':
       return sendJson(response, 200, await changeMembers(node, name, await readJson(request)));
     case 'GET volumes/NAME/timeline':
-      return sendJson(response, 200, await node.timelines.timeline(name));
+      return sendJson(response, 200, {
+        ...(await node.timelines.timeline(name)),
+        backups: await backedUpTimes(node, name),
+      });
     case 'GET volumes/NAME/commits':
       return sendJson(response, 200, await readCommits(node, name, search));
     case 'GET volumes/NAME/moment':
@@ -172,6 +191,25 @@ async function answer(
       const body = await readJson(request);
       return atHolder(exchange, body, async () => sendJson(response, 200, await bringRowsBack(node, body)));
     }
+    case 'GET backup':
+      return sendJson(
+        response,
+        200,
+        search.get('own') === 'true' ? ownBackups(node) : await backupStatus(node),
+      );
+    case 'GET backups':
+      return sendJson(response, 200, { backups: await listBackups(node) });
+    case 'POST volumes/NAME/backup':
+      return atHolder(exchange, {}, async () => sendJson(response, 200, await flushBackup(node, name)));
+    case 'POST volumes/NAME/verify-backup':
+      return atHolder(exchange, {}, async () => sendJson(response, 200, await verifyBackup(node, name)));
+    case 'POST restores': {
+      const body = await readJson(request);
+      return atHolder(exchange, body, () => restoreBackup(node, body, response));
+    }
+    case 'POST backup-keys':
+      await retireBackupKeys(node, await readJson(request));
+      return sendJson(response, 200, {});
     case 'POST scrub':
       return scrub(node, await readJson(request), response);
     case 'POST nodes/NAME/drain':
@@ -186,12 +224,13 @@ async function answer(
 
 async function statusOfNode(node: ComputeNode): Promise<object> {
   const names = node.opened().map(({ name }) => name);
-  const [status, windows, { nodes: computeNodes }] = await Promise.all([
+  const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
     node.status(),
     node.remembered.ask('windows', () => windowsOf(node.timelines, names, nodeTimers)),
     node.remembered.ask('compute nodes', () => node.topology()),
+    node.backup === null ? null : backupStatus(node),
   ]);
-  return { ...status, computeNodes, windows, statements: runningStatements(node.running) };
+  return { ...status, computeNodes, windows, backup, statements: runningStatements(node.running) };
 }
 
 async function createVolume(node: ComputeNode, body: JsonObject): Promise<{ name: string; volume: string }> {

@@ -7,7 +7,17 @@ import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { HolderAccess } from './holder-access.ts';
 
+/** What backups have to hear of. None of it rejects, or takes long. */
+export interface BackupHooks {
+  /** The volume is new, or its snapshots or settings are. */
+  onChanged(name: string): void;
+  beforeDrop(name: string): Promise<void>;
+  afterDrop(name: string): Promise<void>;
+}
+
 export interface TimelineContext {
+  /** Absent: none are made. */
+  readonly backups?: BackupHooks;
   readonly directory: VolumeDirectory;
   /** Of this compute node. */
   readonly volumes: OpenVolumes;

@@ -70,9 +70,10 @@ export class Drops {
   }
 
   async drop(name: string, { force = false }: { readonly force?: boolean } = {}): Promise<{ name: string }> {
-    const { directory, logger, volumes } = this.#context;
+    const { backups, directory, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
     if (!force) await this.#refuseIfInUse(named);
+    await backups?.beforeDrop(name);
     await directory.takeName(named);
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
     // From here on it is dropped: what fails is tried again by the sweep.
@@ -84,6 +85,7 @@ export class Drops {
       if (!isTidemarkError(error)) throw error;
       logger.log('warn', 'clearing away a dropped volume goes on later', { name, error });
     }
+    await backups?.afterDrop(name);
     return { name };
   }
 

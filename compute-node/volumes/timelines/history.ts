@@ -53,7 +53,7 @@ export class Histories {
     this.#resolver = resolver;
   }
 
-  async timeline(name: string): Promise<Timeline> {
+  async timeline(name: string): Promise<Omit<Timeline, 'backups'>> {
     const { manifest, retention } = await this.#resolver.known(name);
     const children = retention.pins.filter(isClonePin);
     const names =
@@ -71,7 +71,6 @@ export class Histories {
         // Its name is gone, and the pin goes with what is left of it.
         return clone === undefined ? [] : [{ name: clone, run: pin.point.run, lsn: pin.point.lsn }];
       }),
-      backups: [],
     };
   }
 

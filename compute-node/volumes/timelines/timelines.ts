@@ -69,7 +69,12 @@ export class TimelinesOnNode implements Timelines {
 
   clone(source: CloneSource, newName: string): Promise<Clone> {
     const giveUp = this.#drops.clearAway.bind(this.#drops);
-    return cloneVolume({ context: this.#context, resolver: this.#resolver, giveUp }, source, newName);
+    const cloning = cloneVolume(
+      { context: this.#context, resolver: this.#resolver, giveUp },
+      source,
+      newName,
+    );
+    return this.#backedUp(newName, cloning);
   }
 
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
@@ -93,11 +98,11 @@ export class TimelinesOnNode implements Timelines {
   }
 
   createSnapshot(name: string, snapshot: string, moment: Moment | null): Promise<Snapshot> {
-    return this.#snapshots.create(name, snapshot, moment);
+    return this.#backedUp(name, this.#snapshots.create(name, snapshot, moment));
   }
 
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot> {
-    return this.#snapshots.drop(name, snapshot);
+    return this.#backedUp(name, this.#snapshots.drop(name, snapshot));
   }
 
   snapshots(name: string): Promise<readonly Snapshot[]> {
@@ -109,7 +114,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   changeSettings(name: string, change: SettingsChange): Promise<VolumeSettings> {
-    return this.#settings.change(name, change);
+    return this.#backedUp(name, this.#settings.change(name, change));
   }
 
   /** Asked by another compute node: they have changed. */
@@ -121,7 +126,7 @@ export class TimelinesOnNode implements Timelines {
     return this.#windows.read(name);
   }
 
-  timeline(name: string): Promise<Timeline> {
+  timeline(name: string): Promise<Omit<Timeline, 'backups'>> {
     return this.#histories.timeline(name);
   }
 
@@ -146,6 +151,12 @@ export class TimelinesOnNode implements Timelines {
   /** Asked by another compute node: only of what is open here. */
   resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
     return this.#resolver.resolveHeld(name, moment, agoFrom);
+  }
+
+  async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {
+    const changed = await changing;
+    this.#context.backups?.onChanged(name);
+    return changed;
   }
 
   async #resolveAndNote(name: string, moment: Moment): Promise<ResolvedPoint> {

@@ -15,6 +15,14 @@ export type KeySource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'command'; readonly command: string };
 
+/** By the variables that nodes take, for processes that have no settings. null: none is set. */
+export function keySourceIn(env: Readonly<Record<string, string | undefined>>): KeySource | null {
+  if (env.TIDEMARK_ENCRYPTION_KEY_FILE) return { kind: 'file', path: env.TIDEMARK_ENCRYPTION_KEY_FILE };
+  if (env.TIDEMARK_ENCRYPTION_KEY_COMMAND)
+    return { kind: 'command', command: env.TIDEMARK_ENCRYPTION_KEY_COMMAND };
+  return env.TIDEMARK_ENCRYPTION_KEY ? { kind: 'text', text: env.TIDEMARK_ENCRYPTION_KEY } : null;
+}
+
 /** Throws BAD_REQUEST or IO_ERROR, and tells nothing of a key. */
 export async function readMasterKeys(source: KeySource): Promise<MasterKeys> {
   switch (source.kind) {

@@ -121,7 +121,7 @@ function checkWhole(segment: Segment, { throughLsn, requiredScl }: ChangedPagesR
 function* changedPages(
   values: ValueCodec,
   segment: Segment,
-  { afterLsn, throughLsn }: LsnRange,
+  { afterLsn, throughLsn, afterPage }: ChangedPagesRequest,
 ): Program<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
   const { coalesced } = segment;
@@ -132,8 +132,9 @@ function* changedPages(
   }
   const stored = { afterLsn, throughLsn: Math.min(throughLsn, coalesced) as Lsn };
   if (stored.throughLsn <= afterLsn) return pages;
-  const indexed = yield* fromIndex(values, segment, stored);
-  for (const page of indexed ?? (yield* fromPages(values, segment, stored))) pages.add(page);
+  // For the whole history of the last pages, their own entries are fewer than the index's.
+  const indexed = afterLsn === NO_LSN && afterPage > 0 ? null : yield* fromIndex(values, segment, stored);
+  for (const page of indexed ?? (yield* fromPages(values, segment, stored, afterPage))) pages.add(page);
   return pages;
 }
 
@@ -172,15 +173,16 @@ function decodedRound(values: ValueCodec, { key, value }: Entries[number]): Roun
   }
 }
 
-/** All that the store has of the segment's pages is looked at. */
+/** All that the store has of the segment's pages from `firstPage` on is looked at. */
 function* fromPages(
   values: ValueCodec,
   segment: Segment,
   { afterLsn, throughLsn }: LsnRange,
+  firstPage: PageNumber,
 ): Program<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
   const isWithin = (lsn: Lsn) => lsn > afterLsn && lsn <= throughLsn;
-  let range: KvRange | null = segment.keys.pagesBetween(0 as PageNumber, LAST_PAGE);
+  let range: KvRange | null = segment.keys.pagesBetween(firstPage, LAST_PAGE);
   while (range !== null) {
     const { entries, rest }: Portion = yield* readPortion(range, ENTRIES_PER_QUERY);
     for (const { key, value } of entries) {

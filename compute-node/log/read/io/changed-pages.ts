@@ -18,12 +18,13 @@ export async function changedPages(
   { pgs }: Pick<ManifestValue, 'pgs'>,
   stretches: readonly LsnStretch[],
   requiredScl: (pg: PgIndex, stretch: LsnStretch) => Lsn,
+  abovePage = 0 as PageNumber,
 ): Promise<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
   const questions = stretches.flatMap((stretch) =>
     pgs.flatMap((config) => {
       const scl = requiredScl(config.pg, stretch);
-      return scl <= stretch.afterLsn ? [] : [askPg(options, config, stretch, scl, pages)];
+      return scl <= stretch.afterLsn ? [] : [askPg(options, config, stretch, scl, abovePage, pages)];
     }),
   );
   await Promise.all(questions);
@@ -35,10 +36,11 @@ async function askPg(
   config: PgConfig,
   { volume, afterLsn, throughLsn }: LsnStretch,
   requiredScl: Lsn,
+  abovePage: PageNumber,
   pages: Set<PageNumber>,
 ): Promise<void> {
   const { nodes } = QuorumSet.of(config);
-  let afterPage = 0 as PageNumber;
+  let afterPage = abovePage;
   for (;;) {
     const range = { volume, pg: config.pg, afterLsn, throughLsn, requiredScl, afterPage };
     const request = { clusterId: options.clusterId, ...range };

@@ -5,11 +5,6 @@ import {
   newKeyText,
   parseMasterKeys,
 } from '../../../../../src/adapters/encryption/master-keys.ts';
-import {
-  isSealedObject,
-  keyIdOf,
-  ObjectSealer,
-} from '../../../../../src/adapters/encryption/sealed-object.ts';
 import { SEAL_BYTES, Vault } from '../../../../../src/adapters/encryption/vault.ts';
 import { isTidemarkError } from '../../../../../src/base/errors.ts';
 
@@ -68,19 +63,6 @@ describe('a vault', () => {
     expect(() => Vault.unwrap(wrapped, keysOf(OLD))).toThrow(
       expect.toSatisfy((error) => isTidemarkError(error, 'CORRUPT')),
     );
-  });
-});
-
-describe('a sealed object', () => {
-  it('needs the master key and its name, and nothing else', () => {
-    const sealed = new ObjectSealer(keysOf(OLD)).seal(bytes('content'), 'log/1');
-    expect(isSealedObject(sealed)).toBe(true);
-    expect(keyIdOf(sealed)).toBe(keysOf(OLD).newest.id);
-    const elsewhere = new ObjectSealer(keysOf(NEW, OLD));
-    expect(elsewhere.open(sealed, 'log/1')).toEqual(Buffer.from('content'));
-    expect(() => elsewhere.open(sealed, 'log/2')).toThrow(/damaged/);
-    expect(() => new ObjectSealer(keysOf(NEW)).open(sealed, 'log/1')).toThrow(/master key/);
-    expect(() => elsewhere.open(bytes('content'), 'log/1')).toThrow(/damaged, or not one/);
   });
 });
 

@@ -9,8 +9,7 @@ import { mkdir, open, rename, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Writes `path` so that at every moment, power cuts included, it holds the old content or the new. */
-export async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
-  const temporary = `${path}.new`;
+export async function replaceFile(path: string, bytes: Uint8Array, temporary = `${path}.new`): Promise<void> {
   const file = await open(temporary, 'w');
   try {
     await file.writeFile(bytes);

@@ -1,0 +1,66 @@
+/** What a compute node is asked about backups. */
+import type { Verification } from '../../compute-node/backup/archive/label.ts';
+import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
+import type { RestoreWish } from '../../compute-node/backup/restore/choose.ts';
+import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+import type { BackupStatus } from '../../compute-node/backup/status.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { formatMoment } from '../../src/timeline/moment.ts';
+import type { AdminClient } from './admin.ts';
+
+/** These take as long as there is data. */
+const NO_TIMEOUT = 0;
+
+export class BackupClient {
+  readonly #admin: AdminClient;
+
+  constructor(admin: AdminClient) {
+    this.#admin = admin;
+  }
+
+  async status(): Promise<BackupStatus> {
+    return (await this.#admin.json('GET', '/-/backup')) as BackupStatus;
+  }
+
+  async list(): Promise<readonly BackupSummary[]> {
+    const answer = await this.#admin.json('GET', '/-/backups', undefined, NO_TIMEOUT);
+    return (answer as { readonly backups: readonly BackupSummary[] }).backups;
+  }
+
+  /** False: the backup still lacks something that is durable. */
+  async flush(volume: string): Promise<boolean> {
+    const answer = await this.#admin.json('POST', `/-/volumes/${encodeURIComponent(volume)}/backup`, '{}');
+    return (answer as { readonly isCurrent: boolean }).isCurrent;
+  }
+
+  async verify(volume: string): Promise<Verification> {
+    const path = `/-/volumes/${encodeURIComponent(volume)}/verify-backup`;
+    return (await this.#admin.json('POST', path, '{}', NO_TIMEOUT)) as Verification;
+  }
+
+  async retireKeys(newest: string, retire: readonly string[]): Promise<void> {
+    await this.#admin.json('POST', '/-/backup-keys', JSON.stringify({ newest, retire }), NO_TIMEOUT);
+  }
+
+  async restore(
+    { name: volume, moment, id }: RestoreWish,
+    name: string,
+    onProgress: (progress: RestoreProgress) => void,
+  ): Promise<RebuiltState> {
+    const at = moment === null ? null : formatMoment(moment);
+    let cause: unknown;
+    try {
+      for await (const line of this.#admin.lines('/-/restores', { volume, at, id, name })) {
+        if (line.done === true) return line.restored as RebuiltState;
+        onProgress(line as unknown as RestoreProgress);
+      }
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
+      cause = error;
+    }
+    throw new TidemarkError('OUTCOME_UNKNOWN', 'the compute node ended before it told how the restore went', {
+      cause,
+      nextStep: `Volume ${name} has all of it or nothing: look, and restore again if need be.`,
+    });
+  }
+}

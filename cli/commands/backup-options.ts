@@ -1,0 +1,67 @@
+/** What commands share that read a backup themselves: the master key, progress, and an orderly end at Ctrl-C. */
+import type { Command } from 'commander';
+import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+import { keySourceIn, readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
+import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
+import { type EncryptionSettings, keySourceOf } from '../process/encryption-settings.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { ProgressBar } from '../terminal/progress.ts';
+import { addTargetOptions, type TargetFlags } from './target-options.ts';
+
+export interface BackupFlags extends TargetFlags, EncryptionSettings {
+  readonly json?: boolean;
+}
+
+const LABELS = { reading: 'Reading', checking: 'Checking', sending: 'Sending', writing: 'Writing' } as const;
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+export function addBackupOptions(command: Command): Command {
+  return addTargetOptions(command)
+    .option(
+      '--encryption-key-file <FILE>',
+      'master key of an encrypted backup (TIDEMARK_ENCRYPTION_KEY_FILE)',
+    )
+    .option(
+      '--encryption-key-command <CMD>',
+      'or: a command that prints it (TIDEMARK_ENCRYPTION_KEY_COMMAND)',
+    )
+    .option('--json', 'as JSON');
+}
+
+export async function mastersOf(flags: BackupFlags, { env }: CliContext): Promise<MasterKeys | null> {
+  const source = keySourceOf(flags) ?? keySourceIn(env);
+  return source === null ? null : readMasterKeys(source);
+}
+
+/** A bar for each phase, gone at the end. */
+export async function withProgress<T>(
+  { stderr }: CliContext,
+  what: string,
+  work: (onProgress: (progress: RestoreProgress) => void) => Promise<T>,
+): Promise<T> {
+  const bars = new Map<string, ProgressBar>();
+  try {
+    return await work(({ phase, done, total }) => {
+      const bar = bars.get(phase) ?? new ProgressBar(stderr, `${LABELS[phase]} ${what}`, 'bytes');
+      bars.set(phase, bar);
+      // SQLite does not say how far its check is.
+      if (phase === 'checking') bar.update(total, null);
+      else bar.update(done, total);
+    });
+  } finally {
+    for (const bar of bars.values()) bar.clear();
+  }
+}
+
+/** At a signal `work` takes its files away first; then the signal has its way. */
+export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const interrupt = new AbortController();
+  const onSignal = (name: NodeJS.Signals): void => interrupt.abort(name);
+  for (const name of SIGNALS) process.once(name, onSignal);
+  try {
+    return await work(interrupt.signal);
+  } finally {
+    for (const name of SIGNALS) process.off(name, onSignal);
+    if (interrupt.signal.aborted) process.kill(process.pid, interrupt.signal.reason as NodeJS.Signals);
+  }
+}

@@ -1,0 +1,139 @@
+/** `tidemark backup`: how far backups are, what they hold, and whether they can be restored. */
+import type { Command } from 'commander';
+import { openArchive } from '../../compute-node/backup/archive/archive.ts';
+import { summaryOf } from '../../compute-node/backup/archive/summary.ts';
+import { tryRebuild } from '../../compute-node/backup/restore/rebuild.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { AdminClient } from '../client/admin.ts';
+import { BackupClient } from '../client/backups.ts';
+import { checkVolume, DEFAULT_VOLUME, type Target } from '../client/target.ts';
+import { backupListText, backupStatusText } from '../reports/backup-report.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { EXIT_FAILURE } from '../terminal/exit.ts';
+import { printable } from '../terminal/width.ts';
+import {
+  addBackupOptions,
+  type BackupFlags,
+  interruptible,
+  mastersOf,
+  withProgress,
+} from './backup-options.ts';
+import { addTargetOptions, targetOf } from './target-options.ts';
+
+interface VerifyFlags extends BackupFlags {
+  readonly volume?: string;
+}
+
+interface Trial {
+  readonly name: string;
+  readonly id?: string;
+  readonly run: () => Promise<{ readonly problem: string | null }>;
+}
+
+const URL_HELP =
+  "a directory or s3://BUCKET/PREFIX, read from here without a cluster; default: the cluster's";
+
+export function addBackupCommand(program: Command, context: CliContext): void {
+  const { stdout, style } = context;
+  const backup = program
+    .command('backup')
+    .description('Continuous backups: how far they are, what they hold, whether they restore.');
+
+  addTargetOptions(backup.command('status', { isDefault: true }))
+    .description('The newest restorable moment of each volume, and every gap. Fails when a backup does.')
+    .option('--json', 'as JSON')
+    .action(async (flags: BackupFlags) => {
+      const status = await clientOf(flags, context).status();
+      stdout.write(flags.json === true ? json(status) : backupStatusText(status, style));
+      if (
+        status.volumes.some(({ state, backup }) => state === 'failing' || backup?.verified?.problem != null)
+      )
+        context.setExitCode(EXIT_FAILURE);
+    });
+
+  addBackupOptions(backup.command('list'))
+    .description('All that can be restored, dropped volumes too.')
+    .argument('[URL]', URL_HELP)
+    .action(async (url: string | undefined, flags: BackupFlags) => {
+      const opened = url === undefined ? null : await openArchive(url, await mastersOf(flags, context));
+      const backups =
+        (await opened?.archive.survey(null))?.map(summaryOf) ?? (await clientOf(flags, context).list());
+      stdout.write(flags.json === true ? json({ backups }) : backupListText(backups, style));
+    });
+
+  addBackupOptions(backup.command('verify'))
+    .description('Restore the newest moment of each volume into a temporary file, and have SQLite check it.')
+    .argument('[URL]', URL_HELP)
+    .option('--volume <NAME>', 'only this one')
+    .action(async (url: string | undefined, flags: VerifyFlags) => {
+      if (flags.volume !== undefined) checkVolume(flags.volume);
+      const trials = await (url === undefined
+        ? trialsInCluster(flags, context)
+        : trialsHere(url, flags, context));
+      if (trials.length === 0) {
+        throw new TidemarkError('NO_BACKUP', 'there is no such backup to verify', {
+          nextStep: '`tidemark backup list` shows what there is.',
+        });
+      }
+      const verified = [];
+      for (const { run, ...which } of trials) {
+        const { problem } = await run();
+        verified.push({ ...which, problem });
+        if (problem !== null) context.setExitCode(EXIT_FAILURE);
+        const outcome =
+          problem === null ? style.green('restored and checked') : style.red(printable(problem));
+        if (flags.json !== true) stdout.write(`${Object.values(which).join(' ')}: ${outcome}\n`);
+      }
+      if (flags.json === true) stdout.write(json({ verified }));
+      else if (url === undefined && verified.some(({ problem }) => problem !== null))
+        stdout.write('The cluster uploads anew what it still has. Verify again to see that it helped.\n');
+    });
+}
+
+/** For `tidemark up`: a store that does not work stops nothing, so whoever starts the cluster has to be told. */
+export async function firstBackupText(target: Target, { errorStyle }: CliContext): Promise<string> {
+  const client = new BackupClient(new AdminClient(target));
+  const isCurrent = await client.flush(DEFAULT_VOLUME).catch(() => false);
+  const status = await client.status().catch(() => null);
+  if (status === null) return '';
+  return isCurrent ? `Backing up to ${printable(status.url)}.\n` : backupStatusText(status, errorStyle);
+}
+
+/** Each volume's holder notes the outcome, and mends what it finds. */
+async function trialsInCluster(flags: VerifyFlags, context: CliContext): Promise<readonly Trial[]> {
+  const client = clientOf(flags, context);
+  const { volumes } = await client.status();
+  return volumes
+    .filter(({ name, state }) => state !== 'excluded' && name === (flags.volume ?? name))
+    .map(({ name, backup }) => ({
+      name,
+      run: () =>
+        withProgress(context, name, (onProgress) => {
+          onProgress({ phase: 'checking', done: 0, total: backup?.sizeBytes ?? 0 });
+          return client.verify(name);
+        }),
+    }));
+}
+
+async function trialsHere(url: string, flags: VerifyFlags, context: CliContext): Promise<readonly Trial[]> {
+  const masters = await mastersOf(flags, context);
+  const { archive } = await openArchive(url, masters);
+  return (await archive.survey(flags.volume ?? null)).map(summaryOf).map(({ name, id }) => ({
+    name,
+    id,
+    run: () =>
+      interruptible((signal) =>
+        withProgress(context, name, (onProgress) =>
+          tryRebuild({ url, masters, wish: { name, id, moment: null }, signal, onProgress }),
+        ),
+      ),
+  }));
+}
+
+function clientOf(flags: BackupFlags, context: CliContext): BackupClient {
+  return new BackupClient(new AdminClient(targetOf(flags, context)));
+}
+
+function json(value: object): string {
+  return `${JSON.stringify(value, null, 2)}\n`;
+}

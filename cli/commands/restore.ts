@@ -1,0 +1,144 @@
+/**
+ * `tidemark restore`: a moment of a backup becomes a volume, or a SQLite file. A cluster restores from its own
+ * store by itself. Any other is read here, with the credentials and the key of who asks, and sent as an import:
+ * a compute node opens no address that a request names.
+ */
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import type { Command } from 'commander';
+import { type RestoreWish, stateText } from '../../compute-node/backup/restore/choose.ts';
+import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+import { rebuildFile, withRebuilt } from '../../compute-node/backup/restore/rebuild.ts';
+import type { ImportSource } from '../../compute-node/engine/api.ts';
+import { parseLocation } from '../../src/adapters/object-store/location.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import { splitMoment } from '../../src/timeline/moment.ts';
+import { AdminClient } from '../client/admin.ts';
+import { BackupClient } from '../client/backups.ts';
+import { checkVolume } from '../client/target.ts';
+import type { CliContext } from '../terminal/context.ts';
+import { formatDuration } from '../terminal/progress.ts';
+import { printable } from '../terminal/width.ts';
+import {
+  addBackupOptions,
+  type BackupFlags,
+  interruptible,
+  mastersOf,
+  withProgress,
+} from './backup-options.ts';
+import { targetOf } from './target-options.ts';
+import { refuseExisting } from './transfer.ts';
+
+interface RestoreFlags extends BackupFlags {
+  readonly file?: string;
+  readonly id?: string;
+  readonly force?: boolean;
+  readonly check: boolean;
+}
+
+interface Restore {
+  readonly url: string;
+  readonly wish: RestoreWish;
+  readonly onProgress: (progress: RestoreProgress) => void;
+}
+
+const PAGES_PER_CHUNK = 256;
+
+export function addRestoreCommand(program: Command, context: CliContext): void {
+  addBackupOptions(program.command('restore'))
+    .description('Restore a moment of a backup as a new volume, or as a SQLite file.')
+    .argument('<URL>', 'the backup: a directory, or s3://BUCKET/PREFIX')
+    .argument('<VOLUME[@WHEN]>', 'a time, a while ago, lsn:N or a snapshot; without one, the newest moment')
+    .argument('[NEW]', 'a volume that is not there yet, or is empty')
+    .option('--file <FILE>', 'write a SQLite file instead; needs no cluster')
+    .option('--force', 'overwrite the file')
+    .option('--no-check', "write the file without SQLite's integrity check")
+    .option('--id <ID>', 'which backup, where several volumes had the name')
+    .action(async (address: string, source: string, volume: string | undefined, flags: RestoreFlags) => {
+      const { file } = flags;
+      const into = volume ?? file;
+      if (into === undefined || (volume !== undefined && (file !== undefined || !flags.check))) {
+        throw new TidemarkError('BAD_REQUEST', 'a restore makes either a volume or a file', {
+          nextStep: 'Name the new volume, or give --file FILE; --no-check goes with --file alone.',
+        });
+      }
+      const { url } = parseLocation(address);
+      const wish = { ...splitMoment(source), id: flags.id ?? null };
+      checkVolume(wish.name);
+      const startedMs = performance.now();
+      const { id, state, sizeBytes, notes } = await withProgress(context, source, (onProgress) =>
+        (volume === undefined ? toFile : toVolume)({ url, wish, onProgress }, into, flags, context),
+      );
+      const elapsedMs = Math.round(performance.now() - startedMs);
+      if (flags.json === true) {
+        const from = { name: wish.name, id, ...state };
+        context.stdout.write(
+          `${JSON.stringify({ volume, file, from, bytes: sizeBytes, notes, elapsedMs })}\n`,
+        );
+        return;
+      }
+      context.stdout.write(
+        `Restored ${wish.name} at ${stateText(state)} into ${file ?? `volume ${volume}`}: ` +
+          `${formatBytes(sizeBytes)} in ${formatDuration(elapsedMs)}\n`,
+      );
+      for (const note of notes) context.stderr.write(`Note: ${printable(note)}\n`);
+    });
+}
+
+async function toFile(
+  restore: Restore,
+  file: string,
+  flags: RestoreFlags,
+  context: CliContext,
+): Promise<RebuiltState> {
+  const path = resolve(file);
+  if (flags.force !== true) await refuseExisting(path);
+  const masters = await mastersOf(flags, context);
+  return interruptible((signal) =>
+    rebuildFile({ ...restore, masters, signal, isChecked: flags.check }, path),
+  );
+}
+
+async function toVolume(
+  restore: Restore,
+  volume: string,
+  flags: RestoreFlags,
+  context: CliContext,
+): Promise<RebuiltState> {
+  const { url, wish, onProgress } = restore;
+  checkVolume(volume);
+  const admin = new AdminClient(targetOf(flags, context));
+  const client = new BackupClient(admin);
+  // Before long work, it shows that there is a cluster, and that it takes the token.
+  const volumes = await admin.volumes();
+  const own = await client.status().catch(() => null);
+  if (own?.url === url) {
+    const isCurrent =
+      !volumes.some(({ name }) => name === wish.name) || (await client.flush(wish.name).catch(() => false));
+    const restored = await client.restore(wish, volume, onProgress);
+    const behind = isCurrent ? [] : [`the backup of ${wish.name} is behind: see \`tidemark backup status\``];
+    return { ...restored, notes: [...restored.notes, ...behind] };
+  }
+  const masters = await mastersOf(flags, context);
+  return interruptible((signal) =>
+    withRebuilt({ ...restore, masters, signal }, async (rebuilt, source) => {
+      const { sizeBytes, foreignKeys } = rebuilt;
+      const importing = admin.importDatabase(
+        volume,
+        { path: `the backup of ${wish.name}`, sizeBytes, chunks: () => chunksOf(source) },
+        { isPartial: false, foreignKeys },
+        (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
+        (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
+      );
+      // The compute node gives an import up when this process has gone.
+      await Promise.race([importing, once(signal, 'abort')]);
+      return rebuilt;
+    }),
+  );
+}
+
+async function* chunksOf({ pages, read }: ImportSource): AsyncGenerator<Uint8Array> {
+  for (let first = 1; first <= pages; first += PAGES_PER_CHUNK)
+    yield await read(first, Math.min(PAGES_PER_CHUNK, pages - first + 1));
+}

@@ -1,0 +1,68 @@
+/** Where compute nodes back up to, and how. */
+import type { BackupConfig } from '../../compute-node/backup/config.ts';
+import { isVolumePattern } from '../../src/access/roles.ts';
+import { parseLocation } from '../../src/adapters/object-store/location.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { ENCRYPTION_SETTINGS, keySourceOf } from './encryption-settings.ts';
+import { type Settings, wholeNumber } from './settings.ts';
+
+const MAX_INTERVAL_MS = 3_600_000;
+
+export const BACKUP_SETTINGS = {
+  backup: {
+    key: 'backup',
+    placeholder: 'URL',
+    help: 'back up continuously, to a directory or to s3://BUCKET/PREFIX',
+    parse: (value: string) => parseLocation(value).url,
+  },
+  backupDays: {
+    key: 'backupDays',
+    placeholder: 'N',
+    help: 'for how long every moment stays restorable; default 35',
+    parse: wholeNumber(1),
+  },
+  backupVolumes: {
+    key: 'backupVolumes',
+    placeholder: 'LIST',
+    help: 'only these: main,app-*; default all',
+    parse: patterns,
+  },
+  backupIntervalMs: {
+    key: 'backupIntervalMs',
+    placeholder: 'MS',
+    help: 'how long commits gather for one upload; default 500',
+    parse: wholeNumber(1, MAX_INTERVAL_MS),
+  },
+  backupVerifyMs: {
+    key: 'backupVerifyMs',
+    placeholder: 'MS',
+    help: 'between trial restores of each volume, 0 for none; default a week',
+    parse: wholeNumber(0),
+  },
+  ...ENCRYPTION_SETTINGS,
+  encryptionKeyFile: {
+    ...ENCRYPTION_SETTINGS.encryptionKeyFile,
+    help: 'encrypt backups, with the master key in this file',
+  },
+} as const;
+
+/** undefined: no backups are made. Throws BAD_REQUEST. */
+export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): BackupConfig | undefined {
+  if (settings.backup === undefined) return undefined;
+  return {
+    url: settings.backup,
+    days: settings.backupDays,
+    volumes: settings.backupVolumes,
+    intervalMs: settings.backupIntervalMs,
+    verifyMs: settings.backupVerifyMs,
+    keySource: keySourceOf(settings),
+  };
+}
+
+function patterns(value: string): readonly string[] {
+  const all = value.split(',').map((pattern) => pattern.trim());
+  if (all.every(isVolumePattern)) return all;
+  throw new TidemarkError('BAD_REQUEST', `"${value}" is no list of volumes`, {
+    nextStep: 'Write names, or patterns with *, with commas between: main,app-*.',
+  });
+}

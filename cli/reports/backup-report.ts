@@ -1,0 +1,96 @@
+/** Backups as people read them. */
+import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
+import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/backup/status.ts';
+import { DAY_MS } from '../../src/backup/limits.ts';
+import { formatBytes } from '../../src/base/format-bytes.ts';
+import { formatTime } from '../../src/timeline/moment.ts';
+import { momentText } from '../terminal/moments.ts';
+import { formatDuration } from '../terminal/progress.ts';
+import type { Style } from '../terminal/style.ts';
+import { printable } from '../terminal/width.ts';
+import { tableText } from './status-report.ts';
+
+const COLUMNS = ['restorable from', 'to', 'size', 'verified'];
+const MICROS_PER_SECOND = 1_000_000;
+
+export function backupStatusText({ url, keepMs, masterKey, volumes }: BackupStatus, style: Style): string {
+  const encryption = masterKey === null ? 'not encrypted' : 'encrypted';
+  const rows = volumes.map((volume) => [
+    volume.name,
+    stateText(volume, style),
+    ...cells(volume.backup, style),
+  ]);
+  const errors = volumes.flatMap(({ error }) =>
+    error === null
+      ? []
+      : `  ${style.red(printable(error.message))}\n${error.nextStep ? `  ${error.nextStep}\n` : ''}`,
+  );
+  const isWaiting = volumes.some(({ state }) => state === 'waiting');
+  return [
+    `${style.bold('Backup')} ${printable(url)}   ${keepMs / DAY_MS} days   ${encryption}\n`,
+    tableText(['volume', 'state', ...COLUMNS], rows, new Set([4]), style),
+    ...volumes.flatMap(({ backup }) => (backup === null ? [] : troubles(backup, style))),
+    ...new Set(errors),
+    isWaiting
+      ? '  Volumes take turns. One that stays waiting is held by a compute node without --backup.\n'
+      : '',
+  ].join('');
+}
+
+export function backupListText(backups: readonly BackupSummary[], style: Style): string {
+  if (backups.length === 0) return 'There are no backups there.\n';
+  const rows = backups.map((backup) => [
+    backup.name,
+    backup.id,
+    ...cells(backup, style),
+    backup.droppedAtMicros === null ? '' : second(backup.droppedAtMicros),
+    backup.snapshots.join(' '),
+  ]);
+  const table = tableText(['volume', 'id', ...COLUMNS, 'dropped', 'snapshots'], rows, new Set([4]), style);
+  return table + backups.flatMap((backup) => troubles(backup, style)).join('');
+}
+
+function stateText({ state, lagMs, copying }: VolumeBackupStatus, style: Style): string {
+  const behind = lagMs ? `${formatDuration(lagMs)} behind` : null;
+  if (state === 'excluded') return style.dim(state);
+  if (state === 'waiting') return style.yellow(state);
+  if (state === 'failing') return style.red(behind === null ? state : `${state}, ${behind}`);
+  const copied =
+    copying === null ? '' : `, copying ${Math.floor((100 * copying.donePages) / copying.totalPages)} %`;
+  return (behind ?? style.green('up to date')) + copied;
+}
+
+function cells(backup: BackupSummary | null, style: Style): readonly string[] {
+  const [first, last] = [backup?.restorable[0], backup?.restorable.at(-1)];
+  if (backup === null || first === undefined || last === undefined) return ['', '', '', ''];
+  const { verified, sizeBytes } = backup;
+  const trial =
+    verified === null
+      ? 'not yet'
+      : verified.problem === null
+        ? second(verified.atMicros)
+        : style.red('failed');
+  // Rounded up: given to `tidemark restore`, each takes in the state that it stands for.
+  return [
+    second(first.from.micros, Math.ceil),
+    second(last.to.micros, Math.ceil),
+    formatBytes(sizeBytes),
+    trial,
+  ];
+}
+
+function troubles({ name, gaps, verified }: BackupSummary, style: Style): readonly string[] {
+  const lines = gaps.map(
+    ({ from, to }) =>
+      `${name} has a gap between ${momentText(from.lsn, from.micros)} and ${momentText(to.lsn, to.micros)}`,
+  );
+  if (verified?.problem != null)
+    lines.push(
+      `${name} failed its trial restore of ${second(verified.atMicros)}: ${printable(verified.problem)}`,
+    );
+  return lines.map((line) => `  ${style.yellow(line)}\n`);
+}
+
+function second(micros: number, round = Math.floor): string {
+  return formatTime(round(micros / MICROS_PER_SECOND) * MICROS_PER_SECOND);
+}

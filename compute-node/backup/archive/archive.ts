@@ -1,0 +1,62 @@
+/** All backups in a store, of any cluster: `v1/volumes/NAME/VOLUME-ID.GENERATION/` each. */
+import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
+import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
+import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { type ObjectCodec, objectCodec } from './codec.ts';
+import { DataKeys } from './data-keys.ts';
+import { type ArchivePlace, type ArchiveSurvey, VOLUMES_FOLDER, VolumeArchive } from './volume-archive.ts';
+
+const ID = /^([\w-]+)\.(\d+)$/;
+
+export class Archive {
+  readonly store: ObjectStore;
+  readonly codec: ObjectCodec;
+
+  constructor(store: ObjectStore, codec: ObjectCodec) {
+    this.store = store;
+    this.codec = codec;
+  }
+
+  async names(): Promise<readonly string[]> {
+    const { folders } = await this.store.list(VOLUMES_FOLDER);
+    return folders.filter((name) => VOLUME_NAME_PATTERN.test(name)).sort();
+  }
+
+  /** Of all volumes that had the name; the newest generations first. */
+  async named(name: string): Promise<readonly VolumeArchive[]> {
+    const { folders } = await this.store.list(`${VOLUMES_FOLDER}/${name}`);
+    return folders
+      .flatMap((folder) => {
+        const [, volume, generation] = ID.exec(folder) ?? [];
+        if (volume === undefined) return [];
+        return this.at({ name, volume: volume as VolumeId, generation: Number(generation) });
+      })
+      .sort((a, b) => b.place.generation - a.place.generation);
+  }
+
+  /** Of one name, or of all. Those of which nothing is left are left out. */
+  async survey(name: string | null): Promise<readonly ArchiveSurvey[]> {
+    const surveys: ArchiveSurvey[] = [];
+    for (const each of name === null ? await this.names() : [name])
+      for (const archive of await this.named(each)) surveys.push(await archive.survey());
+    return surveys.filter(({ catalogue, label }) => label !== null || catalogue.pieces.length > 0);
+  }
+
+  at(place: ArchivePlace): VolumeArchive {
+    return new VolumeArchive(this.store, this.codec, place);
+  }
+}
+
+export interface OpenedArchive {
+  readonly archive: Archive;
+  readonly keys: DataKeys;
+}
+
+/** Asks the store nothing yet. Rejects BAD_REQUEST. */
+export async function openArchive(url: string, masters: MasterKeys | null): Promise<OpenedArchive> {
+  const store = await openObjectStore(url);
+  const keys = new DataKeys(store, masters);
+  return { archive: new Archive(store, objectCodec(keys)), keys };
+}

@@ -1,0 +1,72 @@
+/**
+ * An object's bytes in the store: compressed, then encrypted where there is a master key.
+ *
+ *     0 · 8 random bytes · deflate(content)
+ *     1 · id of the data key (16 bytes) · sealed(deflate(content))
+ */
+import { randomBytes, webcrypto } from 'node:crypto';
+import { promisify } from 'node:util';
+import { constants, deflateRaw, inflateRaw } from 'node:zlib';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import { DATA_KEY_ID_BYTES, type DataKeys } from './data-keys.ts';
+
+export interface ObjectCodec {
+  /** Before anything is written, and again now and then. Rejects WRONG_KEY, and as the store does. */
+  prepare(): Promise<void>;
+  /**
+   * Never the same bytes twice, so that each upload has a name of its own. `place`: where it belongs; it is
+   * decoded with the same alone.
+   */
+  encode(content: Uint8Array, place: string): Promise<Uint8Array>;
+  /** Rejects WRONG_KEY, WRONG_FORMAT, CORRUPT. */
+  decode(stored: Uint8Array, place: string): Promise<Uint8Array>;
+  /** In hexadecimal digits. */
+  hash(stored: Uint8Array): Promise<string>;
+}
+
+const PLAIN = 0;
+const ENCRYPTED = 1;
+const NONCE_BYTES = 8;
+const HASH_BYTES = 16;
+const deflate = promisify(deflateRaw);
+const inflate = promisify(inflateRaw);
+
+/** Compresses and hashes beside the main thread, which commits go through. */
+export function objectCodec(keys: DataKeys): ObjectCodec {
+  const decrypted = async (stored: Uint8Array, place: string): Promise<Uint8Array> => {
+    if (stored[0] === PLAIN) return stored.subarray(1 + NONCE_BYTES);
+    if (stored[0] !== ENCRYPTED) {
+      throw new TidemarkError('WRONG_FORMAT', `${place} has format ${stored[0]}, which is not known here`, {
+        nextStep: 'Use the release that wrote the backup, or a newer one.',
+      });
+    }
+    const vault = await keys.toRead(Buffer.from(stored.subarray(1, 1 + DATA_KEY_ID_BYTES)).toString('hex'));
+    const opened = vault.open(stored.subarray(1 + DATA_KEY_ID_BYTES), Buffer.from(place));
+    if (opened === null) throw new TidemarkError('CORRUPT', `${place} was changed, or moved from elsewhere`);
+    return opened;
+  };
+  return {
+    prepare: () => keys.prepare(),
+    encode: async (content, place) => {
+      const packed = await deflate(content, { level: constants.Z_BEST_SPEED, chunkSize: chunkFor(content) });
+      const key = await keys.toWrite();
+      if (key === null) return Buffer.concat([Buffer.of(PLAIN), randomBytes(NONCE_BYTES), packed]);
+      const sealed = key.vault.seal(packed, Buffer.from(place));
+      return Buffer.concat([Buffer.of(ENCRYPTED), Buffer.from(key.id, 'hex'), sealed]);
+    },
+    decode: async (stored, place) => {
+      const packed = await decrypted(stored, place);
+      return inflate(packed, { chunkSize: chunkFor(packed) }).catch((cause: unknown) => {
+        throw new TidemarkError('CORRUPT', `${place} cannot be decompressed`, { cause });
+      });
+    },
+    hash: async (stored) =>
+      Buffer.from(await webcrypto.subtle.digest('SHA-256', stored), 0, HASH_BYTES).toString('hex'),
+  };
+}
+
+/** Each chunk of output wakes the main thread. */
+function chunkFor(input: Uint8Array): number {
+  return Math.min(MIB, Math.max(constants.Z_DEFAULT_CHUNK, input.length));
+}

@@ -1,0 +1,35 @@
+/** What a backup knows of its volume beside the pages. Each change is a new object; the newest counts. */
+import type { Lsn } from '../../../src/log/lsn.ts';
+
+/** What the volume's registers say. */
+export interface VolumeFacts {
+  readonly foreignKeys: boolean;
+  readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
+}
+
+/** A trial restore. */
+export interface Verification {
+  readonly atMicros: number;
+  /** null: all was well. */
+  readonly problem: string | null;
+}
+
+export interface BackupLabel extends VolumeFacts {
+  /** Of who wrote it, and a count: labels are ordered by both. */
+  readonly epoch: number;
+  readonly sequence: number;
+  readonly clusterId: string;
+  readonly begunAtMicros: number;
+  /** Pieces that were read back lead up to here; null: nowhere. */
+  readonly checkedLsn: Lsn | null;
+  /** That epoch's term has ended, and the backup has all of it. */
+  readonly isFinished: boolean;
+  readonly droppedAtMicros: number | null;
+  readonly verified: Verification | null;
+  /** Pieces that were found unreadable: they count for nothing. */
+  readonly damaged: readonly string[];
+}
+
+export function isVerificationDue(label: BackupLabel, nowMicros: number, verifyMs: number): boolean {
+  return verifyMs > 0 && nowMicros >= (label.verified?.atMicros ?? label.begunAtMicros) + verifyMs * 1_000;
+}

@@ -1,0 +1,15 @@
+/** A store's word is not enough: an object counts once the store has given it back. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+
+/** Rejects CORRUPT when it has not. */
+export async function putChecked(store: ObjectStore, key: string, bytes: Uint8Array): Promise<void> {
+  await store.put(key, bytes);
+  const back = await store.get(key);
+  if (back !== null && Buffer.compare(back, bytes) === 0) return;
+  throw new TidemarkError(
+    'CORRUPT',
+    `the backup in ${store.url} took an object and ${back === null ? 'does not have it' : 'changed it'}: ${key}`,
+    { nextStep: 'It is tried again. If that goes on, do not trust this store.' },
+  );
+}

@@ -1,0 +1,32 @@
+/** A backup as people and programs are told of it. */
+import { gapsOf, type Span } from '../../../src/backup/catalogue.ts';
+import { totalBytes } from '../../../src/backup/piece.ts';
+import type { Verification } from './label.ts';
+import type { ArchiveSurvey } from './volume-archive.ts';
+
+export interface BackupSummary {
+  readonly name: string;
+  readonly id: string;
+  /** The oldest first. */
+  readonly restorable: readonly Span[];
+  readonly gaps: readonly Span[];
+  readonly snapshots: readonly string[];
+  /** Before compression. */
+  readonly sizeBytes: number;
+  readonly droppedAtMicros: number | null;
+  readonly verified: Verification | null;
+}
+
+export function summaryOf({ archive, catalogue, label }: ArchiveSurvey): BackupSummary {
+  const snapshots = (label?.snapshots ?? []).filter(({ lsn }) => catalogue.covers({ by: 'lsn', value: lsn }));
+  return {
+    name: archive.place.name,
+    id: archive.id,
+    restorable: catalogue.spans,
+    gaps: gapsOf(catalogue.spans),
+    snapshots: snapshots.map(({ name }) => name),
+    sizeBytes: totalBytes(catalogue.pieces),
+    droppedAtMicros: label?.droppedAtMicros ?? null,
+    verified: label?.verified ?? null,
+  };
+}

@@ -1,0 +1,210 @@
+/**
+ * The objects of one backup of one volume. Every name ends with the hash of the object's bytes, so no object
+ * is ever replaced, and damage shows when it is read.
+ *
+ *     pieces/…                     a log, or the list of a copy's parts (src/backup/piece.ts)
+ *     parts/LSN_COPY/NUMBER_HASH   pages of a copy
+ *     labels/EPOCH_SEQUENCE_HASH   label.ts
+ */
+import { Catalogue } from '../../../src/backup/catalogue.ts';
+import { type Piece, type PieceShape, parsePiece, sortable, stemOf } from '../../../src/backup/piece.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
+import type { ObjectCodec } from './codec.ts';
+import type { BackupLabel } from './label.ts';
+import { putChecked } from './put-checked.ts';
+import { readAhead } from './read-ahead.ts';
+
+export interface ArchivePlace {
+  readonly name: string;
+  readonly volume: VolumeId;
+  /** Counts the histories that there were under this volume id (src/backup/states.ts). */
+  readonly generation: number;
+}
+
+/** A backup as the store lists it. */
+export interface ArchiveSurvey {
+  readonly archive: VolumeArchive;
+  readonly catalogue: Catalogue;
+  /** null: there is none yet, or none can be read. */
+  readonly label: BackupLabel | null;
+}
+
+interface CopyIndex {
+  readonly folder: string;
+  readonly parts: readonly string[];
+}
+
+export const VOLUMES_FOLDER = 'v1/volumes';
+const LABEL_NAME = /^\d{16}_\d{16}_[0-9a-f]+$/;
+/** Whoever has just listed the one before the newest can still read it. */
+const KEPT_LABELS = 2;
+
+export class VolumeArchive {
+  readonly place: ArchivePlace;
+  /** Tells backups of one name apart. */
+  readonly id: string;
+  readonly #store: ObjectStore;
+  readonly #codec: ObjectCodec;
+  readonly #root: string;
+
+  constructor(store: ObjectStore, codec: ObjectCodec, place: ArchivePlace) {
+    this.#store = store;
+    this.#codec = codec;
+    this.place = place;
+    this.id = `${place.volume}.${place.generation}`;
+    this.#root = `${VOLUMES_FOLDER}/${place.name}/${this.id}`;
+  }
+
+  async survey(): Promise<ArchiveSurvey> {
+    const [pieces, label] = await Promise.all([this.pieces(), this.#label()]);
+    const catalogue = new Catalogue(pieces.filter(({ name }) => !label?.damaged.includes(name)));
+    return { archive: this, catalogue, label };
+  }
+
+  async pieces(): Promise<readonly Piece[]> {
+    return (await this.#list('pieces')).objects.flatMap((name) => parsePiece(name) ?? []);
+  }
+
+  putLog(shape: Pick<PieceShape, 'from' | 'to' | 'level'>, steps: Uint8Array): Promise<Piece> {
+    return this.#putPiece({ ...shape, kind: 'log', sizeBytes: steps.length }, steps);
+  }
+
+  /** The piece appears when all its parts are there. `id`: of this attempt alone. */
+  async putCopy(
+    shape: Pick<PieceShape, 'kind' | 'from' | 'to'>,
+    id: string,
+    parts: Iterable<() => Promise<Uint8Array>>,
+  ): Promise<Piece> {
+    const folder = `parts/${sortable(shape.to.lsn)}_${id}`;
+    const names: string[] = [];
+    let sizeBytes = 0;
+    const upload = async (read: () => Promise<Uint8Array>, number: number): Promise<string> => {
+      const steps = await read();
+      sizeBytes += steps.length;
+      // One request of thousands that fails is no reason to begin anew.
+      const put = (): Promise<string> => this.#put(folder, String(number), steps);
+      return put().catch(put).catch(put);
+    };
+    try {
+      for await (const name of readAhead(parts, upload)) names.push(name);
+    } catch (error) {
+      await this.#clear(folder).catch(() => undefined);
+      throw error;
+    }
+    const index: CopyIndex = { folder, parts: names };
+    return this.#putPiece({ ...shape, level: 0, sizeBytes }, Buffer.from(JSON.stringify(index)));
+  }
+
+  /** Rejects CORRUPT when it is missing or damaged, as all reads do. */
+  readLog({ name }: Piece): Promise<Uint8Array> {
+    return this.#get('pieces', name);
+  }
+
+  async *readCopy({ name }: Piece): AsyncGenerator<Uint8Array> {
+    const { folder, parts } = await this.#getJson<CopyIndex>('pieces', name);
+    yield* readAhead(parts, (part) => this.#get(folder, part));
+  }
+
+  /** Those of them that are missing or damaged. Parts are not looked at. */
+  async unreadable(pieces: readonly Piece[]): Promise<readonly string[]> {
+    const names: string[] = [];
+    const check = ({ name }: Piece): Promise<unknown> =>
+      this.#get('pieces', name).catch((error: unknown) => {
+        if (!isTidemarkError(error, 'CORRUPT')) throw error;
+        names.push(name);
+      });
+    for await (const _ of readAhead(pieces, check));
+    return names;
+  }
+
+  async putLabel(label: BackupLabel): Promise<void> {
+    const stem = `${sortable(label.epoch)}_${sortable(label.sequence)}`;
+    await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));
+    await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS));
+  }
+
+  deletePieces(pieces: readonly Piece[]): Promise<void> {
+    return this.#delete(
+      'pieces',
+      pieces.map(({ name }) => name),
+    );
+  }
+
+  /** Of copies of those states, whether they were ever finished or not. */
+  async deleteParts(isExpired: (lsn: Lsn) => boolean): Promise<void> {
+    for (const folder of (await this.#list('parts')).folders)
+      if (isExpired(Number.parseInt(folder, 10) as Lsn)) await this.#clear(`parts/${folder}`);
+  }
+
+  /** The labels last: they say that it is to go, should this be interrupted. */
+  async deleteAll(): Promise<void> {
+    await this.#clear('pieces');
+    await this.deleteParts(() => true);
+    await this.#clear('labels');
+  }
+
+  async #label(): Promise<BackupLabel | null> {
+    for (const name of await this.#labelNames()) {
+      try {
+        return await this.#getJson<BackupLabel>('labels', name);
+      } catch (error) {
+        if (!isTidemarkError(error, 'CORRUPT')) throw error;
+      }
+    }
+    return null;
+  }
+
+  /** The newest first. */
+  async #labelNames(): Promise<readonly string[]> {
+    const { objects } = await this.#list('labels');
+    return objects
+      .filter((name) => LABEL_NAME.test(name))
+      .sort()
+      .reverse();
+  }
+
+  async #putPiece(shape: PieceShape, content: Uint8Array): Promise<Piece> {
+    return parsePiece(await this.#put('pieces', stemOf(shape), content)) as Piece;
+  }
+
+  /** Resolves with its name. */
+  async #put(folder: string, stem: string, content: Uint8Array): Promise<string> {
+    const place = `${this.#root}/${folder}/${stem}`;
+    const stored = await this.#codec.encode(content, place);
+    const hash = await this.#codec.hash(stored);
+    const key = `${place}_${hash}`;
+    await putChecked(this.#store, key, stored).catch(async (error: unknown) => {
+      if (isTidemarkError(error, 'CORRUPT')) await this.#store.delete(key);
+      throw error;
+    });
+    return `${stem}_${hash}`;
+  }
+
+  async #get(folder: string, name: string): Promise<Uint8Array> {
+    const key = `${this.#root}/${folder}/${name}`;
+    const place = key.slice(0, key.lastIndexOf('_'));
+    const stored = await this.#store.get(key);
+    if (stored === null) throw new TidemarkError('CORRUPT', `${key} is missing`);
+    if (key !== `${place}_${await this.#codec.hash(stored)}`)
+      throw new TidemarkError('CORRUPT', `${key} is damaged`);
+    return this.#codec.decode(stored, place);
+  }
+
+  async #getJson<T>(folder: string, name: string): Promise<T> {
+    return JSON.parse(new TextDecoder().decode(await this.#get(folder, name))) as T;
+  }
+
+  #list(folder: string): ReturnType<ObjectStore['list']> {
+    return this.#store.list(`${this.#root}/${folder}`);
+  }
+
+  async #clear(folder: string): Promise<void> {
+    await this.#delete(folder, (await this.#list(folder)).objects);
+  }
+
+  async #delete(folder: string, names: readonly string[]): Promise<void> {
+    for await (const _ of readAhead(names, (name) => this.#store.delete(`${this.#root}/${folder}/${name}`)));
+  }
+}

@@ -1,0 +1,228 @@
+/**
+ * The backups that a compute node keeps: of the volumes that it holds, and of those that nobody holds while
+ * their backup lacks something. It opens such a volume for as long as that takes: one that was just imported
+ * or cloned, whose holder died, or that was closed while the store was away.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { NamedVolume } from '../cluster/io/directory.ts';
+import { pause } from '../cluster/io/pause.ts';
+import type { AdministeredLog } from '../log/volume-log.ts';
+import type { OpenVolumes, VolumeWatcher } from '../volumes/open.ts';
+import type { BackupHooks } from '../volumes/timelines/context.ts';
+import { readManifest } from '../volumes/timelines/volume-registers.ts';
+import { type BackupLabel, isVerificationDue, type Verification } from './archive/label.ts';
+import { type BackupSummary, summaryOf } from './archive/summary.ts';
+import type { ArchiveSurvey } from './archive/volume-archive.ts';
+import { tendDropped } from './dropped.ts';
+import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
+import { Chore } from './upload/chore.ts';
+import type { BackupContext } from './upload/context.ts';
+import { VolumeBackup } from './upload/volume-backup.ts';
+import { readFacts } from './upload/volume-facts.ts';
+
+export interface BackupsOptions extends BackupContext {
+  readonly volumes: OpenVolumes;
+  readonly isIncluded: (name: string) => boolean;
+}
+
+/** Of a volume that is not open here, as it was last seen. */
+interface Seen {
+  readonly label: BackupLabel | null;
+  readonly summary: BackupSummary | null;
+  readonly isComplete: boolean;
+  readonly error: TidemarkError | null;
+}
+
+const UNSEEN: Seen = { label: null, summary: null, isComplete: false, error: null };
+
+export class Backups implements VolumeWatcher, BackupHooks {
+  readonly #options: BackupsOptions;
+  readonly #held = new Map<string, VolumeBackup>();
+  /** Those too whose term has just ended. */
+  readonly #unfinished = new Set<VolumeBackup>();
+  readonly #seen = new Map<string, Seen>();
+  readonly #sweeping: Chore;
+  #droppedAtMs = Number.NEGATIVE_INFINITY;
+  #isStopped = false;
+
+  constructor(options: BackupsOptions) {
+    this.#options = options;
+    this.#sweeping = new Chore(options, 'the look at backups of closed volumes', () => this.#sweep());
+    this.#sweeping.within(options.limits.retryMs);
+    options.volumes.watch(this);
+  }
+
+  /** Of the volumes that are open here. */
+  get held(): readonly VolumeBackup[] {
+    return [...this.#held.values()];
+  }
+
+  /** Volumes whose backup fails, or has failed its last trial, as far as is known here. */
+  get failingCount(): number {
+    const known = new Map<string, Pick<Seen, 'error' | 'label'>>(this.#seen);
+    for (const { log, error, survey } of this.held)
+      known.set(log.volume, { error, label: survey?.label ?? null });
+    return [...known.values()].filter(
+      ({ error, label }) => error !== null || label?.verified?.problem != null,
+    ).length;
+  }
+
+  /** From memory. */
+  statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
+    if (!this.#options.isIncluded(name)) return statusOfClosed(name, 'excluded');
+    const { summary, isComplete, error } = this.#seen.get(volume) ?? UNSEEN;
+    if (error !== null) return statusOfClosed(name, 'failing', summary, error);
+    return statusOfClosed(name, isComplete ? 'complete' : 'waiting', summary);
+  }
+
+  onOpened(log: AdministeredLog): void {
+    if (!this.#options.isIncluded(log.name)) return;
+    const backup = new VolumeBackup(this.#options, log);
+    this.#held.set(log.name, backup);
+    this.#unfinished.add(backup);
+    void backup.finished.then(() => {
+      this.#unfinished.delete(backup);
+      if (this.#held.get(log.name) !== backup) return;
+      this.#held.delete(log.name);
+      const isComplete = backup.survey?.label?.isFinished === true;
+      this.#seen.set(log.volume, {
+        ...seenIn(backup.survey),
+        isComplete,
+        error: isComplete ? null : backup.error,
+      });
+    });
+  }
+
+  needs(name: string): boolean {
+    return this.#held.get(name)?.isBusy === true;
+  }
+
+  onChanged(name: string): void {
+    const held = this.#held.get(name);
+    if (held === undefined) this.#sweeping.within(this.#options.limits.retryMs);
+    else void held.catchUp(0);
+  }
+
+  async beforeDrop(name: string): Promise<void> {
+    // A holder elsewhere uploads what it has when it hears of the drop.
+    if (await this.catchUp(name).catch((error: unknown) => isTidemarkError(error, 'VOLUME_HELD'))) return;
+    this.#options.logger.log('warn', 'a volume is dropped whose backup lacks its last commits', { name });
+  }
+
+  afterDrop(name: string): Promise<void> {
+    const mark = async (): Promise<void> => {
+      await this.#held.get(name)?.finished;
+      await tendDropped(this.#options, name);
+    };
+    const marking = mark().catch((error: unknown) => {
+      if (!isTidemarkError(error)) throw error;
+      this.#droppedAtMs = Number.NEGATIVE_INFINITY;
+    });
+    return this.#within(this.#options.limits.retryMs, marking, undefined);
+  }
+
+  /** False: something durable cannot be restored yet, and the wait is over. Rejects VOLUME_HELD, VOLUME_NOT_FOUND. */
+  catchUp(name: string): Promise<boolean> {
+    const { volumes, limits, isIncluded } = this.#options;
+    const work = async (): Promise<boolean> => {
+      if (!isIncluded(name)) return true;
+      if (!this.#held.has(name)) {
+        const named = await volumes.lookup(name);
+        if (await this.#hasAll(named, this.#seen.get(named.volume)?.label ?? null)) return true;
+      }
+      return (await this.#open(name)).catchUp(limits.patienceMs);
+    };
+    return this.#within(limits.patienceMs, work(), false);
+  }
+
+  /** Rejects VOLUME_HELD, NO_BACKUP, and with why it could not be tried. */
+  async verify(name: string): Promise<Verification> {
+    return (await this.#open(name)).verify();
+  }
+
+  /** Before the volumes are closed: it opens none any more. */
+  async stop(timeoutMs: number): Promise<void> {
+    this.#isStopped = true;
+    this.#sweeping.stop();
+    await Promise.all(this.held.filter(({ error }) => error === null).map((held) => held.catchUp(timeoutMs)));
+  }
+
+  /** After the volumes are closed. */
+  async finish(timeoutMs: number): Promise<void> {
+    await this.#within(timeoutMs, Promise.all([...this.#unfinished].map(({ finished }) => finished)), []);
+  }
+
+  async #open(name: string): Promise<VolumeBackup> {
+    await this.#options.volumes.get(name);
+    const held = this.#held.get(name);
+    if (held !== undefined) return held;
+    throw new TidemarkError('NO_BACKUP', `volume '${name}' is not backed up`, {
+      nextStep: 'Have --backup-volumes of the compute nodes include it.',
+    });
+  }
+
+  async #sweep(): Promise<void> {
+    const { directory, limits, clock, isIncluded } = this.#options;
+    const all = (await directory.list()).filter(({ name }) => isIncluded(name));
+    const living = new Set<string>(all.map(({ volume }) => volume));
+    for (const volume of this.#seen.keys()) if (!living.has(volume)) this.#seen.delete(volume);
+    for (const named of all) {
+      if (this.#isStopped) return;
+      await this.#lookAfter(named).catch((error: unknown) => {
+        if (!isTidemarkError(error)) throw error;
+        if (error.code === 'VOLUME_HELD') return;
+        this.#seen.set(named.volume, { ...(this.#seen.get(named.volume) ?? UNSEEN), error });
+      });
+    }
+    const nowMs = clock.now().monotonicMs;
+    if (nowMs - this.#droppedAtMs >= limits.surveyMs) {
+      await tendDropped(this.#options, null);
+      this.#droppedAtMs = nowMs;
+    }
+    this.#sweeping.within(limits.sweepMs);
+  }
+
+  async #lookAfter(named: NamedVolume): Promise<void> {
+    const { volumes, archive } = this.#options;
+    const { name, volume } = named;
+    if (this.#held.has(name) || (await this.#isSettled(named, this.#seen.get(volume) ?? UNSEEN))) return;
+    if ((await volumes.holderElsewhere(named)) !== null) {
+      this.#seen.delete(volume);
+      return;
+    }
+    const newest = (await archive.named(name)).find(({ place }) => place.volume === volume);
+    if (await this.#isSettled(named, seenIn((await newest?.survey()) ?? null))) return;
+    if (this.#isStopped || volumes.peek(name) !== null) return;
+    await volumes.visit(name, async () => this.#held.get(name)?.settle());
+  }
+
+  /** Notes what was seen. */
+  async #isSettled(named: NamedVolume, seen: Seen): Promise<boolean> {
+    const { clock, limits } = this.#options;
+    const { label, summary } = seen;
+    const isComplete = summary?.restorable.length !== 0 && (await this.#hasAll(named, label));
+    this.#seen.set(named.volume, { ...seen, isComplete, error: null });
+    return isComplete && label !== null && !isVerificationDue(label, clock.now().wallMicros, limits.verifyMs);
+  }
+
+  /** Nobody has opened the volume since that label was written, or changed what it says. */
+  async #hasAll(named: NamedVolume, label: BackupLabel | null): Promise<boolean> {
+    if (label === null || !label.isFinished) return false;
+    const { directory } = this.#options;
+    const [{ epoch }, facts] = await Promise.all([
+      readManifest(directory.registers, named),
+      readFacts(directory, named),
+    ]);
+    return label.epoch === epoch.number && isDeepStrictEqual({ ...label, ...facts }, label);
+  }
+
+  /** The work goes on when it is waited for no longer. */
+  #within<T>(timeoutMs: number, work: Promise<T>, otherwise: T): Promise<T> {
+    return Promise.race([work, pause(this.#options.timers, timeoutMs).then(() => otherwise)]);
+  }
+}
+
+function seenIn(survey: ArchiveSurvey | null): Seen {
+  return survey === null ? UNSEEN : { ...UNSEEN, label: survey.label, summary: summaryOf(survey) };
+}

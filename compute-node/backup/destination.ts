@@ -1,0 +1,97 @@
+/** Where a compute node backs up to, from its settings: the store, its keys, and restores from there. */
+import { matchesVolume } from '../../src/access/roles.ts';
+import { readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
+import type { Logger } from '../../src/adapters/logger.ts';
+import { type FileWatch, watchFiles } from '../../src/adapters/watched-files.ts';
+import type { BackupLimits } from '../../src/backup/limits.ts';
+import { type Archive, type OpenedArchive, openArchive } from './archive/archive.ts';
+import type { DataKeys } from './archive/data-keys.ts';
+import type { ArchivePlace } from './archive/volume-archive.ts';
+import { Backups, type BackupsOptions } from './backups.ts';
+import { type BackupConfig, limitsOf } from './config.ts';
+import type { RestoreWish } from './restore/choose.ts';
+import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
+import type { BackupStatus } from './status.ts';
+import type { TrialOutcome } from './upload/context.ts';
+
+export class BackupDestination {
+  readonly archive: Archive;
+  readonly #keys: DataKeys;
+  readonly #config: BackupConfig;
+  readonly #limits: BackupLimits;
+  readonly #watch: FileWatch | null = null;
+  readonly #closed = new AbortController();
+  /** Trial restores take turns: each needs room for a whole database. */
+  #trials: Promise<unknown> = Promise.resolve();
+
+  /** Asks the store nothing: one that is away keeps no compute node from starting. Rejects BAD_REQUEST, IO_ERROR. */
+  static async open(config: BackupConfig, logger: Logger): Promise<BackupDestination> {
+    const limits = limitsOf(config);
+    const masters = config.keySource === null ? null : await readMasterKeys(config.keySource);
+    return new BackupDestination(await openArchive(config.url, masters), config, limits, logger);
+  }
+
+  private constructor(
+    { archive, keys }: OpenedArchive,
+    config: BackupConfig,
+    limits: BackupLimits,
+    logger: Logger,
+  ) {
+    const { keySource } = config;
+    this.archive = archive;
+    this.#keys = keys;
+    this.#config = config;
+    this.#limits = limits;
+    if (keySource?.kind !== 'file') return;
+    this.#watch = watchFiles([keySource.path], () =>
+      this.#readKeys().catch((error: unknown) =>
+        logger.log('warn', 'the backup has not taken the new master key yet', { error }),
+      ),
+    );
+  }
+
+  get settings(): Omit<BackupStatus, 'volumes'> {
+    const masterKey = this.#keys.masters?.newest.id ?? null;
+    return { url: this.archive.store.url, keepMs: this.#limits.keepMs, masterKey };
+  }
+
+  start(node: Omit<BackupsOptions, 'archive' | 'limits' | 'tryRestore' | 'isIncluded'>): Backups {
+    const { volumes: patterns = ['*'] } = this.#config;
+    return new Backups({
+      ...node,
+      archive: this.archive,
+      limits: this.#limits,
+      tryRestore: (place) => this.#tryRestore(place),
+      isIncluded: (name) => patterns.some((pattern) => matchesVolume(pattern, name)),
+    });
+  }
+
+  rebuildOf(wish: RestoreWish, signal: AbortSignal = this.#closed.signal): RebuildOptions {
+    return { url: this.archive.store.url, masters: this.#keys.masters, wish, signal };
+  }
+
+  /** Rejects IN_USE while the backup needs one of the `old` master keys. */
+  async retireKeys(newest: string, old: readonly string[]): Promise<void> {
+    await this.#readKeys();
+    await this.#keys.retire(newest, old);
+  }
+
+  close(): void {
+    this.#watch?.stop();
+    this.#closed.abort();
+    this.archive.store.close();
+  }
+
+  async #readKeys(): Promise<void> {
+    if (this.#config.keySource === null) return;
+    this.#keys.setMasters(await readMasterKeys(this.#config.keySource));
+    await this.#keys.toWrite();
+  }
+
+  #tryRestore(place: ArchivePlace): Promise<TrialOutcome> {
+    const wish = { name: place.name, id: this.archive.at(place).id, moment: null };
+    const trial = this.#trials.then(() => tryRebuild(this.rebuildOf(wish)));
+    this.#trials = trial.catch(() => undefined);
+    return trial;
+  }
+}

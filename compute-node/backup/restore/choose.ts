@@ -1,0 +1,140 @@
+/** Which backup, and which state of it, `VOLUME@WHEN` means. Where that is in doubt nothing is guessed. */
+import { type Bound, gapsOf, isWithin } from '../../../src/backup/catalogue.ts';
+import type { State } from '../../../src/backup/piece.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { formatMoment, formatTime, type Moment } from '../../../src/timeline/moment.ts';
+import type { Archive } from '../archive/archive.ts';
+import type { ArchiveSurvey } from '../archive/volume-archive.ts';
+
+export interface RestoreWish {
+  readonly name: string;
+  /** null: the newest. */
+  readonly moment: Moment | null;
+  /** Where several volumes had the name; its first characters are enough. */
+  readonly id: string | null;
+}
+
+export interface ChosenState {
+  readonly survey: ArchiveSurvey;
+  readonly bound: Bound;
+  /** The time that was asked for lies after all that the backup has. */
+  readonly isPastEnd: boolean;
+}
+
+type FixedMoment = Exclude<Moment, { readonly kind: 'ago' }>;
+
+const SEE_LIST = '`tidemark backup list` shows what can be restored.';
+
+/** Rejects NO_BACKUP, SNAPSHOT_NOT_FOUND, IN_FUTURE, BAD_REQUEST. */
+export async function chooseState(
+  archive: Archive,
+  wish: RestoreWish,
+  nowMicros: number,
+): Promise<ChosenState> {
+  const { name, id } = wish;
+  const moment =
+    wish.moment?.kind === 'ago'
+      ? { kind: 'time' as const, micros: nowMicros - wish.moment.micros }
+      : wish.moment;
+  const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
+  const then = moment?.kind === 'time' ? all.filter((survey) => wasThere(survey, moment.micros)) : all;
+  const outcomes = (then.length > 0 ? then : all).map((survey) => stateIn(survey, moment, nowMicros));
+  const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
+  if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, wish));
+  // A snapshot or an LSN that only one of them has says which is meant.
+  const isTold = moment?.kind === 'snapshot' || moment?.kind === 'lsn';
+  if (others.length === 0 && (isTold || outcomes.length === 1)) return first;
+  throw new TidemarkError(
+    'BAD_REQUEST',
+    `several volumes were called '${name}': ${all.map(described).join('; ')}`,
+    {
+      nextStep: 'Say which one with --id.',
+    },
+  );
+}
+
+function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
+  const sinceMicros = catalogue.spans[0]?.from.micros ?? label?.begunAtMicros ?? 0;
+  return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
+}
+
+function stateIn(
+  survey: ArchiveSurvey,
+  moment: FixedMoment | null,
+  nowMicros: number,
+): ChosenState | TidemarkError {
+  const { catalogue, label } = survey;
+  const what = `the backup of '${survey.archive.place.name}'`;
+  const { newest } = catalogue;
+  if (newest === null) {
+    return new TidemarkError('NO_BACKUP', `${what} has no complete copy of its pages`, {
+      nextStep: 'If its cluster runs, `tidemark backup status` shows how far the first one is.',
+    });
+  }
+  const end: Bound = { by: 'lsn', value: newest.lsn };
+  if (moment === null) return { survey, bound: end, isPastEnd: false };
+  if (moment.kind === 'time' && moment.micros > newest.micros && !isCutOff(survey)) {
+    if (moment.micros <= nowMicros) return { survey, bound: end, isPastEnd: true };
+    return new TidemarkError(
+      'IN_FUTURE',
+      `${formatMoment(moment)} lies in the future: it is ${formatTime(nowMicros)} now`,
+      {
+        nextStep: 'Name a moment that has been; a time without a zone is UTC.',
+      },
+    );
+  }
+  const bound = boundOf(survey, moment);
+  if (bound === null) {
+    const known = label?.snapshots.map(({ name }) => name).join(', ');
+    return new TidemarkError('SNAPSHOT_NOT_FOUND', `${what} has no snapshot '${formatMoment(moment)}'`, {
+      nextStep: known ? `It has ${known}.` : 'It has none. Name the moment by its time or its LSN.',
+    });
+  }
+  if (catalogue.covers(bound)) return { survey, bound, isPastEnd: false };
+  const gap = gapsOf(catalogue.spans).find((span) => isWithin(span, bound));
+  const oldest = catalogue.spans[0]?.from ?? newest;
+  return gap === undefined
+    ? new TidemarkError('NO_BACKUP', `${what} does not reach ${formatMoment(moment)}`, {
+        nextStep: `Name a moment from ${stateText(oldest)} to ${stateText(newest)}.`,
+      })
+    : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatMoment(moment)}`, {
+        nextStep: `The nearest moments are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
+      });
+}
+
+/** The store has later commits than the newest that can be restored: something in between is missing. */
+export function isCutOff({ catalogue }: ArchiveSurvey): boolean {
+  return catalogue.pieces.some(({ to }) => to.lsn > (catalogue.newest?.lsn ?? -1));
+}
+
+function boundOf({ label }: ArchiveSurvey, moment: FixedMoment): Bound | null {
+  if (moment.kind === 'time') return { by: 'micros', value: moment.micros };
+  const value =
+    moment.kind === 'lsn' ? moment.lsn : label?.snapshots.find(({ name }) => name === moment.name)?.lsn;
+  return value === undefined ? null : { by: 'lsn', value };
+}
+
+async function noBackup(archive: Archive, { name, id }: RestoreWish): Promise<TidemarkError> {
+  const which = id === null ? `'${name}'` : `'${name}' with id ${id}`;
+  const isEmpty = (await archive.names()).length === 0;
+  return new TidemarkError(
+    'NO_BACKUP',
+    `${archive.store.url} has no backup of ${isEmpty ? 'any volume' : which}`,
+    {
+      nextStep: isEmpty ? 'Give the address that the compute nodes have as --backup.' : SEE_LIST,
+    },
+  );
+}
+
+function described({ archive, catalogue, label }: ArchiveSurvey): string {
+  const [from, to] = [catalogue.spans[0]?.from, catalogue.newest];
+  const span =
+    from === undefined || to === null
+      ? 'incomplete'
+      : `${formatTime(from.micros)} to ${formatTime(to.micros)}`;
+  return `${archive.id} (${span}${label?.droppedAtMicros == null ? '' : ', dropped'})`;
+}
+
+export function stateText({ lsn, micros }: State): string {
+  return micros === 0 ? `lsn:${lsn}` : `lsn:${lsn} (${formatTime(micros)})`;
+}

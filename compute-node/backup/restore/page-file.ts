@@ -1,0 +1,87 @@
+/** A database file that is put together from a backup. For threads that may wait for a disk. */
+import { closeSync, fsyncSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
+import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { applyInPlace } from '../../../src/log/page-diff.ts';
+import type { PageChange } from '../../../src/log/record.ts';
+import { databasePages } from '../../engine/sqlite-header.ts';
+import type { PageSink } from './replay.ts';
+
+type Bytes = Pick<ScratchFile, 'read' | 'write' | 'truncate' | 'close'>;
+
+/** Pages that deltas change stay in memory: most are changed again. */
+const MAX_DIRTY_PAGES = (64 * MIB) / PAGE_SIZE_BYTES;
+
+export class PageFile implements PageSink {
+  readonly #file: Bytes;
+  readonly #dirty = new Map<number, Uint8Array>();
+
+  /** `key`: of a scratch file; null: a plain one, which is synced when it is closed. */
+  constructor(path: string, key: Uint8Array | null) {
+    this.#file = key === null ? plainFile(path) : ScratchFile.create(path, key);
+  }
+
+  clear(): void {
+    this.#dirty.clear();
+    this.#file.truncate(0);
+  }
+
+  apply(changes: readonly PageChange[]): void {
+    for (const { page, kind, body } of changes) {
+      if (kind === 'delta') {
+        applyInPlace(this.#frame(page), body);
+      } else {
+        this.#dirty.delete(page);
+        this.#file.write(body, offsetOf(page));
+      }
+      if (this.#dirty.size > MAX_DIRTY_PAGES) this.#flush();
+    }
+  }
+
+  /** Cuts it to the size that page 1 tells, and returns that in bytes. */
+  finish(): number {
+    const sizeBytes = databasePages(this.#frame(1)) * PAGE_SIZE_BYTES;
+    this.#flush();
+    this.#file.truncate(sizeBytes);
+    return sizeBytes;
+  }
+
+  close(): void {
+    this.#file.close();
+  }
+
+  #frame(page: number): Uint8Array {
+    let frame = this.#dirty.get(page);
+    if (frame === undefined) {
+      frame = new Uint8Array(PAGE_SIZE_BYTES);
+      this.#file.read(frame, offsetOf(page));
+      this.#dirty.set(page, frame);
+    }
+    return frame;
+  }
+
+  #flush(): void {
+    for (const [page, frame] of this.#dirty) this.#file.write(frame, offsetOf(page));
+    this.#dirty.clear();
+  }
+}
+
+function offsetOf(page: number): number {
+  return (page - 1) * PAGE_SIZE_BYTES;
+}
+
+function plainFile(path: string): Bytes {
+  const fd = openSync(path, 'wx+');
+  return {
+    read: (into, offset) => readSync(fd, into, 0, into.length, offset),
+    write: (bytes, offset) => {
+      for (let done = 0; done < bytes.length; )
+        done += writeSync(fd, bytes, done, bytes.length - done, offset + done);
+    },
+    truncate: (sizeBytes) => ftruncateSync(fd, sizeBytes),
+    close: () => {
+      fsyncSync(fd);
+      closeSync(fd);
+    },
+  };
+}

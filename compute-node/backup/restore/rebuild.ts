@@ -1,0 +1,129 @@
+/** A moment of a backup as a checked database file. It takes the store and the key, and no cluster. */
+import { mkdtemp, rename, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import { nodeClock } from '../../../src/adapters/clock.ts';
+import { sync } from '../../../src/adapters/durable-files.ts';
+import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
+import { newScratchKey } from '../../../src/adapters/encryption/scratch-file.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import type { ImportSource } from '../../engine/api.ts';
+import { openPages } from '../../engine/import-database.ts';
+import { avoidWasmInliningBug } from '../../engine/v8-flags.ts';
+import type { TrialOutcome } from '../upload/context.ts';
+import type { RestoreWish } from './choose.ts';
+import type { FromRebuild, RebuildSetup, RebuiltState, RestoreProgress } from './messages.ts';
+
+export interface RebuildOptions {
+  readonly url: string;
+  readonly masters: MasterKeys | null;
+  readonly wish: RestoreWish;
+  /** Ends it with INTERRUPTED; nothing is left behind. */
+  readonly signal: AbortSignal;
+  /** Absent: it is. */
+  readonly isChecked?: boolean;
+  readonly onProgress?: (progress: RestoreProgress) => void;
+  readonly onDamaged?: (piece: string | null, why: string) => void;
+}
+
+const WORKER_URL = new URL('./worker.js', import.meta.url);
+
+/** The file appears when it is whole, checked and on disk. */
+export function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
+  return inFolder(dirname(path), `.${basename(path)}.`, async (partial) => {
+    const rebuilt = await run(options, partial, null);
+    // SQLite would take what an older file of that name has left for this one's.
+    for (const end of ['-wal', '-shm', '-journal']) await rm(path + end, { force: true });
+    await rename(partial, path);
+    await sync(dirname(path));
+    return rebuilt;
+  });
+}
+
+/** In an encrypted temporary file, for as long as `use` takes. */
+export function withRebuilt<T>(
+  options: RebuildOptions,
+  use: (rebuilt: RebuiltState, source: ImportSource) => Promise<T>,
+): Promise<T> {
+  return inFolder(tmpdir(), 'tidemark-restore-', async (path) => {
+    const key = newScratchKey();
+    const rebuilt = await run(options, path, key);
+    const file = await openPages(path, key);
+    try {
+      return await use(rebuilt, {
+        ...file,
+        pages: rebuilt.sizeBytes / PAGE_SIZE_BYTES,
+        notes: rebuilt.notes,
+      });
+    } finally {
+      await file.close();
+    }
+  });
+}
+
+/** Rejects only where nothing was learnt about the backup. */
+export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome> {
+  const damaged: string[] = [];
+  let problem: string | null = null;
+  const onDamaged = (piece: string | null, why: string): void => {
+    if (piece !== null) damaged.push(piece);
+    problem = why;
+  };
+  try {
+    await withRebuilt({ ...options, onDamaged }, async () => {});
+  } catch (error) {
+    if (!isTidemarkError(error, 'CORRUPT') && !isTidemarkError(error, 'NO_BACKUP')) throw error;
+    problem = error.message;
+  }
+  return { problem, damaged };
+}
+
+async function inFolder<T>(parent: string, prefix: string, work: (path: string) => Promise<T>): Promise<T> {
+  const folder = await mkdtemp(join(parent, prefix)).catch((cause: Error) => {
+    throw new TidemarkError('IO_ERROR', `nothing can be written in ${parent}: ${cause.message}`, {
+      cause,
+      nextStep: 'Check that the directory is there, and open to this user.',
+    });
+  });
+  try {
+    return await work(join(folder, 'database'));
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function run(
+  options: RebuildOptions,
+  path: string,
+  scratchKey: Uint8Array | null,
+): Promise<RebuiltState> {
+  const { url, masters, wish, signal, isChecked = true } = options;
+  const masterKeys = masters?.ids.flatMap((id) => masters.get(id)?.bytes ?? []) ?? [];
+  const nowMicros = nodeClock.now().wallMicros;
+  const setup: RebuildSetup = { url, masterKeys, wish, nowMicros, path, scratchKey, isChecked };
+  avoidWasmInliningBug();
+  const worker = new Worker(WORKER_URL, { workerData: setup });
+  let interrupt = (): void => {};
+  try {
+    return await new Promise<RebuiltState>((resolve, reject) => {
+      interrupt = () =>
+        reject(new TidemarkError('INTERRUPTED', 'the restore was interrupted; nothing is left of it'));
+      if (signal.aborted) interrupt();
+      signal.addEventListener('abort', interrupt);
+      worker.once('error', (cause) =>
+        reject(new TidemarkError('INTERNAL', `the restore broke off: ${cause.message}`, { cause })),
+      );
+      worker.on('message', (message: FromRebuild) => {
+        if (message.kind === 'progress') options.onProgress?.(message.progress);
+        else if (message.kind === 'damaged') options.onDamaged?.(message.piece, message.why);
+        else if (message.kind === 'done') resolve(message.rebuilt);
+        else reject(new TidemarkError(message.code, message.message, message));
+      });
+    });
+  } finally {
+    signal.removeEventListener('abort', interrupt);
+    await worker.terminate();
+  }
+}

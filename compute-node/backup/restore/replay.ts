@@ -1,0 +1,150 @@
+/**
+ * Makes the pages of one state out of a backup: a base, then the pieces that lead on from it. The backup may
+ * be in use meanwhile: a piece that has gone, merged into another or damaged, is got round if there is a way.
+ *
+ * Invariant: a commit is applied only to the very state before it, by LSN and stamp, whatever names promise.
+ */
+import { type Bound, Catalogue } from '../../../src/backup/catalogue.ts';
+import { type Piece, type State, totalBytes } from '../../../src/backup/piece.ts';
+import { readSteps } from '../../../src/backup/steps.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { PageChange } from '../../../src/log/record.ts';
+import type { TransferProgress } from '../../engine/api.ts';
+import { readAhead } from '../archive/read-ahead.ts';
+import type { ArchiveSurvey } from '../archive/volume-archive.ts';
+import { stateText } from './choose.ts';
+
+export interface PageSink {
+  /** No page was ever written. */
+  clear(): void;
+  apply(changes: readonly PageChange[]): void;
+}
+
+export interface ReplayWatch {
+  readonly onProgress: (progress: TransferProgress) => void;
+  /** The store lists it, and cannot give it. */
+  readonly onDamaged: (piece: Piece, why: string) => void;
+}
+
+/** Resolves with the state that the sink has. Rejects CORRUPT, WRONG_KEY, and as the store does. */
+export function replay(
+  survey: ArchiveSurvey,
+  bound: Bound,
+  sink: PageSink,
+  watch: ReplayWatch,
+): Promise<State> {
+  return new Replay(survey, bound, sink, watch).run();
+}
+
+class Replay {
+  readonly #survey: ArchiveSurvey;
+  readonly #bound: Bound;
+  readonly #sink: PageSink;
+  readonly #watch: ReplayWatch;
+  /** null: the sink has none, or half of one. */
+  #state: State | null = null;
+  /** Pieces of the route that are applied. */
+  #applied = 0;
+  #progress = { doneBytes: 0, totalBytes: 0 };
+
+  constructor(survey: ArchiveSurvey, bound: Bound, sink: PageSink, watch: ReplayWatch) {
+    this.#survey = survey;
+    this.#bound = bound;
+    this.#sink = sink;
+    this.#watch = watch;
+  }
+
+  async run(): Promise<State> {
+    const { archive } = this.#survey;
+    let { catalogue } = this.#survey;
+    const unusable = new Set<string>();
+    let why = 'a piece of it is missing';
+    for (;;) {
+      const onward = this.#state === null ? null : catalogue.routeOn(this.#state, this.#bound);
+      const route = onward ?? catalogue.route(this.#bound);
+      if (route === null) throw this.#damaged(catalogue, why);
+      try {
+        return await this.#follow(route);
+      } catch (error) {
+        const piece = route[this.#applied];
+        if (!isTidemarkError(error, 'CORRUPT') || piece === undefined) throw error;
+        why = error.message;
+        unusable.add(piece.name);
+        const listed = await archive.pieces();
+        if (listed.some(({ name }) => name === piece.name)) this.#watch.onDamaged(piece, why);
+        catalogue = new Catalogue(listed.filter(({ name }) => !unusable.has(name)));
+      }
+    }
+  }
+
+  async #follow(route: readonly Piece[]): Promise<State> {
+    const { archive } = this.#survey;
+    this.#applied = 0;
+    this.#progress.totalBytes = this.#progress.doneBytes + totalBytes(route);
+    this.#advance(0);
+    for await (const log of readAhead(route, async (piece) =>
+      piece.kind === 'log' ? archive.readLog(piece) : null,
+    )) {
+      const piece = route[this.#applied] as Piece;
+      const next = route[this.#applied + 1];
+      if (log === null) await this.#applyCopy(piece);
+      else this.#applyLog(piece, log, next === undefined ? this.#bound : { by: 'lsn', value: next.from.lsn });
+      this.#applied += 1;
+    }
+    return this.#state as State;
+  }
+
+  async #applyCopy(piece: Piece): Promise<void> {
+    if (piece.kind === 'base' || piece.kind === 'snapshot') this.#sink.clear();
+    else this.#requireAt(piece.from, piece);
+    this.#state = null;
+    for await (const part of this.#survey.archive.readCopy(piece)) {
+      for (const { changes } of readSteps(part)) this.#sink.apply(changes);
+      this.#advance(part.length);
+    }
+    this.#state = piece.to;
+  }
+
+  #applyLog(piece: Piece, log: Uint8Array, until: Bound): void {
+    const enteredLsn = this.#state?.lsn ?? 0;
+    let before = piece.from;
+    for (const { changes, ...state } of readSteps(log)) {
+      if (state[until.by] > until.value) break;
+      if (state.lsn > enteredLsn) {
+        this.#requireAt(before, piece);
+        this.#state = null;
+        this.#sink.apply(changes);
+        this.#state = state;
+      }
+      before = state;
+    }
+    this.#advance(log.length);
+  }
+
+  #requireAt({ lsn, micros }: State, { name }: Piece): void {
+    if (this.#state?.lsn === lsn && this.#state.micros === micros) return;
+    throw new TidemarkError('CORRUPT', `piece ${name} is of another history than those before it`);
+  }
+
+  #advance(bytes: number): void {
+    this.#progress.doneBytes += bytes;
+    this.#watch.onProgress({ ...this.#progress });
+  }
+
+  #damaged({ spans }: Catalogue, why: string): TidemarkError {
+    const { by, value } = this.#bound;
+    const before = spans.findLast(({ to }) => to[by] < value)?.to;
+    const after = spans.find(({ from }) => from[by] > value)?.from;
+    const near = [before, after].flatMap((state) => (state === undefined ? [] : stateText(state)));
+    return new TidemarkError(
+      'CORRUPT',
+      `the backup of '${this.#survey.archive.place.name}' is damaged: ${why}`,
+      {
+        nextStep:
+          near.length === 0
+            ? 'Bring that object back from another copy of the backup.'
+            : `The nearest that can be restored without it: ${near.join(' and ')}.`,
+      },
+    );
+  }
+}

@@ -1,0 +1,91 @@
+/** The thread that turns a backup into a database file and has SQLite check it: nobody's commits wait for it. */
+import { dirname } from 'node:path';
+import { parentPort, workerData } from 'node:worker_threads';
+import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-keys.ts';
+import { freeSpaceOf, requireSpareRoom } from '../../../src/adapters/free-space.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { checkDatabase } from '../../engine/worker/check-database.ts';
+import { giveWay } from '../../engine/worker/thread-priority.ts';
+import { openArchive } from '../archive/archive.ts';
+import { chooseState, isCutOff, stateText } from './choose.ts';
+import type { FromRebuild, RebuildSetup, RebuiltState } from './messages.ts';
+import { PageFile } from './page-file.ts';
+import { replay } from './replay.ts';
+
+function tell(message: FromRebuild): void {
+  parentPort?.postMessage(message);
+}
+
+async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
+  const { wish, path, scratchKey } = setup;
+  const [newest, ...older] = setup.masterKeys.map(masterKey);
+  const { archive } = await openArchive(
+    setup.url,
+    newest === undefined ? null : new MasterKeys([newest, ...older]),
+  );
+  const { survey, bound, isPastEnd } = await chooseState(archive, wish, setup.nowMicros);
+  const notes: string[] = [];
+  const onDamaged = (piece: string | null, why: string): void => {
+    notes.push(why);
+    tell({ kind: 'damaged', piece, why });
+  };
+  if (wish.moment === null && isCutOff(survey))
+    onDamaged(null, 'the backup has later commits that cannot be restored: a piece before them is missing');
+  const folder = dirname(path);
+  // Storage nodes may need the disk that temporary files are on.
+  if (scratchKey !== null)
+    requireSpareRoom(
+      await freeSpaceOf(folder)(),
+      survey.catalogue.route(bound)?.[0]?.sizeBytes ?? 0,
+      dirname(folder),
+    );
+  const file = new PageFile(path, scratchKey);
+  try {
+    const state = await replay(survey, bound, file, {
+      onProgress: ({ doneBytes: done, totalBytes }) =>
+        tell({ kind: 'progress', progress: { phase: 'reading', done, total: totalBytes ?? done } }),
+      onDamaged: ({ name }, why) => onDamaged(name, why),
+    });
+    const sizeBytes = file.finish();
+    if (setup.isChecked && sizeBytes > 0) await check(setup, sizeBytes);
+    if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
+    return { id: survey.archive.id, state, sizeBytes, foreignKeys: survey.label?.foreignKeys ?? true, notes };
+  } finally {
+    file.close();
+  }
+}
+
+async function check({ wish, path, scratchKey }: RebuildSetup, sizeBytes: number): Promise<void> {
+  tell({ kind: 'progress', progress: { phase: 'checking', done: 0, total: sizeBytes } });
+  const result = await checkDatabase({
+    kind: 'check',
+    filePath: path,
+    scratch: scratchKey === null ? null : { key: scratchKey, sizeBytes },
+    convertTo: null,
+    isReadWhole: true,
+    isThorough: true,
+    isPartial: true,
+  });
+  if (result.kind === 'fits') return;
+  throw new TidemarkError('CORRUPT', `the database from the backup of '${wish.name}' ${result.why}`, {
+    nextStep: 'Name an earlier moment, or have it as it is with --file FILE --no-check.',
+  });
+}
+
+/** Throws what is a bug. */
+function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
+  if (isTidemarkError(error)) return error;
+  const { syscall, message } = error as NodeJS.ErrnoException;
+  if (syscall === undefined) throw error;
+  return new TidemarkError('IO_ERROR', `${path} cannot be written: ${message}`, {
+    nextStep: 'A restore needs room for the whole database there. TMPDIR says where temporary files go.',
+  });
+}
+
+giveWay();
+try {
+  tell({ kind: 'done', rebuilt: await rebuild(workerData as RebuildSetup) });
+} catch (error) {
+  const { code, message, nextStep } = failureOf(error, workerData as RebuildSetup);
+  tell({ kind: 'failed', code, message, nextStep });
+}

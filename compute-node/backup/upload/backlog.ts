@@ -1,0 +1,89 @@
+/**
+ * A term's commits between the writer and the store. This is all that a backup does on a commit's way: it
+ * copies the records once.
+ *
+ * Invariants
+ * 1. Only commits at or below VDL are given out.
+ * 2. Nobody waits for it. Past its bound the oldest commits are forgotten, which leaves a hole (mend.ts).
+ */
+import type { Span } from '../../../src/backup/catalogue.ts';
+import type { BackupLimits } from '../../../src/backup/limits.ts';
+import type { State } from '../../../src/backup/piece.ts';
+import { type Step, StepWriter } from '../../../src/backup/steps.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
+
+export interface LogBatch extends Span {
+  readonly steps: Uint8Array;
+}
+
+export class Backlog {
+  readonly #limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>;
+  readonly #hardening: Step[] = [];
+  readonly #batches: LogBatch[] = [];
+  #open = new StepWriter();
+  #openFrom: State;
+  #durable: State;
+
+  constructor(opening: State, limits: Pick<BackupLimits, 'pieceBytes' | 'backlogBytes'>) {
+    this.#limits = limits;
+    this.#openFrom = opening;
+    this.#durable = opening;
+  }
+
+  /** The volume's newest state. */
+  get durable(): State {
+    return this.#durable;
+  }
+
+  /** All up to here is uploaded, or is not to be had from here. */
+  get start(): State {
+    return this.#batches[0]?.from ?? this.#openFrom;
+  }
+
+  get isEmpty(): boolean {
+    return this.start.lsn === this.#durable.lsn;
+  }
+
+  /** Something would gain nothing by waiting for company. */
+  get hasBatch(): boolean {
+    return this.#batches.length > 0;
+  }
+
+  onSubmitted(step: Step): void {
+    this.#hardening.push(step);
+  }
+
+  onVdl(vdl: Lsn): void {
+    let count = 0;
+    for (const step of this.#hardening) {
+      if (step.lsn > vdl) break;
+      count += 1;
+      this.#durable = { lsn: step.lsn, micros: step.micros };
+      if (this.#open.add(step).sizeBytes >= this.#limits.pieceBytes) this.#closeBatch();
+    }
+    this.#hardening.splice(0, count);
+  }
+
+  /** It stays here until it is `done`. */
+  oldest(): LogBatch | null {
+    if (!this.hasBatch && !this.isEmpty) this.#closeBatch();
+    return this.#batches[0] ?? null;
+  }
+
+  done(batch: LogBatch): void {
+    if (this.#batches[0] === batch) this.#batches.shift();
+  }
+
+  #closeBatch(): void {
+    this.#batches.push({ from: this.#openFrom, to: this.#durable, steps: this.#open.bytes });
+    this.#open = new StepWriter();
+    this.#openFrom = this.#durable;
+    while (this.#countedBytes() > this.#limits.backlogBytes) this.#batches.shift();
+  }
+
+  /** Without the largest: one transaction may be larger than the bound, and says nothing of the store. */
+  #countedBytes(): number {
+    const sizes = this.#batches.map(({ steps }) => steps.length);
+    return sizes.reduce((sum, size) => sum + size, 0) - Math.max(0, ...sizes);
+  }
+}

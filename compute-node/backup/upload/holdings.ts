@@ -1,0 +1,154 @@
+/**
+ * What the store has of an open volume, as its holder knows it: what was listed, and what was uploaded
+ * since.
+ *
+ * Invariant: a piece counts only once somebody has read it back. Who uploaded it may have died before.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { Catalogue } from '../../../src/backup/catalogue.ts';
+import type { Piece, State } from '../../../src/backup/piece.ts';
+import { isEarlierState } from '../../../src/backup/states.ts';
+import type { AdministeredLog } from '../../log/volume-log.ts';
+import type { BackupLabel } from '../archive/label.ts';
+import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
+import type { BackupContext } from './context.ts';
+
+export class BackupHoldings implements ArchiveSurvey {
+  readonly archive: VolumeArchive;
+  readonly #pieces: Map<string, Piece>;
+  readonly #epoch: number;
+  #label: BackupLabel;
+  #sequence = 0;
+  #isLabelStored = false;
+  #catalogue: Catalogue | null;
+  /** Spares a new catalogue for each piece of log that goes on from the one before. */
+  #newest: State | null = null;
+
+  /** The backup that this term goes on with: the one of the volume's own history, or a new one. */
+  static async open(context: BackupContext, log: AdministeredLog): Promise<BackupHoldings> {
+    const { name, volume } = log;
+    await context.archive.codec.prepare();
+    const known = (await context.archive.named(name)).filter(({ place }) => place.volume === volume);
+    for (const archive of known) {
+      const survey = await archive.survey();
+      const { runs } = log.past.manifest;
+      const isOwn = survey.catalogue.pieces.every(
+        ({ kind, to }) => kind === 'snapshot' || isEarlierState(runs, to),
+      );
+      if (isOwn) return new BackupHoldings(context, log, survey).#checked();
+      // What this term does not know may just as well be its successor's.
+      await log.confirmReadable();
+    }
+    const generation = (known[0]?.place.generation ?? 0) + 1;
+    if (generation > 1) {
+      const message =
+        'the backup has commits that the volume has not: it stays as it is, and a new one begins';
+      context.logger.log('warn', message, { name, generation });
+    }
+    const archive = context.archive.at({ name, volume, generation });
+    return new BackupHoldings(context, log, { archive, catalogue: new Catalogue([]), label: null });
+  }
+
+  private constructor({ links, clock }: BackupContext, log: AdministeredLog, survey: ArchiveSurvey) {
+    this.archive = survey.archive;
+    this.#catalogue = survey.catalogue;
+    this.#pieces = new Map(survey.catalogue.pieces.map((piece) => [piece.name, piece]));
+    this.#epoch = log.epoch.number;
+    this.#label = {
+      ...{ epoch: 0, sequence: 0, clusterId: links.clusterId, begunAtMicros: clock.now().wallMicros },
+      ...{ foreignKeys: true, snapshots: [], checkedLsn: null, verified: null, damaged: [] },
+      ...survey.label,
+      isFinished: false,
+      droppedAtMicros: null,
+    };
+  }
+
+  get label(): BackupLabel {
+    return this.#label;
+  }
+
+  get catalogue(): Catalogue {
+    this.#catalogue ??= new Catalogue(this.#pieces.values());
+    return this.#catalogue;
+  }
+
+  /** That can be restored. */
+  get newest(): State | null {
+    this.#newest ??= this.catalogue.newest;
+    return this.#newest;
+  }
+
+  add(piece: Piece): void {
+    this.#pieces.set(piece.name, piece);
+    this.#forgetDerived();
+  }
+
+  /** `piece`: the log's newest. */
+  append(piece: Piece): void {
+    const goesOn = this.#newest?.lsn === piece.from.lsn;
+    this.add(piece);
+    if (goesOn) this.#newest = piece.to;
+  }
+
+  async delete(pieces: readonly Piece[]): Promise<void> {
+    this.#forget(pieces.map(({ name }) => name));
+    await this.archive.deletePieces(pieces);
+    const damaged = this.#label.damaged.filter((name) => !pieces.some((piece) => piece.name === name));
+    this.#label = { ...this.#label, damaged };
+  }
+
+  /** They stay in the store, for what may be saved of them, but nothing relies on them any more. */
+  async distrust(names: readonly string[]): Promise<void> {
+    this.#noteDamaged(names);
+    await this.relabel({});
+  }
+
+  /** Lists it anew: the store may have lost something. Resolves with the damaged pieces that it still has. */
+  async relist(): Promise<readonly Piece[]> {
+    const before = new Set(this.#pieces.keys());
+    const listed = await this.archive.pieces();
+    const isDamaged = ({ name }: Piece): boolean => this.#label.damaged.includes(name);
+    this.#noteDamaged(
+      await this.archive.unreadable(listed.filter((piece) => !before.has(piece.name) && !isDamaged(piece))),
+    );
+    this.#forget(before);
+    for (const piece of listed) if (!isDamaged(piece)) this.add(piece);
+    return listed.filter(isDamaged);
+  }
+
+  /** Writes nothing where nothing changes. */
+  async relabel(change: Partial<BackupLabel>): Promise<void> {
+    const wanted = { ...this.#label, ...change, checkedLsn: this.newest?.lsn ?? null };
+    if (this.#isLabelStored && isDeepStrictEqual(wanted, this.#label)) return;
+    this.#sequence += 1;
+    this.#label = { ...wanted, epoch: this.#epoch, sequence: this.#sequence };
+    this.#isLabelStored = false;
+    await this.archive.putLabel(this.#label);
+    this.#isLabelStored = true;
+  }
+
+  async #checked(): Promise<this> {
+    const checkedLsn = this.#label.checkedLsn ?? -1;
+    const unchecked = this.catalogue.pieces.filter(
+      ({ kind, to }) => to.lsn > checkedLsn || kind === 'snapshot',
+    );
+    this.#noteDamaged(await this.archive.unreadable(unchecked));
+    return this;
+  }
+
+  #noteDamaged(names: readonly string[]): void {
+    this.#forget(names);
+    this.#label = { ...this.#label, damaged: [...new Set([...this.#label.damaged, ...names])] };
+    this.#isLabelStored = false;
+  }
+
+  #forget(names: Iterable<string>): void {
+    for (const name of names) this.#pieces.delete(name);
+    this.#forgetDerived();
+  }
+
+  #forgetDerived(): void {
+    this.#catalogue = null;
+    this.#newest = null;
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * What a backup needs beside the log: copies of snapshots, bases, merges, trial restores, and deletions
+ * (src/backup/upkeep.ts says which).
+ *
+ * Invariant: nothing is deleted before what takes its place was read from the store.
+ */
+import type { Piece } from '../../../src/backup/piece.ts';
+import { expiryOf, isBaseDue, mergeable } from '../../../src/backup/upkeep.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { Lsn } from '../../../src/log/lsn.ts';
+import type { VolumeFacts } from '../archive/label.ts';
+import type { BackupTerm } from './mend.ts';
+
+/** Those from before the backup began, or inside a gap. Later ones come with the log. */
+export function missingSnapshots({ holdings, backlog }: BackupTerm): readonly Lsn[] {
+  const lsns = new Set(holdings.label.snapshots.map(({ lsn }) => lsn));
+  return [...lsns].filter(
+    (value) => value <= backlog.start.lsn && !holdings.catalogue.covers({ by: 'lsn', value }),
+  );
+}
+
+export async function copySnapshots(term: BackupTerm): Promise<void> {
+  for (const lsn of missingSnapshots(term))
+    term.holdings.add(await term.copies.all('snapshot', { lsn, micros: 0 }));
+}
+
+export async function copyBaseIfDue(term: BackupTerm): Promise<void> {
+  if (isBaseDue(term.holdings.catalogue, horizonOf(term), term.context.limits)) await copyBase(term);
+}
+
+export async function mergeLogs(term: BackupTerm): Promise<void> {
+  const { holdings, context } = term;
+  for (const group of mergeable(holdings.catalogue, context.limits)) {
+    const logs: Uint8Array[] = [];
+    for (const piece of group) {
+      if (!(await isReadable(term, piece, async () => logs.push(await holdings.archive.readLog(piece)))))
+        return;
+    }
+    const { from, level } = group[0] as Piece;
+    const { to } = group.at(-1) as Piece;
+    holdings.add(await holdings.archive.putLog({ from, to, level: level + 1 }, Buffer.concat(logs)));
+    await holdings.delete(group);
+  }
+}
+
+/** `damaged`: pieces that count for nothing; they go with those around them. */
+export async function deleteExpired(
+  term: BackupTerm,
+  facts: VolumeFacts,
+  damaged: readonly Piece[],
+): Promise<void> {
+  const { holdings } = term;
+  const snapshots = facts.snapshots.map(({ lsn }) => lsn);
+  const expiry = expiryOf(holdings.catalogue, horizonOf(term), snapshots);
+  if (expiry === null) return;
+  const { base, expired, kept } = expiry;
+  const readBase = async (): Promise<void> => {
+    for await (const _ of holdings.archive.readCopy(base));
+  };
+  if (expired.length > 0 && !(await isReadable(term, base, readBase))) return;
+  // A successor may have snapshots that are not known here.
+  await term.log.confirmReadable();
+  await holdings.delete([...expired, ...damaged.filter(({ to }) => to.lsn < base.to.lsn)]);
+  const copied = new Set([...kept].filter(({ kind }) => kind !== 'log').map(({ to }) => to.lsn));
+  await holdings.archive.deleteParts(
+    (lsn) => lsn < base.to.lsn && !copied.has(lsn) && !snapshots.includes(lsn),
+  );
+}
+
+export async function verify(term: BackupTerm): Promise<void> {
+  const { context, holdings, log } = term;
+  const { problem, damaged } = await context.tryRestore(holdings.archive.place);
+  if (problem !== null) {
+    context.logger.log('error', 'a trial restore has failed; the backup is mended', {
+      name: log.name,
+      problem,
+    });
+    await holdings.distrust(damaged);
+    // Damaged pieces leave a hole, which is closed like any other.
+    if (damaged.length === 0) await copyBase(term);
+  }
+  await holdings.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
+}
+
+async function copyBase({ holdings, copies, backlog }: BackupTerm): Promise<void> {
+  holdings.add(await copies.all('base', backlog.durable));
+}
+
+async function isReadable(term: BackupTerm, piece: Piece, read: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await read();
+    return true;
+  } catch (error) {
+    if (!isTidemarkError(error, 'CORRUPT')) throw error;
+    term.context.logger.log('warn', 'a piece of the backup cannot be read', { name: term.log.name, error });
+    await term.holdings.distrust([piece.name]);
+    return false;
+  }
+}
+
+function horizonOf({ context }: BackupTerm): number {
+  return context.clock.now().wallMicros - context.limits.keepMs * 1_000;
+}

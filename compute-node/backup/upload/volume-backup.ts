@@ -1,0 +1,215 @@
+/**
+ * The backup of one volume during one term of its holder. Two chores run beside each other, so that a long
+ * copy does not make the log late: one uploads commits as they become durable, the other does all the rest.
+ */
+import type { State } from '../../../src/backup/piece.ts';
+import { openingOf } from '../../../src/backup/states.ts';
+import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import { headRun } from '../../../src/timeline/visibility.ts';
+import { pause } from '../../cluster/io/pause.ts';
+import type { AdministeredLog } from '../../log/volume-log.ts';
+import { isVerificationDue, type Verification } from '../archive/label.ts';
+import type { ArchiveSurvey } from '../archive/volume-archive.ts';
+import { Backlog } from './backlog.ts';
+import { Chore } from './chore.ts';
+import type { BackupContext } from './context.ts';
+import { BackupHoldings } from './holdings.ts';
+import { type BackupTerm, hasHole, mend } from './mend.ts';
+import { type CopyProgress, PageCopies } from './page-copies.ts';
+import { copyBaseIfDue, copySnapshots, deleteExpired, mergeLogs, missingSnapshots, verify } from './tend.ts';
+import { namedOf, readFacts } from './volume-facts.ts';
+
+const LOOK_MS = 20;
+
+export class VolumeBackup {
+  readonly log: AdministeredLog;
+  /** The term is over, and what it had in memory is uploaded or given up. */
+  readonly finished: Promise<void>;
+  readonly #context: BackupContext;
+  readonly #backlog: Backlog;
+  readonly #shipping: Chore;
+  readonly #tending: Chore;
+  #opening: Promise<BackupTerm> | null = null;
+  #term: BackupTerm | null = null;
+  #ended: TidemarkError | null = null;
+  /** Rounds of tending: the last one begun, and the last one that left nothing missing. */
+  #round = 0;
+  #completeRound = 0;
+  #surveyedAtMs = Number.NEGATIVE_INFINITY;
+  #isVerificationWanted = false;
+  /** Since when the oldest commit waits that cannot be restored yet. */
+  #behindSinceMs: number | null;
+
+  /** `log`: nothing was handed to it yet. */
+  constructor(context: BackupContext, log: AdministeredLog) {
+    this.#context = context;
+    this.log = log;
+    this.#behindSinceMs = this.#nowMs();
+    this.#backlog = new Backlog(openingOf(headRun(log.past.manifest.runs)), context.limits);
+    this.#shipping = new Chore(context, `uploading the log of '${log.name}'`, () => this.#ship());
+    this.#tending = new Chore(context, `the backup of '${log.name}'`, () => this.#tend());
+    log.onSubmitted(({ changes }, { cpl, commitTimeMicros }) =>
+      this.#backlog.onSubmitted({ lsn: cpl, micros: commitTimeMicros, changes }),
+    );
+    log.onVdl((vdl) => {
+      this.#backlog.onVdl(vdl);
+      this.#behindSinceMs ??= this.#nowMs();
+      this.#shipping.within(this.#backlog.hasBatch ? 0 : context.limits.intervalMs);
+    });
+    this.finished = new Promise((resolve) => log.onEnded((reason) => resolve(this.#finish(reason))));
+    this.#tending.within(0);
+  }
+
+  /** null: the store has not answered yet. */
+  get survey(): ArchiveSurvey | null {
+    return this.#term?.holdings ?? null;
+  }
+
+  /** That can be restored. */
+  get newest(): State | null {
+    return this.#term?.holdings.newest ?? null;
+  }
+
+  get lagMs(): number {
+    return this.#behindSinceMs === null ? 0 : this.#nowMs() - this.#behindSinceMs;
+  }
+
+  get copying(): CopyProgress | null {
+    return this.#term?.copies.progress ?? null;
+  }
+
+  get error(): TidemarkError | null {
+    return this.#shipping.error ?? this.#tending.error;
+  }
+
+  /** Closing the volume now would throw work away. */
+  get isBusy(): boolean {
+    return this.copying !== null || (this.#tending.isRunning && this.error === null);
+  }
+
+  /** True: all that is durable now can be restored, snapshots included. False: not within that time. */
+  catchUp(timeoutMs: number): Promise<boolean> {
+    const { lsn } = this.#backlog.durable;
+    const round = this.#round;
+    this.#shipping.within(0);
+    this.#tending.within(0);
+    const isDone = (): boolean => this.#completeRound > round && (this.newest?.lsn ?? -1) >= lsn;
+    return this.#until(() => isDone() || this.#ended !== null, timeoutMs).then(isDone);
+  }
+
+  /** Resolves when there is nothing to do for now, or it cannot be done. */
+  async settle(): Promise<void> {
+    await this.catchUp(this.#context.limits.patienceMs);
+    await this.#until(() => !this.isBusy);
+  }
+
+  /** A trial restore, now. Rejects with why it could not be tried. */
+  async verify(): Promise<Verification> {
+    await this.catchUp(this.#context.limits.patienceMs);
+    const before = this.#tending.error;
+    const obstacle = () => this.#ended ?? (this.#tending.error === before ? null : this.#tending.error);
+    this.#isVerificationWanted = true;
+    this.#tending.within(0);
+    await this.#until(() => !this.#isVerificationWanted || obstacle() !== null);
+    const verified = this.#isVerificationWanted ? null : this.survey?.label?.verified;
+    this.#isVerificationWanted = false;
+    if (verified == null) throw obstacle();
+    return verified;
+  }
+
+  #open(): Promise<BackupTerm> {
+    const { log } = this;
+    const context = this.#context;
+    this.#opening ??= BackupHoldings.open(context, log).then(
+      (holdings) => {
+        const copies = new PageCopies(context, log, holdings.archive);
+        this.#term = { context, log, backlog: this.#backlog, holdings, copies };
+        return this.#term;
+      },
+      (error: unknown) => {
+        this.#opening = null;
+        throw error;
+      },
+    );
+    return this.#opening;
+  }
+
+  async #ship(): Promise<void> {
+    const term = await this.#open();
+    const takenAtMs = this.#nowMs();
+    const { lsn } = this.#backlog.durable;
+    const next = () => (this.#backlog.start.lsn < lsn ? this.#backlog.oldest() : null);
+    for (let batch = next(); batch !== null; batch = next()) {
+      const { from, to, steps } = batch;
+      term.holdings.append(await term.holdings.archive.putLog({ from, to, level: 0 }, steps));
+      this.#backlog.done(batch);
+    }
+    if (hasHole(term)) this.#tending.within(0);
+    else this.#behindSinceMs = this.#backlog.isEmpty ? null : takenAtMs;
+  }
+
+  async #tend(): Promise<void> {
+    const { directory, limits, clock, archive } = this.#context;
+    this.#round += 1;
+    const term = await this.#open();
+    const { holdings } = term;
+    // A store that has failed may have come back with less than it had.
+    const isSurveyDue =
+      this.#nowMs() - this.#surveyedAtMs >= limits.surveyMs ||
+      this.#isVerificationWanted ||
+      this.error !== null;
+    // The opening has just listed it.
+    const isListingDue = isSurveyDue && this.#round > 1;
+    if (isListingDue) await archive.codec.prepare();
+    const damaged = isListingDue ? await holdings.relist() : [];
+    const facts = await readFacts(directory, namedOf(this.log));
+    // A store that is full takes nothing before something has gone.
+    if (this.error !== null) await deleteExpired(term, facts, damaged);
+    await holdings.relabel(facts);
+    if (hasHole(term)) this.#behindSinceMs ??= this.#nowMs();
+    await mend(term);
+    if (this.#backlog.isEmpty) this.#behindSinceMs = null;
+    await copySnapshots(term);
+    this.#completeRound = this.#round;
+    if (isSurveyDue) {
+      await deleteExpired(term, facts, damaged);
+      this.#surveyedAtMs = this.#nowMs();
+    }
+    await mergeLogs(term);
+    await copyBaseIfDue(term);
+    if (
+      this.#isVerificationWanted ||
+      isVerificationDue(holdings.label, clock.now().wallMicros, limits.verifyMs)
+    ) {
+      await verify(term);
+      this.#isVerificationWanted = false;
+    }
+    this.#tending.within(hasHole(term) ? 0 : limits.roundMs);
+  }
+
+  async #finish(reason: TidemarkError): Promise<void> {
+    this.#ended = reason;
+    this.#tending.stop();
+    if (!this.#backlog.isEmpty) this.#shipping.within(0);
+    const isAtRest = (): boolean => this.#backlog.isEmpty && !this.#tending.isRunning;
+    await this.#until(isAtRest, this.#context.limits.patienceMs);
+    this.#shipping.stop();
+    const term = this.#term;
+    if (term === null || !isAtRest() || this.#completeRound === 0) return;
+    // What was handed over and never confirmed, the next holder may still find.
+    if (this.newest?.lsn !== this.log.headLsn || missingSnapshots(term).length > 0) return;
+    await term.holdings.relabel({ isFinished: true }).catch((error: unknown) => {
+      // Then a sweep opens the volume once more.
+      if (!isTidemarkError(error)) throw error;
+    });
+  }
+
+  async #until(isDone: () => boolean, timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
+    const untilMs = this.#nowMs() + timeoutMs;
+    while (!isDone() && this.#nowMs() < untilMs) await pause(this.#context.timers, LOOK_MS);
+  }
+
+  #nowMs(): number {
+    return this.#context.clock.now().monotonicMs;
+  }
+}

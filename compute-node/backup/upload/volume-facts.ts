@@ -1,0 +1,26 @@
+/** What a volume's registers say that its backup has to know. */
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
+import { REGISTER_FORMAT } from '../../../src/register/values.ts';
+import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
+import type { AdministeredLog } from '../../log/volume-log.ts';
+import { volumeDropped } from '../../log/write/writer-errors.ts';
+import { readRetention } from '../../volumes/timelines/volume-registers.ts';
+import type { VolumeFacts } from '../archive/label.ts';
+
+/** Rejects VOLUME_DROPPED: a drop takes the snapshots away, and the backup is to keep them. */
+export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
+  const [{ pins, dropped }, { foreignKeys }] = await Promise.all([
+    readRetention(directory.registers, named),
+    directory.settings.read(named.volume),
+  ]);
+  if (dropped) throw volumeDropped(named.name);
+  const snapshots = pins
+    .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
+    .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
+  return { foreignKeys, snapshots };
+}
+
+export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {
+  const { members: registerMembers, generation: registerGeneration } = members.registers;
+  return { format: REGISTER_FORMAT, name, volume, registerMembers, registerGeneration };
+}

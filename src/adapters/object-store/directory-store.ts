@@ -1,0 +1,112 @@
+/** Objects as files below a directory: on another disk, or on a mounted share. */
+import { randomBytes } from 'node:crypto';
+import { mkdir, readdir, readFile, rm, rmdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { TidemarkError } from '../../base/errors.ts';
+import type { FolderListing, ObjectStore } from '../../env/object-store.ts';
+import { makeDirectory, replaceFile } from '../durable-files.ts';
+import { freeSpaceOf, type ReadFreeSpace, requireSpareRoom } from '../free-space.ts';
+
+/** A share that hangs never answers. */
+const TIMEOUT_MS = 60_000;
+
+export class DirectoryStore implements ObjectStore {
+  readonly url: string;
+  readonly #freeSpace: ReadFreeSpace;
+  /** Calls that have timed out and still hold one of the few threads that Node.js has for files. */
+  #hanging = 0;
+
+  constructor(path: string, freeSpace: ReadFreeSpace = freeSpaceOf(path)) {
+    this.url = path;
+    this.#freeSpace = freeSpace;
+  }
+
+  put(key: string, bytes: Uint8Array): Promise<void> {
+    const path = join(this.url, key);
+    // Two compute nodes may write the same object at once.
+    const temporary = join(dirname(path), `.${basename(path)}.${randomBytes(4).toString('hex')}`);
+    const write = async (): Promise<void> => {
+      requireSpareRoom(await this.#freeSpace(), bytes.length, this.url);
+      await replaceFile(path, bytes, temporary);
+    };
+    return this.#call('written to', async () => {
+      try {
+        if ((await unlessMissing(write())) !== null) return;
+        await mkdir(this.url, { recursive: true, mode: 0o700 });
+        await makeDirectory(dirname(path));
+        await write();
+      } catch (error) {
+        await rm(temporary, { force: true }).catch(() => undefined);
+        throw error;
+      }
+    });
+  }
+
+  get(key: string): Promise<Uint8Array | null> {
+    return this.#call('read', () => unlessMissing(readFile(join(this.url, key))));
+  }
+
+  list(folder: string): Promise<FolderListing> {
+    return this.#call('read', async () => {
+      const entries = (await unlessMissing(readdir(join(this.url, folder), { withFileTypes: true }))) ?? [];
+      return {
+        objects: entries.filter((entry) => !entry.isDirectory()).map(({ name }) => name),
+        folders: entries.filter((entry) => entry.isDirectory()).map(({ name }) => name),
+      };
+    });
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#call('cleared', async () => {
+      await rm(join(this.url, key), { force: true });
+      try {
+        // As in a bucket, a folder is there while something is in it.
+        for (let folder = dirname(key); folder !== '.'; folder = dirname(folder))
+          await rmdir(join(this.url, folder));
+      } catch {
+        // Something is.
+      }
+    });
+  }
+
+  close(): void {}
+
+  async #call<T>(how: string, act: () => Promise<T>): Promise<T> {
+    try {
+      return await this.#inTime(act);
+    } catch (cause) {
+      if (cause instanceof TidemarkError) throw cause;
+      const why = (cause as Error).message;
+      throw new TidemarkError('IO_ERROR', `the backup in ${this.url} cannot be ${how}: ${why}`, {
+        cause,
+        nextStep: 'Check that the directory is mounted, has room, and is open to this user.',
+      });
+    }
+  }
+
+  #inTime<T>(act: () => Promise<T>): Promise<T> {
+    const silent = (): Error => new Error(`its file system has not answered for ${TIMEOUT_MS / 1_000} s`);
+    if (this.#hanging > 0) return Promise.reject(silent());
+    return new Promise((resolve, reject) => {
+      let isLate = false;
+      const timer = setTimeout(() => {
+        isLate = true;
+        this.#hanging += 1;
+        reject(silent());
+      }, TIMEOUT_MS).unref();
+      act()
+        .then(resolve, reject)
+        .finally(() => {
+          clearTimeout(timer);
+          if (isLate) this.#hanging -= 1;
+        });
+    });
+  }
+}
+
+function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
+  return call.catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return null;
+    throw error;
+  });
+}

@@ -1,0 +1,56 @@
+/** Where backups lie, as people write it: a directory, or `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`. */
+import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { TidemarkError } from '../../base/errors.ts';
+
+export interface BucketLocation {
+  readonly kind: 's3';
+  readonly url: string;
+  readonly bucket: string;
+  /** Empty, or with `/` at its end. */
+  readonly prefix: string;
+  /** null: as AWS's tools find it. */
+  readonly endpoint: string | null;
+  readonly region: string | null;
+}
+
+/** `url` is the same however the place was written, and is read as the same again. */
+export type StoreLocation = { readonly kind: 'directory'; readonly url: string } | BucketLocation;
+
+const FORMS =
+  'Give a directory, or s3://BUCKET/PREFIX; for other stores than AWS add ?endpoint=https://HOST.';
+
+/** Throws BAD_REQUEST, which repeats nothing that may be a secret. */
+export function parseLocation(text: string): StoreLocation {
+  if (text.trim() === '') throw refused('is empty');
+  const scheme = /^([a-z][a-z0-9+.-]+):\//i.exec(text)?.[1]?.toLowerCase();
+  if (scheme === undefined) return { kind: 'directory', url: resolve(text) };
+  if (scheme !== 'file' && scheme !== 's3') throw refused(`cannot begin with ${scheme}:`);
+  try {
+    return scheme === 's3'
+      ? bucketOf(new URL(text))
+      : { kind: 'directory', url: resolve(fileURLToPath(text)) };
+  } catch (error) {
+    throw error instanceof TidemarkError ? error : refused('is not a valid URL');
+  }
+}
+
+function bucketOf({ host: bucket, username, port, pathname, searchParams }: URL): BucketLocation {
+  const endpoint = searchParams.get('endpoint');
+  const region = searchParams.get('region');
+  if (username !== '' || endpoint?.includes('@'))
+    throw refused('must hold no credentials', 'Put them into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.');
+  if (bucket === '' || port !== '') throw refused('names no bucket');
+  const unknown = [...searchParams.keys()].find((name) => name !== 'endpoint' && name !== 'region');
+  if (unknown !== undefined) throw refused(`has no parameter '${unknown}'`);
+  if (endpoint !== null && !/^https?:\/\/./.test(endpoint)) throw refused('has an endpoint without https://');
+  const folders = pathname.split('/').filter((folder) => folder !== '');
+  const query = [...searchParams].map(([name, value]) => `${name}=${value}`).sort();
+  const url = `s3://${[bucket, ...folders].join('/')}${query.length === 0 ? '' : `?${query.join('&')}`}`;
+  const prefix = folders.map((folder) => `${decodeURIComponent(folder)}/`).join('');
+  return { kind: 's3', url, bucket, prefix, endpoint, region };
+}
+
+function refused(why: string, nextStep = FORMS): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', `the address of a backup ${why}`, { nextStep });
+}

@@ -1,0 +1,27 @@
+/** Where the states of a backup (piece.ts) lie among the runs of its volume. */
+import type { Lsn } from '../log/lsn.ts';
+import { isSealed, type Run } from '../log/run.ts';
+import type { State } from './piece.ts';
+
+/** What the volume showed when the run was opened. */
+export function openingOf({ firstLsn, openedAtMicros }: Run): State {
+  return { lsn: (firstLsn - 1) as Lsn, micros: openedAtMicros };
+}
+
+/** The newest run that was opened at or before the LSN, and the one after it. */
+export function runsAround(runs: readonly Run[], lsn: Lsn): { run: Run | undefined; next: Run | undefined } {
+  const at = runs.findLastIndex((run) => openingOf(run).lsn <= lsn);
+  return { run: runs[at], next: runs[at + 1] };
+}
+
+/**
+ * Whether the volume can have shown that state before its head run. If not, the state is of another history
+ * under the same volume id: all disks were copied, or put back to an older copy.
+ */
+export function isEarlierState(runs: readonly Run[], { lsn, micros }: State): boolean {
+  const { run, next } = runsAround(runs, lsn);
+  if (run === undefined || run.lastLsn === null || next === undefined) return false;
+  if (micros < run.openedAtMicros || micros >= next.openedAtMicros) return false;
+  if (isSealed(run)) return true;
+  return lsn === openingOf(run).lsn ? micros === run.openedAtMicros : lsn <= run.lastLsn;
+}
