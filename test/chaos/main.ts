@@ -5,6 +5,7 @@
  */
 import { parseArgs } from 'node:util';
 import { runZones } from './commands/az.ts';
+import { runBackups } from './commands/backup.ts';
 import { runBitrot } from './commands/bitrot.ts';
 import { runDisks } from './commands/disks.ts';
 import { runMayhem } from './commands/mayhem.ts';
@@ -63,6 +64,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     usage: 'upgrade --rounds N',
     does: 'process after process becomes the next release, under load; then the level is raised',
     run: (context, { rounds }) => runUpgrades(context, rounds ?? 3),
+  },
+  backup: {
+    usage: 'backup --rounds N',
+    does: 'kills, a store cut off, backtracks, clones, drops; then random instants are restored',
+    run: (context, { rounds }) => runBackups(context, rounds ?? 50),
   },
   rollback: {
     usage: 'rollback --rounds N',

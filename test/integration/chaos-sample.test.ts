@@ -1,5 +1,6 @@
 /** A little of `npm run chaos`, with fixed seeds: enough to notice when the harness or the basics break. */
 import { expect, it, type TestContext } from 'vitest';
+import { runBackups } from '../chaos/commands/backup.ts';
 import { runMayhem } from '../chaos/commands/mayhem.ts';
 import { runRollbacks } from '../chaos/commands/rollback.ts';
 import { runZombies } from '../chaos/commands/zombie.ts';
@@ -60,6 +61,16 @@ it(
   'finds out a node that has an old disk, when everything depends on it',
   async (test) => {
     expectKept(await runRollbacks(context(5, test), 1));
+  },
+  LIMIT_MS,
+);
+
+it(
+  'restores random instants after kills, a store cut off, a backtrack and a clone',
+  async (test) => {
+    const { violations, figures } = await runBackups(context(1, test), 5);
+    expect(violations, said.join('\n')).toEqual([]);
+    expect(Number(figures.different)).toBeGreaterThan(1);
   },
   LIMIT_MS,
 );

@@ -5,6 +5,8 @@ import { SimCluster, type Scenario } from './cluster/cluster.ts';
 import { drawPlan, Faults, type FaultWeights } from './faults/plan.ts';
 import type { PlannedFault } from './faults/fault.ts';
 import { checkConvergence } from './checks/convergence.ts';
+import { SPELLS } from './world/object-store.ts';
+import type { Chance } from './world/random.ts';
 import { type TraceLine, type Violation, World } from './world/world.ts';
 
 export interface SeedOptions {
@@ -27,6 +29,7 @@ export interface SeedResult {
   readonly virtualMs: number;
   readonly acknowledged: number;
   readonly readsChecked: number;
+  readonly restoresChecked: number;
   readonly plan: readonly PlannedFault[];
   /** Kind of fault → how often it struck. */
   readonly struck: Readonly<Record<string, number>>;
@@ -57,6 +60,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
     virtualMs: world.nowMs,
     acknowledged: cluster.everyWorkload.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
     readsChecked: cluster.oracle.readsChecked,
+    restoresChecked: cluster.backups?.restoresChecked ?? 0,
     plan,
     struck: Object.fromEntries(faults?.struck ?? []),
   };
@@ -98,12 +102,14 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   cluster.isQuiet = plan.length === 0;
   cluster.operators.start();
   cluster.fillers.start();
+  cluster.backups?.start();
   world.run(fromMs + CHAOS_MS);
   if (world.violation === null) {
     world.note('world', () => 'the calm begins');
     world.after(0, null, 'calm', () => faults.end());
     cluster.operators.stop();
     cluster.fillers.stop();
+    cluster.backups?.stop();
     for (const workload of cluster.workloads) workload.stop();
     settle(world, cluster);
   }
@@ -160,6 +166,8 @@ function settle(world: World, cluster: SimCluster): void {
     'a last look at every volume',
     each((workload) => workload.until('look')),
   );
+  const { backups } = cluster;
+  if (backups !== null) done('a backup of every volume', () => backups.settle());
   checkConvergence(world, cluster, limitMs);
 }
 
@@ -207,8 +215,19 @@ function drawScenario(world: World): Scenario {
       fillings: fillings.pick([0, 0, 0, 0, 0, 0, 1, 2]),
       maxPages: fillings.pick([3, 8, 14]),
     },
+    backups: drawBackups(world.chance('scenario of backups')),
     keptRuns: chance.pick([1, 1, 2, 16]),
     patientManifestBytes: chance.pick([0, 1_000, 100_000]),
     peerMessageBytes: chance.pick([100, 100, 1_000_000]),
+  };
+}
+
+function drawBackups(chance: Chance): Scenario['backups'] {
+  if (!chance.chance(1 / 6)) return null;
+  return {
+    keepMs: chance.pick([2_000, 600_000]),
+    backlogBytes: chance.pick([0, 1_000_000]),
+    spells: chance.some(SPELLS, chance.pick([0, 1, 2, 5])),
+    rots: chance.chance(0.2),
   };
 }

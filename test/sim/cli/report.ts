@@ -16,6 +16,7 @@ export interface Totals {
   readonly cpuSeconds: number;
   readonly acknowledged: number;
   readonly readsChecked: number;
+  readonly restoresChecked: number;
   readonly struck: Readonly<Record<string, number>>;
   /** Kinds of faults that no seed has met. */
   readonly neverStruck: readonly string[];
@@ -35,6 +36,7 @@ export function totalsOf(results: readonly SeedResult[], tookMs: number, cpuMs =
     cpuSeconds: Math.round(cpuMs / 100) / 10,
     acknowledged: sum(({ acknowledged }) => acknowledged),
     readsChecked: sum(({ readsChecked }) => readsChecked),
+    restoresChecked: sum(({ restoresChecked }) => restoresChecked),
     struck,
     neverStruck: Object.keys(struck).filter((name) => struck[name] === 0),
   };
@@ -49,7 +51,7 @@ export function formatSummary(totals: Totals): string {
       : '';
   return (
     `${seeds} seeds, ${violations} violations: ${acknowledged} transactions answered, ${readsChecked} pages compared, ` +
-    `${faults} faults, ${virtualSeconds} virtual seconds in ${seconds} s${speed}`
+    `${totals.restoresChecked} restores compared, ${faults} faults, ${virtualSeconds} virtual seconds in ${seconds} s${speed}`
   );
 }
 

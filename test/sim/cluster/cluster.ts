@@ -5,6 +5,7 @@
 import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
+import { BackupChecks, type BackupShape } from '../checks/backups.ts';
 import { Durability } from '../checks/durability.ts';
 import { Heads } from '../checks/heads.ts';
 import { Oracle } from '../checks/oracle.ts';
@@ -32,6 +33,8 @@ export interface Scenario extends ClusterShape {
   readonly slowestDisk: number;
   readonly timelines: TimelineShape;
   readonly fillings: FillingShape;
+  /** null: none are made. */
+  readonly backups: BackupShape | null;
   /** Of the storage nodes' limits: beyond it runs are sealed although some nodes have yet to catch up. */
   readonly patientManifestBytes: number;
 }
@@ -65,7 +68,8 @@ export class SimCluster {
   readonly fillers: FillingOperators;
   /** Nothing goes wrong in this run. */
   isQuiet = false;
-  readonly #scenario: Scenario;
+  readonly scenario: Scenario;
+  readonly backups: BackupChecks | null;
   readonly onlookers: Onlookers;
   readonly messageListeners = new Set<MessageListener>();
 
@@ -78,7 +82,8 @@ export class SimCluster {
     const chosen = new ChosenValues(world, oracle);
     this.chosen = chosen;
     this.heads = new Heads(world);
-    this.#scenario = scenario;
+    this.scenario = scenario;
+    this.backups = scenario.backups === null ? null : new BackupChecks(world, this, scenario.backups);
     const all = nodeConfigs(scenario.storageNodes + scenario.spareNodes);
     const configs = all.slice(0, scenario.storageNodes);
     const hosts = new Map<NodeId, SimStorageNode>();
@@ -126,6 +131,7 @@ export class SimCluster {
           holderOf: (volume) => holderAmong(this.computes, volume),
           computeOf: (computeId) => this.compute(computeId),
           programs,
+          backups: this.backups,
           isQuiet: () => this.isQuiet,
         }),
     );
@@ -139,7 +145,7 @@ export class SimCluster {
 
   /** Clients of a new clone. */
   addClone(parent: Workload, name: string, volume: VolumeId): Workload {
-    const { workload } = this.#scenario;
+    const { workload } = this.scenario;
     const clients = Math.min(CLONE_CLIENTS, workload.clients);
     const clone = this.#addWorkload(name, { ...workload, clients }, parent.appended);
     clone.volume = volume;
@@ -148,7 +154,7 @@ export class SimCluster {
 
   /** Clients of a volume that was filled. */
   addFilled(name: string, volume: VolumeId): Workload {
-    const { workload } = this.#scenario;
+    const { workload } = this.scenario;
     const clients = Math.min(CLONE_CLIENTS, workload.clients);
     const added = this.#addWorkload(name, { ...workload, clients }, 0);
     added.volume = volume;

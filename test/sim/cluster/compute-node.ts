@@ -8,6 +8,8 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, type NodeId, NO_LSN } from '../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
+import { Backups } from '../../../compute-node/backup/backups.ts';
+import type { BackupChecks } from '../checks/backups.ts';
 import { newLife } from '../../../compute-node/cluster/compute-life.ts';
 import {
   type NamedVolume,
@@ -78,6 +80,8 @@ export interface ComputeNodeOptions {
   readonly holderOf: (volume: string) => SimComputeNode | null;
   readonly computeOf: (computeId: string) => SimComputeNode;
   readonly programs: Programs;
+  /** null: none are made. */
+  readonly backups: BackupChecks | null;
   /** Nothing goes wrong in this run. */
   readonly isQuiet: () => boolean;
 }
@@ -125,6 +129,7 @@ export class SimComputeNode implements PeerDoor {
   /** As other processes know it. */
   life: string | null = null;
   serve: PeerDoor['serve'] = null;
+  backups: Backups | null = null;
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
   #joined: Promise<Joined> | null = null;
@@ -162,6 +167,7 @@ export class SimComputeNode implements PeerDoor {
     this.#joined = null;
     this.life = null;
     this.serve = null;
+    this.backups = null;
     this.engines.clear();
     this.followed.clear();
     this.#streams.clear();
@@ -409,7 +415,12 @@ export class SimComputeNode implements PeerDoor {
           timers: self,
           logger,
         });
+        const store = this.#options.backups?.contextOf(self);
+        const parts = { ...environment, directory, volumes, links, random: this.#chance, crc32: nodeCrc32 };
+        this.backups =
+          store === undefined ? null : new Backups({ ...parts, ...store, isIncluded: () => true });
         const context: TimelineContext = {
+          backups: this.backups ?? undefined,
           directory,
           volumes,
           holders: this.#otherNodes(),

@@ -159,9 +159,13 @@ export class TimelineOperators {
       if (name === clonePin(workload.volume as string) || point.volume === workload.volume)
         onlookers.unpinned(name);
     }
-    await this.#ask(compute, `drop ${workload.name}`, (timelines) =>
+    const volume = workload.volume as VolumeId;
+    const lsn = this.#cluster.oracle.vdlOf(volume);
+    const answer = await this.#ask(compute, `drop ${workload.name}`, (timelines) =>
       timelines.drop(workload.name, { force }),
     );
+    if (answer.kind === 'ok' && !force && lsn > 0)
+      void this.#cluster.backups?.onDropped(workload.name, volume, lsn);
   }
 
   async backtrack(compute: SimComputeNode, which: Workload | null = null): Promise<void> {

@@ -1,5 +1,6 @@
 /** Every mutant, kept for ever: a rule once proven stays proven. */
 import type { Mutant } from './mutant.ts';
+import { BACKUP_MUTANTS } from './table/backups.ts';
 import { FILLING_MUTANTS } from './table/filling.ts';
 import { FOLLOWER_MUTANTS } from './table/followers.ts';
 import { LEVELS } from './table/levels.ts';
@@ -30,4 +31,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...SEALED_RUN_MUTANTS,
   ...FOLLOWER_MUTANTS,
   ...FILLING_MUTANTS,
+  ...BACKUP_MUTANTS,
 ];

@@ -1,0 +1,90 @@
+/** What every object store does alike: a directory, a real S3 server, and the simulator's. */
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { DirectoryStore } from '../../../src/adapters/object-store/directory-store.ts';
+import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
+import { GIB, MIB } from '../../../src/base/limits.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+import { MemoryObjectStore } from '../../support/memory-object-store.ts';
+import { hasS3Server, S3_ENVIRONMENT, type S3Server, startS3Server } from '../../support/s3-server.ts';
+
+const BYTE = Uint8Array.of(1);
+
+function contract(open: (name: string) => Promise<ObjectStore>): void {
+  it('gives back what it was given, until that is deleted', async () => {
+    const store = await open('with blanks and ü');
+    const bytes = randomBytes(3 * MIB);
+    expect(await store.get('a/b/c')).toBeNull();
+    await store.put('a/b/c', bytes);
+    expect(bytes.equals((await store.get('a/b/c')) as Uint8Array)).toBe(true);
+    await store.delete('a/b/c');
+    await store.delete('a/b/c');
+    expect(await store.get('a/b/c')).toBeNull();
+  });
+
+  it('lists what lies directly in a folder', async () => {
+    const store = await open('listed');
+    expect(await store.list('a')).toEqual({ objects: [], folders: [] });
+    for (const key of ['a/1', 'a/b/2', 'a/b/c/3', 'ab/4']) await store.put(key, BYTE);
+    expect(await store.list('a')).toEqual({ objects: ['1'], folders: ['b'] });
+  });
+}
+
+describe('objects in memory', () => contract(async () => new MemoryObjectStore()));
+
+describe('a directory', () => {
+  let folder: string;
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'tidemark-objects-'));
+  });
+  afterAll(() => rm(folder, { recursive: true }));
+
+  contract((name) => openObjectStore(join(folder, name)));
+
+  it('leaves the last of a disk to storage nodes', async () => {
+    const store = new DirectoryStore(folder, async () => ({ freeBytes: 900 * MIB, totalBytes: 100 * GIB }));
+    await expect(store.put('full', BYTE)).rejects.toMatchObject({ code: 'DISK_FULL' });
+    expect(await store.get('full')).toBeNull();
+  });
+
+  it('does not take a place that cannot be read for an empty one', async () => {
+    await writeFile(join(folder, 'file'), '');
+    await expect(new DirectoryStore(join(folder, 'file')).list('a')).rejects.toThrow(
+      /cannot be read: ENOTDIR/,
+    );
+  });
+});
+
+describe.skipIf(!hasS3Server)('a bucket (skipped where SeaweedFS is not installed)', () => {
+  let server: S3Server;
+  beforeAll(async () => {
+    for (const [name, value] of Object.entries(S3_ENVIRONMENT)) vi.stubEnv(name, value);
+    server = await startS3Server();
+  });
+  afterAll(() => server?.stop());
+
+  contract((name) => openObjectStore(server.urlOf(name)));
+
+  it('lists more than one answer holds', async () => {
+    const store = await openObjectStore(server.urlOf('many'));
+    const names = Array.from({ length: 1_010 }, (_, i) => String(i));
+    for (let at = 0; at < names.length; at += 10)
+      await Promise.all(names.slice(at, at + 10).map((name) => store.put(`a/${name}`, BYTE)));
+    expect(new Set((await store.list('a')).objects)).toEqual(new Set(names));
+  });
+
+  it('says what to do about a bucket that is not there, and about wrong credentials', async () => {
+    const missing = await openObjectStore(server.urlOf('', 'no-such-bucket'));
+    await expect(missing.list('a')).rejects.toMatchObject({
+      nextStep: expect.stringContaining('Create the bucket'),
+    });
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'another');
+    const refused = await openObjectStore(server.urlOf(''));
+    await expect(refused.get('a')).rejects.toMatchObject({
+      nextStep: expect.stringContaining('AWS_SECRET_ACCESS_KEY'),
+    });
+  });
+});

@@ -1,0 +1,147 @@
+/** Backups: what is uploaded, what counts as restorable, what may be deleted. */
+import type { BackupShape } from '../../checks/backups.ts';
+import type { Mutant, SeedBias } from '../mutant.ts';
+
+const UPLOAD = 'compute-node/backup/upload';
+const ARCHIVE = 'compute-node/backup/archive';
+const NO_OPERATORS = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 };
+const OPERATORS = { operators: 2, pauseMs: 200, kills: 0, maxVolumes: 4, backMs: 1_000 };
+
+/** The cluster is well, so that all that goes wrong is the backup's. */
+function bias(backups: Partial<BackupShape>, scenario: SeedBias['scenario'] = {}): SeedBias {
+  return {
+    faultCount: 0,
+    scenario: {
+      ...{ volumes: 1, windowMs: 60_000, keptRuns: 16, timelines: NO_OPERATORS },
+      workload: { clients: 4, pauseMs: 60, writes: 0.8 },
+      backups: { keepMs: 600_000, backlogBytes: 1_000_000, spells: [], rots: false, ...backups },
+      ...scenario,
+    },
+  };
+}
+
+function mutant(
+  name: string,
+  rule: string,
+  hint: SeedBias,
+  ...edits: (readonly [string, string, string])[]
+): Mutant {
+  return {
+    name,
+    rule,
+    arena: 'cluster',
+    hint,
+    edits: edits.map(([file, find, replace]) => ({ file, find, replace })),
+  };
+}
+
+export const BACKUP_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'backup-above-vdl',
+    'Only commits at or below VDL are uploaded.',
+    { ...bias({}, { slowestDisk: 12, network: { typicalMs: 3, longestMs: 200 } }), faultCount: 12 },
+    [`${UPLOAD}/backlog.ts`, 'if (step.lsn > vdl) break;', ''],
+  ),
+  mutant(
+    'backup-over-a-hole',
+    'A moment is restorable only when pieces lead to it from a base without a hole.',
+    bias({ spells: ['away'], backlogBytes: 0 }, { timelines: OPERATORS }),
+    ['src/backup/catalogue.ts', 'open = open.filter(({ to }) => to.lsn >= piece.from.lsn);', ''],
+  ),
+  mutant(
+    'backup-not-read-back',
+    'An upload counts once the store has given it back.',
+    bias({ spells: ['lying'] }),
+    [
+      `${ARCHIVE}/put-checked.ts`,
+      'if (back !== null && Buffer.compare(back, bytes) === 0) return;',
+      'return;',
+    ],
+  ),
+  mutant(
+    'backup-trusts-a-listing',
+    'A piece that is only listed counts once it was read, as its uploader may not have taken a bad one away; here none does.',
+    bias({ spells: ['lying'] }),
+    [`${ARCHIVE}/volume-archive.ts`, 'for await (const _ of readAhead(pieces, check));', ''],
+    [`${ARCHIVE}/volume-archive.ts`, 'await this.#store.delete(key);', '{}'],
+  ),
+  mutant(
+    'backup-hash-unchecked',
+    'An object is used only when its bytes have the hash in its name.',
+    bias({ rots: true }),
+    [`${ARCHIVE}/volume-archive.ts`, 'key !== `${place}_${await this.#codec.hash(stored)}`', 'false'],
+  ),
+  mutant(
+    'backup-misses-a-backtrack',
+    'What a backtrack leaves behind is taken out of the pages that later moments stand on.',
+    bias({}, { timelines: OPERATORS }),
+    [`${UPLOAD}/mend.ts`, 'next.parent?.lsn !== from.lsn', 'false'],
+  ),
+  mutant(
+    'backup-differs-by-new-records-alone',
+    'Two states differ in all that was written since their paths parted.',
+    bias({}, { timelines: OPERATORS }),
+    [`${UPLOAD}/page-copies.ts`, 'this.#changed(partedLsn, point)', 'this.#changed(from.lsn, point)'],
+  ),
+  mutant(
+    'backup-differs-from-what-is-gone',
+    'Differences are trusted only while the earlier state is kept.',
+    bias(
+      { spells: ['away'] },
+      {
+        timelines: { ...OPERATORS, maxVolumes: 1, pauseMs: 100, backMs: 300 },
+        windowMs: 400,
+        keptRuns: 1,
+        patientManifestBytes: 0,
+      },
+    ),
+    [`${UPLOAD}/page-copies.ts`, 'await this.#requireKept(earlier);', ''],
+  ),
+  mutant(
+    'backup-hides-a-gap',
+    'Moments between two copies of pages are not restorable.',
+    bias({ spells: ['away'] }, { timelines: OPERATORS, keptRuns: 1, patientManifestBytes: 0 }),
+    [`${UPLOAD}/mend.ts`, "differing('jump'", "differing('rewind'"],
+  ),
+  mutant(
+    'base-ends-with-the-database',
+    'A base has the pages beyond the end of the database, too.',
+    bias({}, { fillings: { fillings: 3, maxPages: 8 } }),
+    [`${UPLOAD}/page-copies.ts`, 'await this.#changed(NO_LSN, point, lastPage)', ''],
+  ),
+  mutant(
+    'base-without-parents',
+    "A clone's base has those that its parents wrote.",
+    bias({}, { fillings: { fillings: 3, maxPages: 14 }, timelines: { ...OPERATORS, maxVolumes: 7 } }),
+    [`${UPLOAD}/page-copies.ts`, 'for (const page of inherited) pages.add(page);', ''],
+  ),
+  mutant(
+    'backup-expires-by-age',
+    'Bases and log are deleted by what is reached through them, not by their age.',
+    bias({ keepMs: 2_000 }),
+    ['src/backup/upkeep.ts', '!kept.has(piece)', 'piece.to.micros < horizonMicros'],
+  ),
+  mutant(
+    'backup-deletes-before-merging',
+    'Logs are deleted once the one that they were merged into was read back.',
+    bias({ spells: ['failing', 'slow'] }),
+    [
+      `${UPLOAD}/tend.ts`,
+      'const { from, level } = group[0]',
+      'await holdings.delete(group); const { from, level } = group[0]',
+    ],
+  ),
+  mutant(
+    'dropped-before-uploaded',
+    'A drop first uploads up to VDL, and so does a term that ends: here neither.',
+    bias({}, { timelines: OPERATORS }),
+    ['compute-node/volumes/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
+    [`${UPLOAD}/volume-backup.ts`, 'this.#tending.stop();', 'this.#tending.stop(); this.#shipping.stop();'],
+  ),
+  mutant(
+    'backup-goes-with-its-volume',
+    'A backup outlives its volume by as long as moments are kept.',
+    bias({}, { timelines: OPERATORS }),
+    ['compute-node/backup/dropped.ts', 'if (nowMicros - lastMicros < limits.keepMs * 1_000) return;', ''],
+  ),
+];

@@ -1,0 +1,75 @@
+/**
+ * An object store in virtual time. In its bad spells it is away, slow, answers a write that it did with an
+ * error or does it late, says yes to one that it drops or changes, and lists only some of what it has.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { ObjectStore } from '../../../src/env/object-store.ts';
+import { MemoryObjectStore } from '../../support/memory-object-store.ts';
+import type { SimProcess } from './process.ts';
+import type { Chance } from './random.ts';
+import type { World } from './world.ts';
+
+export const SPELLS = ['away', 'slow', 'failing', 'lying', 'forgetful'] as const;
+export type Spell = (typeof SPELLS)[number];
+
+const LATE_MS = 1_500;
+
+export class SimObjectStore {
+  /** What it really has. */
+  readonly content = new MemoryObjectStore();
+  spell: Spell | null = null;
+  readonly #world: World;
+  readonly #chance: Chance;
+
+  constructor(world: World) {
+    this.#world = world;
+    this.#chance = world.chance('object store');
+  }
+
+  /** `process` null: for somebody outside the cluster, to whom it is always good. */
+  reachedBy(process: SimProcess | null): ObjectStore {
+    const { content } = this;
+    const isNow = (spell: Spell, share: number): boolean =>
+      process !== null && this.spell === spell && this.#chance.chance(share);
+    const call = <T>(act: () => Promise<T>): Promise<T> =>
+      new Promise((resolve, reject) => {
+        const life = process?.life ?? null;
+        const delayMs = this.#chance.heavyTailed(isNow('slow', 1) ? 100 : 1, LATE_MS);
+        const isAway = isNow('away', 1);
+        if (isAway || isNow('failing', 0.3)) {
+          if (!isAway)
+            this.#world.after(this.#chance.between(0, LATE_MS), null, 'late store', () => void act());
+          this.#world.after(delayMs, life, 'store fails', () =>
+            reject(new TidemarkError('UNAVAILABLE', 'the store fails')),
+          );
+          return;
+        }
+        this.#world.after(delayMs, null, 'store', () => {
+          const result = act();
+          this.#world.after(1, life, 'store answers', () => resolve(result));
+        });
+      });
+    return {
+      url: content.url,
+      put: (key, bytes) =>
+        call(async () => {
+          if (!isNow('lying', 0.5)) await content.put(key, bytes);
+          else if (this.#chance.chance(0.5)) await content.put(key, this.damaged(bytes));
+        }),
+      get: (key) => call(() => content.get(key)),
+      list: (folder) =>
+        call(async () => {
+          const { objects, folders } = await content.list(folder);
+          const isTold = (): boolean => !isNow('forgetful', 0.3);
+          return { objects: objects.filter(isTold), folders: folders.filter(isTold) };
+        }),
+      delete: (key) => call(() => content.delete(key)),
+      close: () => {},
+    };
+  }
+
+  damaged(bytes: Uint8Array): Uint8Array {
+    const at = this.#chance.below(bytes.length);
+    return Uint8Array.from(bytes, (byte, i) => (i === at ? byte ^ 1 : byte));
+  }
+}

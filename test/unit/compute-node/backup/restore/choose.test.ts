@@ -1,0 +1,78 @@
+import { expect, it } from 'vitest';
+import { Archive } from '../../../../../compute-node/backup/archive/archive.ts';
+import { objectCodec } from '../../../../../compute-node/backup/archive/codec.ts';
+import { DataKeys } from '../../../../../compute-node/backup/archive/data-keys.ts';
+import { chooseState } from '../../../../../compute-node/backup/restore/choose.ts';
+import { replay } from '../../../../../compute-node/backup/restore/replay.ts';
+import { StepWriter } from '../../../../../src/backup/steps.ts';
+import { toLsn, type VolumeId } from '../../../../../src/log/lsn.ts';
+import { MemoryObjectStore, MemoryPages } from '../../../../support/memory-object-store.ts';
+
+const NOW = 1_000;
+const state = (micros: number) => ({ lsn: toLsn(micros), micros });
+
+/** Of volumes called `main`: a base and a log for each span. */
+async function archiveOf(volumes: Record<string, readonly (readonly [number, number])[]>): Promise<Archive> {
+  const store = new MemoryObjectStore();
+  const archive = new Archive(store, objectCodec(new DataKeys(store, null)));
+  for (const [volume, spans] of Object.entries(volumes)) {
+    const backup = archive.at({ name: 'main', volume: volume as VolumeId, generation: 1 });
+    for (const [first, last] of spans) {
+      const [from, to] = [state(first), state(last)];
+      await backup.putCopy({ kind: 'base', from, to: from }, 'copy', []);
+      await backup.putLog({ from, to, level: 0 }, new StepWriter().add({ ...to, changes: [] }).bytes);
+    }
+  }
+  return archive;
+}
+
+function choose(archive: Archive, micros: number | null, id: string | null = null) {
+  return chooseState(
+    archive,
+    { name: 'main', id, moment: micros === null ? null : { kind: 'time', micros } },
+    NOW,
+  );
+}
+
+it('names the moments nearby when one cannot be had', async () => {
+  const archive = await archiveOf({
+    a: [
+      [10, 20],
+      [30, 40],
+    ],
+  });
+  await expect(choose(archive, 25)).rejects.toMatchObject({
+    nextStep: expect.stringMatching(/lsn:20 .* lsn:30/),
+  });
+  await expect(choose(archive, 5)).rejects.toMatchObject({
+    nextStep: expect.stringMatching(/lsn:10 .* lsn:40/),
+  });
+  await expect(choose(archive, NOW + 1)).rejects.toMatchObject({ code: 'IN_FUTURE' });
+});
+
+it('takes a time after the last commit for that commit, unless later ones are known', async () => {
+  const archive = await archiveOf({ a: [[10, 20]] });
+  const { survey, ...chosen } = await choose(archive, 50);
+  expect(chosen).toEqual({ bound: { by: 'lsn', value: 20 }, isPastEnd: true });
+  await survey.archive.putLog({ from: state(30), to: state(40), level: 0 }, new Uint8Array(0));
+  await expect(choose(archive, 50)).rejects.toMatchObject({ code: 'NO_BACKUP' });
+});
+
+it('never takes the empty main of a new cluster for the one that was lost', async () => {
+  const archive = await archiveOf({ lost: [[10, 20]], new: [[30, 31]] });
+  await expect(choose(archive, null)).rejects.toThrow(/several volumes/);
+  await expect(choose(archive, 50)).rejects.toThrow(/several volumes/);
+  expect((await choose(archive, 25)).survey.archive.id).toBe('lost.1');
+  expect((await choose(archive, null, 'lo')).survey.archive.id).toBe('lost.1');
+});
+
+it('puts no commit on a state of the same LSN and another stamp', async () => {
+  const archive = await archiveOf({ a: [[10, 20]] });
+  const [backup] = await archive.named('main');
+  const steps = new StepWriter().add({ ...state(30), changes: [] }).bytes;
+  await backup?.putLog({ from: { lsn: toLsn(20), micros: 21 }, to: state(30), level: 0 }, steps);
+  const { survey, bound } = await choose(archive, null);
+  await expect(replay(survey, bound, new MemoryPages(), { onProgress() {}, onDamaged() {} })).rejects.toThrow(
+    /another history/,
+  );
+});
