@@ -6,8 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { issueCa, issueCertificate } from '../../src/adapters/tls/issue.ts';
-import { type Crew, median } from '../contest.ts';
-import { runLoad } from '../load.ts';
+import { comparePairs, type Pair } from '../pairs.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { figure } from '../report.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
@@ -15,11 +14,9 @@ import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
 import { selects } from '../workloads/select.ts';
 import { updates } from '../workloads/update.ts';
-import { prepareWorkload, type Workload, workloadContender } from '../workloads/workload.ts';
 
 const CLIENTS = 64;
 const ROWS = 10_000;
-/** Short turns, many of them: a machine is not the same from one second to the next. */
 const TURN = { warmUpMs: 100, durationMs: 400 };
 const FULL = { warmUpPairs: 30, pairs: 60 };
 const QUICK = { warmUpPairs: 10, pairs: 17 };
@@ -30,20 +27,21 @@ export const tls: Suite = {
   about: 'throughput with TLS on every connection, beside that without',
   run: async (context) => {
     const ways = await startBoth(context);
+    const turns = { clients: CLIENTS, turn: TURN, ...(context.isQuick ? QUICK : FULL) };
     const found = [];
     for (const workload of [selects('bench_tls_select', ROWS), updates('bench_tls_update', ROWS)]) {
       context.say(`${workload.name}…`);
-      found.push({ name: workload.name, ...(await compare(workload, ways, context.isQuick ? QUICK : FULL)) });
+      found.push({ name: workload.name, ...(await comparePairs(workload, ways, turns)) });
     }
     return {
       tables: [
         {
           title: `Statements per second, ${CLIENTS} clients over WebSocket`,
           head: ['', 'plain', 'TLS', 'throughput kept'],
-          rows: found.map(({ name, plain, secure, share }) => [
+          rows: found.map(({ name, off, on, share }) => [
             name,
-            figure(plain),
-            figure(secure),
+            figure(off),
+            figure(on),
             `${(100 * share).toFixed(1)} %`,
           ]),
           note: `Turns of ${TURN.durationMs} ms; medians of pairs. Clients and all processes share the machine.`,
@@ -61,9 +59,7 @@ export const tls: Suite = {
   },
 };
 
-type Both<T> = Readonly<Record<'plain' | 'secure', T>>;
-
-async function startBoth(context: SuiteContext): Promise<Both<SqlWay>> {
+async function startBoth(context: SuiteContext): Promise<Pair<SqlWay>> {
   const ca = issueCa(Date.now() + DAY_MS);
   const { cert, key } = issueCertificate(ca, 'bench', ['127.0.0.1'], Date.now() + DAY_MS);
   const fileOf = (name: string, pem: string): string => {
@@ -80,30 +76,7 @@ async function startBoth(context: SuiteContext): Promise<Both<SqlWay>> {
   const plain = await ownCluster(context, why, { isApart: true });
   const secure = await ownCluster(context, why, { isApart: true, env });
   return {
-    plain: wsWay(plain.target),
-    secure: wsWay({ ...secure.target, httpsAgent: new Agent({ ca: ca.cert }) }),
-  };
-}
-
-async function compare(workload: Workload, ways: Both<SqlWay>, { warmUpPairs, pairs }: typeof FULL) {
-  const crewOf = async (way: SqlWay): Promise<Crew> => {
-    await prepareWorkload(workload, way);
-    return workloadContender(workload, way).crew(CLIENTS);
-  };
-  const crews = { plain: await crewOf(ways.plain), secure: await crewOf(ways.secure) };
-  const turn = async ({ operations }: Crew) => (await runLoad({ operations, ...TURN })).perSecond;
-  const rates: Both<number>[] = [];
-  try {
-    for (let i = -warmUpPairs; i < pairs; i += 1) {
-      const pair = { plain: await turn(crews.plain), secure: await turn(crews.secure) };
-      if (i >= 0) rates.push(pair);
-    }
-  } finally {
-    await Promise.all([crews.plain.close(), crews.secure.close()]);
-  }
-  return {
-    plain: median(rates.map(({ plain }) => plain)),
-    secure: median(rates.map(({ secure }) => secure)),
-    share: median(rates.map(({ plain, secure }) => secure / plain)),
+    off: wsWay(plain.target),
+    on: wsWay({ ...secure.target, httpsAgent: new Agent({ ca: ca.cert }) }),
   };
 }

@@ -131,7 +131,12 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
           storageProcesses: storageProcesses ?? undefined,
           computeNodes: computeNodes ?? undefined,
           commandPath: context.commandPath,
-          env: { ...context.env, ...encryptionVariables(flags), ...tlsVariables(tlsSettings), TIDEMARK_BACKUP: backup },
+          env: {
+            ...context.env,
+            ...encryptionVariables(flags),
+            ...tlsVariables(tlsSettings),
+            TIDEMARK_BACKUP: backup,
+          },
           onEvent: (event) => reporter.onEvent(event),
         },
         (starting) => {

@@ -98,7 +98,9 @@ export const DEFAULT_MAX_OPEN_VOLUMES = 64;
 const DEFAULT_AUDIT_LOG_BYTES = 64 * MIB;
 const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 
-export function engineLimits(config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup'>>): EngineLimits {
+export function engineLimits(
+  config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup'>>,
+): EngineLimits {
   return {
     pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
     maxTransactionBytes: config.maxTransactionBytes ?? 256 * MIB,

@@ -305,17 +305,22 @@ function DropVolume({ volume }: Of<'drop'>) {
 function RestoreBackup({ volume, at }: Of<'restore'>) {
   const [name, setName] = useState(`${volume}-restored`.slice(0, 63));
   const [progress, setProgress] = useState('');
+  const url = useAnswer(admin.backup, []).value?.url ?? 'URL';
   return (
     <ActionDialog
       title="Restore a backup"
       verb="Restore"
       isReady={NAME.test(name)}
-      command={`tidemark restore ${quoted(`${volume}@${at}`)} ${name || 'NAME'}`}
+      command={`tidemark restore ${quoted(url)} ${quoted(`${volume}@${at}`)} ${name || 'NAME'}`}
       onClose={closeAction}
       act={async () => {
         for await (const step of admin.restoreBackup(volume, at, name)) {
-          if (typeof step.done === 'number' && typeof step.total === 'number' && step.total > 0)
-            setProgress(`${Math.floor((100 * step.done) / step.total)} %`);
+          if (step.done !== true && step.total > 0)
+            setProgress(
+              step.phase === 'checking'
+                ? 'checking'
+                : `${step.phase}, ${Math.floor((100 * step.done) / step.total)} %`,
+            );
         }
         await refreshVolumes();
         tell(`${name} is ${volume} as it was at ${at}`);
@@ -326,7 +331,7 @@ function RestoreBackup({ volume, at }: Of<'restore'>) {
         {volume} as it was at {at}, as a new volume. {volume} itself stays as it is.
       </p>
       <NameField label="Name of the new volume" value={name} onInput={setName} />
-      {progress !== '' && <p>{progress} restored</p>}
+      {progress !== '' && <p role="status">Restoring: {progress}</p>}
     </ActionDialog>
   );
 }

@@ -1,4 +1,5 @@
 /** The administration of the compute node. */
+import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
@@ -116,8 +117,12 @@ export const admin = {
   }) => askJson<ToldMerge>('-/merge', { method: 'POST', body: wish }),
   restoreRows: (from: string, select: string, dryRun: boolean) =>
     askJson<ToldRestore>('-/restore-rows', { method: 'POST', body: { from, select, dryRun } }),
+  backup: () => askJson<{ readonly url: string }>('-/backup', { timeoutMs: SOON_MS }),
   restoreBackup: (volume: string, at: string, name: string) =>
-    askLines<Record<string, unknown>>('-/restores', { method: 'POST', body: { volume, at, name } }),
+    askLines<RestoreProgress | { readonly done: true }>('-/restores', {
+      method: 'POST',
+      body: { volume, at, name },
+    }),
 
   insights: (volume: string, fromMs: number, toMs: number) =>
     askJson<InsightsReport>(

@@ -76,6 +76,22 @@ groups:
           summary: 'Storage node {{ $labels.node }} does not keep up with volume {{ $labels.volume }}'
           description: 'Its disk or network is slower than that of the others. Commits do not wait for it while four others keep up.'
 
+      - alert: TidemarkBackupBehind
+        expr: tidemark_backup_lag_seconds > 300
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The backup of volume {{ $labels.volume }} lacks more than five minutes of commits'
+          description: 'Its store is slow or away, or its first copy is still under way. `tidemark backup status` says which.'
+
+      - alert: TidemarkBackupFailing
+        expr: tidemark_backup_failing_volumes > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'Backups fail at {{ $labels.instance }}, or a trial restore did'
+          description: '`tidemark backup status` says why. After a failed trial, `tidemark backup verify` shows whether it is mended.'
+
       - alert: TidemarkSlowStatements
         expr: histogram_quantile(0.99, sum by (volume, le) (rate(tidemark_statement_seconds_bucket[5m]))) > 1
         for: 15m

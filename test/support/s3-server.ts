@@ -63,6 +63,7 @@ export async function startS3Server(): Promise<S3Server> {
   };
   const endpoint = `http://127.0.0.1:${port}`;
   const credentials = { accessKeyId: accessKey, secretAccessKey: secretKey };
+  vi.stubEnv('AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED', 'true');
   const client = new S3Client({ endpoint, credentials, region: 'us-east-1', forcePathStyle: true });
   const isReady = async (): Promise<void> => {
     await client.send(new CreateBucketCommand({ Bucket: BUCKET })).catch(() => undefined);

@@ -16,7 +16,7 @@
  *   POST /-/volumes                    {name, pgPages?, foreignKeys?} → 201
  *   GET  /-/volumes/NAME/database      the whole database as a SQLite file; of NAME@WHEN as it was
  *   PUT  /-/volumes/NAME/database      a SQLite file into an empty volume (made when missing); progress as NDJSON lines; ?partial=true leaves out
- *                                      virtual tables that cannot be used here, ?file=NAME is what errors call the file
+ *                                      virtual tables that cannot be used here, ?file=NAME is what errors call the file, ?foreign-keys=false
  *   GET  /-/volumes/NAME/members       {pgs, changes}: the nodes that keep it, and who is to follow
  *   POST /-/volumes/NAME/members       {pg, members} proposes six, {pg, revert: true} takes that back, {registers: […]} moves its registers
  *   GET  /-/volumes/NAME/timeline      {runs, clones}: the stretches in which it was written, and what goes on from them

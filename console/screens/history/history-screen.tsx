@@ -9,7 +9,7 @@ import { agoText, look, stamps, timeText } from '../../state/moment.ts';
 import { tellFailure } from '../../state/notices.ts';
 import { go, type Place } from '../../state/place.ts';
 import { revision } from '../../state/revision.ts';
-import { useRights } from '../../state/rights.ts';
+import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { Axis, type Span } from './axis.tsx';
 import { Commits } from './commits.tsx';
@@ -164,7 +164,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
             Go back here
           </button>
         )}
-        {rights.canSomewhere('admin') && isInBackup && (
+        {rights.can('admin', CLUSTER) && isInBackup && (
           <button
             type="button"
             class="button main"

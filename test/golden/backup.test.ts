@@ -1,0 +1,33 @@
+/**
+ * A backup of format 1 is restored by every later release. It was begun in the clear and went on encrypted, over
+ * a snapshot, a backtrack and a restart.
+ */
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { createClient } from '@libsql/client';
+import { expect, it } from 'vitest';
+import { DirectoryStore } from '../../src/adapters/object-store/directory-store.ts';
+import { MAIN } from '../support/real-cluster.ts';
+
+/** Objects by key, in base64. */
+const FIXTURE = join(import.meta.dirname, '../fixtures/data/backup-v1.json');
+
+it.for([
+  ['main@both', 'Lisbon,Porto'],
+  ['main', 'Lisbon,Faro'],
+] as const)('restores %s', async ([moment, cities], { onTestFinished }) => {
+  const folder = await mkdtemp(join(tmpdir(), 'tidemark-golden-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  const store = new DirectoryStore(folder);
+  const objects = JSON.parse(await readFile(FIXTURE, 'utf8')) as Record<string, string>;
+  for (const [key, text] of Object.entries(objects)) await store.put(key, Buffer.from(text, 'base64'));
+  const file = join(folder, 'restored');
+  const env = { ...process.env, TIDEMARK_ENCRYPTION_KEY: '01'.repeat(32) };
+  await promisify(execFile)(process.execPath, [MAIN, 'restore', folder, moment, '--file', file], { env });
+  const db = createClient({ url: `file:${file}` });
+  expect((await db.execute('SELECT group_concat(name) FROM city')).rows[0]?.[0]).toBe(cities);
+  db.close();
+});
