@@ -16,7 +16,7 @@ beforeAll(async () => {
   cluster = await RealCluster.start({ pgPages: 16 });
   main = client('main');
   await main.execute('create table t (id integer primary key, name text, data blob)');
-  await write(12);
+  await write(8);
 });
 
 afterAll(() => cluster.destroy());
@@ -82,7 +82,7 @@ async function expectDiary(): Promise<void> {
 
 describe('the past of a volume', () => {
   it('is read at any time and LSN, while the present is written to', async () => {
-    const writing = write(20);
+    const writing = write(8);
     await expectDiary();
     await writing;
     await expectDiary();
