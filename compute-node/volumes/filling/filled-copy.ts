@@ -31,14 +31,21 @@ export class FilledCopy {
   readonly #node: NodeId;
   readonly #client: StorageNodeClient | undefined;
   readonly #of: RequestOf<'beginFilling'>;
+  readonly #maxCallMs: number;
   readonly #underWay = new Set<Promise<void>>();
   #failure: TidemarkError | null = null;
 
   /** `client` undefined: the node is of the cluster, and not known here yet. */
-  constructor(node: NodeId, client: StorageNodeClient | undefined, of: RequestOf<'beginFilling'>) {
+  constructor(
+    node: NodeId,
+    client: StorageNodeClient | undefined,
+    of: RequestOf<'beginFilling'>,
+    maxCallMs = CHECK_TIMEOUT_MS,
+  ) {
     this.#node = node;
     this.#client = client;
     this.#of = of;
+    this.#maxCallMs = maxCallMs;
   }
 
   /** Why it is given up; null: it keeps up. */
@@ -102,7 +109,9 @@ export class FilledCopy {
   ): Promise<void> {
     if (this.#failure !== null) return;
     try {
-      const reply = await this.#client?.call(method, request, { timeoutMs });
+      const reply = await this.#client?.call(method, request, {
+        timeoutMs: Math.min(timeoutMs, this.#maxCallMs),
+      });
       if (reply === undefined)
         throw new TidemarkError('UNAVAILABLE', `storage node ${this.#node} is not known here yet`);
       if (reply.refusal !== null) throw errorOf(reply.refusal);

@@ -50,6 +50,8 @@ export interface FillerOptions {
   /** Clears away what was made of a volume that is not to be. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
   readonly signOfLifeMs?: number;
+  /** No storage node is waited for longer. Absent: as long as gigabytes may take to reach a disk. */
+  readonly maxCallMs?: number;
 }
 
 export class VolumeFillerOnNode implements VolumeFiller {

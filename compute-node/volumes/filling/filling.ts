@@ -43,6 +43,8 @@ export interface FillingOptions {
   readonly committedAtMicros: number;
   readonly foreignKeys: boolean;
   readonly signOfLife: SignOfLife;
+  /** See FillerOptions. */
+  readonly maxCallMs?: number;
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
   readonly onEnded: () => void;
 }
@@ -200,11 +202,11 @@ export class FillingOfVolume implements Filling {
   }
 
   #newGroup(pg: PgIndex, members: readonly NodeId[]): FilledGroup {
-    const { clients, crc32, directory, epoch, named } = this.#options;
+    const { clients, crc32, directory, epoch, named, maxCallMs } = this.#options;
     const { clusterId } = directory.cluster;
     const of = { clusterId, volume: named.volume, pg, epoch };
     const copies = members.map(
-      (member) => [member, new FilledCopy(member, clients.get(member), of)] as const,
+      (member) => [member, new FilledCopy(member, clients.get(member), of, maxCallMs)] as const,
     );
     return new FilledGroup(of, new Map(copies), crc32);
   }

@@ -95,6 +95,8 @@ const HOLDER_TIMEOUT_MS = 6_000;
 const ORPHAN_AGE_MS = 1_200;
 /** As often in that time as in real life. */
 const SIGN_OF_LIFE_MS = 200;
+/** Fillings are of a few pages here: the two minutes that a real one waits for a lost answer would outlast the calm. */
+const FILLING_CALL_MS = 5_000;
 const URL_PREFIX = 'sim://';
 /** Whoever has held a volume for so long is known to, where nothing has been in the way for so long. */
 const HOLDER_SETTLES_MS = 1_000;
@@ -437,6 +439,7 @@ export class SimComputeNode implements PeerDoor {
           crc32: nodeCrc32,
           windowMs: shape.windowMs,
           giveUp: (named) => timelines.giveUp(named),
+          maxCallMs: FILLING_CALL_MS,
           signOfLifeMs: SIGN_OF_LIFE_MS,
         });
         world.note(computeId, () => 'has joined the cluster');
