@@ -65,7 +65,7 @@ export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise
     if (trouble !== null) {
       throw bad(
         `${paths.own.cert} is not accepted under the CA in ${paths.clusterCa} (${trouble})`,
-        'Use a certificate that this CA signed for both serverAuth and clientAuth, as `tidemark certs create` does.',
+        'It must lead to a root CA in that file and allow both serverAuth and clientAuth, as those of `tidemark certs create` do.',
       );
     }
     needed.push(...authorities.filter((ca) => chain.some((cert) => cert.checkIssued(ca))));
