@@ -25,6 +25,8 @@ const environment: NodeJS.ProcessEnv = {
   TIDEMARK_SECOND_PUBLISHED_PORT: secondPort,
   TIDEMARK_PUBLISHED_PORT: port,
   COMPOSE_PROJECT_NAME: project,
+  // Seconds. docker-compose 1 gives a busy engine only 60 to make six containers.
+  COMPOSE_HTTP_TIMEOUT: '300',
 };
 
 let composeCommand: readonly string[] = [];
