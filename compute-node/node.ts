@@ -274,17 +274,18 @@ export class ComputeNode {
       connect,
       access: (name) => this.members(name),
     });
-    const parts = { ...environment, directory, volumes: this.#volumes, links: this.#links, crc32: nodeCrc32 };
-    this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
-    const context: TimelineContext = {
+    const holders = httpHolderAccess(this.#credentials);
+    const parts = {
       ...environment,
-      backups: this.backup?.volumes,
       directory,
-      volumes: this.#volumes,
-      holders: httpHolderAccess(this.#credentials),
+      holders,
       clients,
+      volumes: this.#volumes,
       links: this.#links,
+      crc32: nodeCrc32,
     };
+    this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
+    const context: TimelineContext = { ...parts, backups: this.backup?.volumes };
     this.timelines = new TimelinesOnNode(context);
     this.filler = new VolumeFillerOnNode({
       ...environment,

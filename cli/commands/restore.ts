@@ -111,15 +111,9 @@ async function toVolume(
   const admin = new AdminClient(targetOf(flags, context));
   const client = new BackupClient(admin);
   // Before long work, it shows that there is a cluster, and that it takes the token.
-  const volumes = await admin.volumes();
+  await admin.volumes();
   const own = await client.status().catch(() => null);
-  if (own?.url === url) {
-    const isCurrent =
-      !volumes.some(({ name }) => name === wish.name) || (await client.flush(wish.name).catch(() => false));
-    const restored = await client.restore(wish, volume, onProgress);
-    const behind = isCurrent ? [] : [`the backup of ${wish.name} is behind: see \`tidemark backup status\``];
-    return { ...restored, notes: [...restored.notes, ...behind] };
-  }
+  if (own?.url === url) return client.restore(wish, volume, onProgress);
   const masters = await mastersOf(flags, context);
   return interruptible((signal) =>
     withRebuilt({ ...restore, masters, signal }, async (rebuilt, source) => {

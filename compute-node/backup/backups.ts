@@ -6,10 +6,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
+import { VolumeHeld } from '../cluster/io/holder.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenVolumes, VolumeWatcher } from '../volumes/open.ts';
 import type { BackupHooks } from '../volumes/timelines/context.ts';
+import type { HolderAccess } from '../volumes/timelines/holder-access.ts';
 import { readManifest } from '../volumes/timelines/volume-registers.ts';
 import { type BackupLabel, isVerificationDue, type Verification } from './archive/label.ts';
 import { type BackupSummary, summaryOf } from './archive/summary.ts';
@@ -23,6 +25,7 @@ import { readFacts } from './upload/volume-facts.ts';
 
 export interface BackupsOptions extends BackupContext {
   readonly volumes: OpenVolumes;
+  readonly holders: HolderAccess;
   readonly isIncluded: (name: string) => boolean;
 }
 
@@ -105,8 +108,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   async beforeDrop(name: string): Promise<void> {
-    // A holder elsewhere uploads what it has when it hears of the drop.
-    if (await this.catchUp(name).catch((error: unknown) => isTidemarkError(error, 'VOLUME_HELD'))) return;
+    if (await this.catchUpAnywhere(name)) return;
     this.#options.logger.log('warn', 'a volume is dropped whose backup lacks its last commits', { name });
   }
 
@@ -134,6 +136,21 @@ export class Backups implements VolumeWatcher, BackupHooks {
       return (await this.#open(name)).catchUp(limits.patienceMs);
     };
     return this.#within(limits.patienceMs, work(), false);
+  }
+
+  /** The same at whichever compute node holds it. One that is not there lacks nothing. */
+  catchUpAnywhere(name: string): Promise<boolean> {
+    const { holders, limits } = this.#options;
+    const work = this.catchUp(name)
+      .catch((error: unknown) => {
+        if (error instanceof VolumeHeld) return holders.flushBackup(error.holder, name);
+        throw error;
+      })
+      .catch((error: unknown) => {
+        if (!isTidemarkError(error)) throw error;
+        return error.code === 'VOLUME_NOT_FOUND';
+      });
+    return this.#within(limits.patienceMs, work, false);
   }
 
   /** Rejects VOLUME_HELD, NO_BACKUP, and with why it could not be tried. */

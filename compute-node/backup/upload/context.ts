@@ -4,6 +4,7 @@ import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { Archive } from '../archive/archive.ts';
 import type { ArchivePlace } from '../archive/volume-archive.ts';
@@ -21,6 +22,7 @@ export interface BackupContext {
   /** Restores the newest state, and checks it. Rejects when that could not be tried. */
   readonly tryRestore: (place: ArchivePlace) => Promise<TrialOutcome>;
   readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
   readonly links: StorageLinks;
   readonly clock: Clock;
   readonly timers: Timers;

@@ -59,11 +59,11 @@ export class PageCopies {
   #progress: CopyProgress | null = null;
 
   constructor(context: BackupContext, log: AdministeredLog, archive: VolumeArchive) {
-    const { links, clock, timers } = context;
+    const { clients, links, clock, timers } = context;
     this.#context = context;
     this.#log = log;
     this.#archive = archive;
-    this.#ask = { clients: links.clients, clusterId: links.clusterId, clock, timers };
+    this.#ask = { clients, clusterId: links.clusterId, clock, timers };
   }
 
   get progress(): CopyProgress | null {

@@ -53,7 +53,7 @@ export async function* pullCommits(
 
 /** The PG's next records, from the first node whose log goes on at the cursor. */
 async function pull(
-  { links, crc32 }: BackupContext,
+  { clients, links, crc32 }: BackupContext,
   { volume, vdl }: AdministeredLog,
   cursor: Cursor,
   throughLsn: Lsn,
@@ -68,9 +68,7 @@ async function pull(
   for (const node of nodes) {
     let records: readonly RedoRecord[];
     try {
-      const reply = await links.clients
-        .get(node)
-        ?.call('pullRecords', request, { timeoutMs: CALL_TIMEOUT_MS });
+      const reply = await clients.get(node)?.call('pullRecords', request, { timeoutMs: CALL_TIMEOUT_MS });
       if (reply === undefined || reply.refusal !== null) continue;
       records = reply.boxcars.flatMap((bytes) => decodeBoxcar(bytes, crc32).records);
     } catch (error) {

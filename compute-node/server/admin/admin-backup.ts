@@ -8,6 +8,7 @@ import type { RestoreWish } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
 import { type BackupStatus, statusOfHeld, type VolumeBackupStatus } from '../../backup/status.ts';
+import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
@@ -72,7 +73,7 @@ export async function restoreBackup(
   body: JsonObject,
   response: ServerResponse,
 ): Promise<void> {
-  const { destination } = backupOf(node);
+  const { destination, volumes } = backupOf(node);
   const name = textField(body, 'name');
   const wish: RestoreWish = {
     name: textField(body, 'volume'),
@@ -80,6 +81,9 @@ export async function restoreBackup(
     id: body.id == null ? null : textField(body, 'id'),
   };
   const isThere = await refuseUnlessEmpty(node, name);
+  checkVolumeName(wish.name);
+  const isCurrent = await volumes.catchUpAnywhere(wish.name);
+  const behind = isCurrent ? [] : [`the backup of ${wish.name} is behind: see \`tidemark backup status\``];
   const signal = closingOf(response);
   await tellProgress(node.underWay.begin('restore', name), response, async (tell) => {
     const onProgress = (progress: RestoreProgress): void => tell(progress, progress.done, progress.total);
@@ -93,7 +97,7 @@ export async function restoreBackup(
         return rebuilt;
       },
     );
-    return { restored };
+    return { restored: { ...restored, notes: [...restored.notes, ...behind] } };
   });
 }
 

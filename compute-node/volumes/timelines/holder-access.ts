@@ -2,7 +2,7 @@
  * A volume that another compute node holds: moments in the open run, of which only that one knows how far it
  * is durable, and what only the holder can do. Compute nodes reach each other through their administration
  * interface (`GET /-/volumes/NAME/moment?at=WHEN&ago-from=…`, `POST /-/volumes/NAME/backtrack`, `POST
- * /-/volumes/NAME/settings`).
+ * /-/volumes/NAME/settings`, `POST /-/volumes/NAME/backup`).
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
@@ -32,6 +32,8 @@ export interface HolderAccess {
   backtrack(holder: VolumeHolder, name: string, to: Moment): Promise<Backtracked>;
   /** The volume's settings have changed. */
   followSettings(holder: VolumeHolder, name: string): Promise<void>;
+  /** False: its backup still lacks something that is durable. */
+  flushBackup(holder: VolumeHolder, name: string): Promise<boolean>;
 }
 
 export function httpHolderAccess(credentials: Credentials): HolderAccess {
@@ -47,6 +49,15 @@ export function httpHolderAccess(credentials: Credentials): HolderAccess {
       const path = `${pathOf(name)}/backtrack`;
       const question = { path, body: { to: formatMoment(to) }, credentials, timeoutMs: BACKTRACK_TIMEOUT_MS };
       return (await askComputeNode(holder, question)) as Backtracked;
+    },
+    async flushBackup(holder, name) {
+      const question = {
+        path: `${pathOf(name)}/backup`,
+        body: {},
+        credentials,
+        timeoutMs: RESOLVE_TIMEOUT_MS,
+      };
+      return ((await askComputeNode(holder, question)) as { readonly isCurrent: boolean }).isCurrent;
     },
     async followSettings(holder, name) {
       const path = `${pathOf(name)}/settings`;

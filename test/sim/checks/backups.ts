@@ -18,6 +18,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import { MemoryPages } from '../../support/memory-object-store.ts';
 import type { SimCluster } from '../cluster/cluster.ts';
+import { forgetfulClients } from '../cluster/forgetful-clients.ts';
 import { SimObjectStore, type Spell } from '../world/object-store.ts';
 import type { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
@@ -28,6 +29,7 @@ export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes
   readonly spells: readonly Spell[];
   /** Objects are damaged, or lost, where they lie. */
   readonly rots: boolean;
+  readonly isStorageForgetful: boolean;
 }
 
 const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
@@ -75,7 +77,10 @@ export class BackupChecks {
     this.#still = new Archive(this.#store.content, plainCodec());
   }
 
-  contextOf(process: SimProcess): Pick<BackupContext, 'archive' | 'limits' | 'tryRestore' | 'clock'> {
+  contextOf(
+    process: SimProcess,
+    clients: BackupContext['clients'],
+  ): Pick<BackupContext, 'clients' | 'archive' | 'limits' | 'tryRestore' | 'clock'> {
     const now = () => {
       const reading = process.now();
       this.#latestMicros = Math.max(this.#latestMicros, reading.wallMicros);
@@ -83,6 +88,7 @@ export class BackupChecks {
     };
     return {
       archive: new Archive(this.#store.reachedBy(process), this.#still.codec),
+      clients: this.#shape.isStorageForgetful ? forgetfulClients(clients, this.#cluster) : clients,
       limits: { ...LIMITS, ...this.#shape },
       tryRestore: (place) => this.#tryRestore(place),
       clock: { now, uptimeMs: () => process.uptimeMs() },
@@ -119,7 +125,8 @@ export class BackupChecks {
       while (!(await this.#restores(place, this.#cluster.oracle.vdlOf(volume))))
         await this.#pause(LOOK_EVERY_MS);
       const { spans } = (await this.#still.at(place).survey()).catalogue;
-      if (this.#isUntroubled && spans.length > 1)
+      // An operator may have shortened the window.
+      if (this.#isUntroubled && this.#cluster.chosen.retentionOf(volume)?.floor === 0 && spans.length > 1)
         this.#world.violate('backup', `${name} has a gap, and nothing went wrong: ${JSON.stringify(spans)}`);
     }
   }
@@ -129,7 +136,15 @@ export class BackupChecks {
     const { spells, rots, keepMs, backlogBytes } = this.#shape;
     const { windowMs, keptRuns, timelines } = this.#cluster.scenario;
     const isRoomy = Math.min(keepMs, windowMs) >= 60_000 && backlogBytes > 100_000 && keptRuns > 2;
-    return this.#cluster.isQuiet && timelines.kills === 0 && spells.length === 0 && !rots && isRoomy;
+    return (
+      this.#cluster.isQuiet &&
+      timelines.kills === 0 &&
+      timelines.operators < 2 &&
+      !this.#shape.isStorageForgetful &&
+      spells.length === 0 &&
+      !rots &&
+      isRoomy
+    );
   }
 
   #until(everyMs: number, act: () => Promise<unknown>): void {

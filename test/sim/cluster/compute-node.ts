@@ -417,10 +417,12 @@ export class SimComputeNode implements PeerDoor {
           timers: self,
           logger,
         });
-        const store = this.#options.backups?.contextOf(self);
+        const store = this.#options.backups?.contextOf(self, clients);
         const parts = { ...environment, directory, volumes, links, random: this.#chance, crc32: nodeCrc32 };
         this.backups =
-          store === undefined ? null : new Backups({ ...parts, ...store, isIncluded: () => true });
+          store === undefined
+            ? null
+            : new Backups({ ...parts, ...store, holders: this.#otherNodes(), isIncluded: () => true });
         const context: TimelineContext = {
           backups: this.backups ?? undefined,
           directory,
@@ -489,6 +491,13 @@ export class SimComputeNode implements PeerDoor {
       resolve: (holder, name, moment, agoFrom) =>
         ask(holder, (timelines) => timelines.resolveHeld(name, moment, agoFrom)),
       backtrack: (holder, name, to) => ask(holder, (timelines) => timelines.backtrack(name, to)),
+      flushBackup: (holder, name) =>
+        ask(
+          holder,
+          async () =>
+            (await this.#options.computeOf(holder.url.slice(URL_PREFIX.length)).backups?.catchUp(name)) ===
+            true,
+        ),
       followSettings: (holder, name) => ask(holder, (timelines) => timelines.followSettings(name)),
     };
   }

@@ -164,8 +164,7 @@ export class TimelineOperators {
     const answer = await this.#ask(compute, `drop ${workload.name}`, (timelines) =>
       timelines.drop(workload.name, { force }),
     );
-    if (answer.kind === 'ok' && !force && lsn > 0)
-      void this.#cluster.backups?.onDropped(workload.name, volume, lsn);
+    if (answer.kind === 'ok' && lsn > 0) void this.#cluster.backups?.onDropped(workload.name, volume, lsn);
   }
 
   async backtrack(compute: SimComputeNode, which: Workload | null = null): Promise<void> {

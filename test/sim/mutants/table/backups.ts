@@ -14,7 +14,14 @@ function bias(backups: Partial<BackupShape>, scenario: SeedBias['scenario'] = {}
     scenario: {
       ...{ volumes: 1, windowMs: 60_000, keptRuns: 16, timelines: NO_OPERATORS },
       workload: { clients: 4, pauseMs: 60, writes: 0.8 },
-      backups: { keepMs: 600_000, backlogBytes: 1_000_000, spells: [], rots: false, ...backups },
+      backups: {
+        keepMs: 600_000,
+        backlogBytes: 1_000_000,
+        spells: [],
+        rots: false,
+        isStorageForgetful: false,
+        ...backups,
+      },
       ...scenario,
     },
   };
@@ -87,12 +94,11 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-differs-from-what-is-gone',
     'Differences are trusted only while the earlier state is kept.',
     bias(
-      { spells: ['away'] },
+      { spells: ['away'], isStorageForgetful: true },
       {
-        timelines: { ...OPERATORS, maxVolumes: 1, pauseMs: 100, backMs: 300 },
         windowMs: 400,
-        keptRuns: 1,
-        patientManifestBytes: 0,
+        timelines: { ...OPERATORS, operators: 1, maxVolumes: 1, backMs: 3_000 },
+        workload: { clients: 3, pauseMs: 600, writes: 0.8 },
       },
     ),
     [`${UPLOAD}/page-copies.ts`, 'await this.#requireKept(earlier);', ''],
@@ -100,7 +106,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   mutant(
     'backup-hides-a-gap',
     'Moments between two copies of pages are not restorable.',
-    bias({ spells: ['away'] }, { timelines: OPERATORS, keptRuns: 1, patientManifestBytes: 0 }),
+    bias({ spells: ['away'], isStorageForgetful: true }, { timelines: { ...OPERATORS, maxVolumes: 1 } }),
     [`${UPLOAD}/mend.ts`, "differing('jump'", "differing('rewind'"],
   ),
   mutant(
@@ -134,7 +140,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   mutant(
     'dropped-before-uploaded',
     'A drop first uploads up to VDL, and so does a term that ends: here neither.',
-    bias({}, { timelines: OPERATORS }),
+    bias({}, { volumes: 2, timelines: { ...OPERATORS, operators: 1 } }),
     ['compute-node/volumes/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
     [`${UPLOAD}/volume-backup.ts`, 'this.#tending.stop();', 'this.#tending.stop(); this.#shipping.stop();'],
   ),
