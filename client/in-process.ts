@@ -28,6 +28,7 @@ import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
 import { type ClientNode, type ClientSettings, InProcessClient } from './client.ts';
+import { uploadBeforeExit } from './last-uploads.ts';
 import type { Client, VolumeOptions } from './types.ts';
 import { storageTlsVariables } from './local-cluster/tls-variables.ts';
 import { Tls } from '../src/adapters/tls/tls.ts';
@@ -201,6 +202,7 @@ async function joinCluster(
     listener.close();
     throw error;
   }
+  const lastUploads = node.backup === null ? null : uploadBeforeExit(node.backup.volumes);
   const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
   return {
     sessions,
@@ -208,6 +210,7 @@ async function joinCluster(
     createVolume: async (name, options) => void (await node.createVolume(name, options)),
     close: async () => {
       await sessions.closeAll();
+      await lastUploads?.();
       await node.leave();
       await node.close();
       listener.close();

@@ -45,12 +45,13 @@ export class BackupClient {
   async restore(
     { name: volume, moment, id }: RestoreWish,
     name: string,
+    check: boolean,
     onProgress: (progress: RestoreProgress) => void,
   ): Promise<RebuiltState> {
     const at = moment === null ? null : formatMoment(moment);
     let cause: unknown;
     try {
-      for await (const line of this.#admin.lines('/-/restores', { volume, at, id, name })) {
+      for await (const line of this.#admin.lines('/-/restores', { volume, at, id, name, check })) {
         if (line.done === true) return line.restored as RebuiltState;
         onProgress(line as unknown as RestoreProgress);
       }

@@ -86,7 +86,9 @@ export function addBackupCommand(program: Command, context: CliContext): void {
       }
       if (flags.json === true) stdout.write(json({ verified }));
       else if (url === undefined && verified.some(({ problem }) => problem !== null))
-        stdout.write('The cluster uploads anew what it still has. Verify again to see that it helped.\n');
+        stdout.write(
+          'The cluster uploads anew what it still has. If it fails again, the fault is not in the store.\n',
+        );
     });
 }
 

@@ -4,6 +4,7 @@
  * a compute node opens no address that a request names.
  */
 import { once } from 'node:events';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { type RestoreWish, stateText } from '../../compute-node/backup/restore/choose.ts';
@@ -40,6 +41,7 @@ interface RestoreFlags extends BackupFlags {
 interface Restore {
   readonly url: string;
   readonly wish: RestoreWish;
+  readonly isChecked: boolean;
   readonly onProgress: (progress: RestoreProgress) => void;
 }
 
@@ -53,14 +55,14 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
     .argument('[NEW]', 'a volume that is not there yet, or is empty')
     .option('--file <FILE>', 'write a SQLite file instead; needs no cluster')
     .option('--force', 'overwrite the file')
-    .option('--no-check', "write the file without SQLite's integrity check")
+    .option('--no-check', "leave out SQLite's integrity check")
     .option('--id <ID>', 'which backup, where several volumes had the name')
     .action(async (address: string, source: string, volume: string | undefined, flags: RestoreFlags) => {
       const { file } = flags;
       const into = volume ?? file;
-      if (into === undefined || (volume !== undefined && (file !== undefined || !flags.check))) {
+      if (into === undefined || (volume !== undefined && file !== undefined)) {
         throw new TidemarkError('BAD_REQUEST', 'a restore makes either a volume or a file', {
-          nextStep: 'Name the new volume, or give --file FILE; --no-check goes with --file alone.',
+          nextStep: 'Name the new volume, or give --file FILE.',
         });
       }
       const { url } = parseLocation(address);
@@ -68,7 +70,12 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
       checkVolume(wish.name);
       const startedMs = performance.now();
       const { id, state, sizeBytes, notes } = await withProgress(context, source, (onProgress) =>
-        (volume === undefined ? toFile : toVolume)({ url, wish, onProgress }, into, flags, context),
+        (volume === undefined ? toFile : toVolume)(
+          { url, wish, onProgress, isChecked: flags.check },
+          into,
+          flags,
+          context,
+        ),
       );
       const elapsedMs = Math.round(performance.now() - startedMs);
       if (flags.json === true) {
@@ -93,11 +100,11 @@ async function toFile(
   context: CliContext,
 ): Promise<RebuiltState> {
   const path = resolve(file);
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
+    throw new TidemarkError('BAD_REQUEST', `${path} is a directory`, { nextStep: 'Name a file in it.' });
   if (flags.force !== true) await refuseExisting(path);
   const masters = await mastersOf(flags, context);
-  return interruptible((signal) =>
-    rebuildFile({ ...restore, masters, signal, isChecked: flags.check }, path),
-  );
+  return interruptible((signal) => rebuildFile({ ...restore, masters, signal }, path));
 }
 
 async function toVolume(
@@ -113,7 +120,7 @@ async function toVolume(
   // Before long work, it shows that there is a cluster, and that it takes the token.
   await admin.volumes();
   const own = await client.status().catch(() => null);
-  if (own?.url === url) return client.restore(wish, volume, onProgress);
+  if (own?.url === url) return client.restore(wish, volume, restore.isChecked, onProgress);
   const masters = await mastersOf(flags, context);
   return interruptible((signal) =>
     withRebuilt({ ...restore, masters, signal }, async (rebuilt, source) => {

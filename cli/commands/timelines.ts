@@ -40,7 +40,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
   addTargetOptions(
     program
       .command('drop')
-      .description('Drop a volume. Its clones keep what they need of it; nothing brings it back.'),
+      .description('Drop a volume. Its clones keep what they need of it; only a backup brings it back.'),
   )
     .argument('<VOLUME>')
     .option('--yes', 'do not ask')
@@ -52,7 +52,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         const target = targetOf(flags, context);
         if (
           flags.yes !== true &&
-          !(await isConfirmed(context, `Drop volume ${name}? Nothing brings it back.`))
+          !(await isConfirmed(context, `Drop volume ${name}? Only a backup brings it back.`))
         ) {
           context.stdout.write('Nothing was dropped.\n');
           return;

@@ -46,7 +46,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   readonly #unfinished = new Set<VolumeBackup>();
   readonly #seen = new Map<string, Seen>();
   readonly #sweeping: Chore;
-  #droppedAtMs = Number.NEGATIVE_INFINITY;
+  #surveyedAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   constructor(options: BackupsOptions) {
@@ -119,7 +119,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     };
     const marking = mark().catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
-      this.#droppedAtMs = Number.NEGATIVE_INFINITY;
+      this.#surveyedAtMs = Number.NEGATIVE_INFINITY;
     });
     return this.#within(this.#options.limits.retryMs, marking, undefined);
   }
@@ -131,7 +131,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       if (!isIncluded(name)) return true;
       if (!this.#held.has(name)) {
         const named = await volumes.lookup(name);
-        if (await this.#hasAll(named, this.#seen.get(named.volume)?.label ?? null)) return true;
+        if (await this.#hasAll(named, await this.#see(named))) return true;
       }
       return (await this.#open(name)).catchUp(limits.patienceMs);
     };
@@ -180,52 +180,62 @@ export class Backups implements VolumeWatcher, BackupHooks {
   }
 
   async #sweep(): Promise<void> {
-    const { directory, limits, clock, isIncluded } = this.#options;
+    const { archive, directory, limits, clock, isIncluded } = this.#options;
+    const nowMs = clock.now().monotonicMs;
+    const isSurveyDue = nowMs - this.#surveyedAtMs >= limits.surveyMs;
+    // One request shows a store that was emptied, exchanged, or is away.
+    const stored = new Set(await archive.names().catch(() => []));
     const all = (await directory.list()).filter(({ name }) => isIncluded(name));
     const living = new Set<string>(all.map(({ volume }) => volume));
     for (const volume of this.#seen.keys()) if (!living.has(volume)) this.#seen.delete(volume);
     for (const named of all) {
       if (this.#isStopped) return;
-      await this.#lookAfter(named).catch((error: unknown) => {
+      await this.#lookAfter(named, !isSurveyDue && stored.has(named.name)).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
         if (error.code === 'VOLUME_HELD') return;
         this.#seen.set(named.volume, { ...(this.#seen.get(named.volume) ?? UNSEEN), error });
       });
     }
-    const nowMs = clock.now().monotonicMs;
-    if (nowMs - this.#droppedAtMs >= limits.surveyMs) {
+    if (isSurveyDue) {
       await tendDropped(this.#options, null);
-      this.#droppedAtMs = nowMs;
+      this.#surveyedAtMs = nowMs;
     }
     this.#sweeping.within(limits.sweepMs);
   }
 
-  async #lookAfter(named: NamedVolume): Promise<void> {
-    const { volumes, archive } = this.#options;
+  /** `isRemembered`: what was last seen of its backup still counts. */
+  async #lookAfter(named: NamedVolume, isRemembered: boolean): Promise<void> {
+    const { volumes } = this.#options;
     const { name, volume } = named;
-    if (this.#held.has(name) || (await this.#isSettled(named, this.#seen.get(volume) ?? UNSEEN))) return;
+    if (this.#held.has(name)) return;
+    if (isRemembered && (await this.#isSettled(named, this.#seen.get(volume) ?? UNSEEN))) return;
     if ((await volumes.holderElsewhere(named)) !== null) {
       this.#seen.delete(volume);
       return;
     }
-    const newest = (await archive.named(name)).find(({ place }) => place.volume === volume);
-    if (await this.#isSettled(named, seenIn((await newest?.survey()) ?? null))) return;
+    if (await this.#isSettled(named, await this.#see(named))) return;
     if (this.#isStopped || volumes.peek(name) !== null) return;
     await volumes.visit(name, async () => this.#held.get(name)?.settle());
+  }
+
+  async #see({ name, volume }: NamedVolume): Promise<Seen> {
+    const newest = (await this.#options.archive.named(name)).find(({ place }) => place.volume === volume);
+    return seenIn((await newest?.survey()) ?? null);
   }
 
   /** Notes what was seen. */
   async #isSettled(named: NamedVolume, seen: Seen): Promise<boolean> {
     const { clock, limits } = this.#options;
-    const { label, summary } = seen;
-    const isComplete = summary?.restorable.length !== 0 && (await this.#hasAll(named, label));
+    const { label } = seen;
+    const isComplete = await this.#hasAll(named, seen);
     this.#seen.set(named.volume, { ...seen, isComplete, error: null });
     return isComplete && label !== null && !isVerificationDue(label, clock.now().wallMicros, limits.verifyMs);
   }
 
   /** Nobody has opened the volume since that label was written, or changed what it says. */
-  async #hasAll(named: NamedVolume, label: BackupLabel | null): Promise<boolean> {
-    if (label === null || !label.isFinished) return false;
+  async #hasAll(named: NamedVolume, { label, summary }: Seen): Promise<boolean> {
+    if (label === null || !label.isFinished || label.droppedAtMicros !== null) return false;
+    if (summary?.restorable.at(-1)?.to.lsn !== label.checkedLsn) return false;
     const { directory } = this.#options;
     const [{ epoch }, facts] = await Promise.all([
       readManifest(directory.registers, named),

@@ -9,6 +9,7 @@ import type { DataKeys } from './archive/data-keys.ts';
 import type { ArchivePlace } from './archive/volume-archive.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
+import { unlessStorageEncrypts } from './in-the-clear.ts';
 import type { RestoreWish } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
 import type { BackupStatus } from './status.ts';
@@ -59,7 +60,7 @@ export class BackupDestination {
     const { volumes: patterns = ['*'] } = this.#config;
     return new Backups({
       ...node,
-      archive: this.archive,
+      archive: this.#keys.masters === null ? unlessStorageEncrypts(this.archive, node.clients) : this.archive,
       limits: this.#limits,
       tryRestore: (place) => this.#tryRestore(place),
       isIncluded: (name) => patterns.some((pattern) => matchesVolume(pattern, name)),

@@ -1,7 +1,7 @@
 /** Backups as an operator meets them: real processes, the `tidemark` command, a directory and a real S3 server. */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { copyFile, cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -51,6 +51,14 @@ async function sql(where: string, ...statements: string[]): Promise<unknown[]> {
   for (const statement of statements) values = (await db.execute(statement)).rows.map((row) => row[0]);
   db.close();
   return values;
+}
+
+/** One that makes a table and ends without closing anything. Resolves with its stderr. */
+async function runProgram(config: object): Promise<string> {
+  const text = `const { open } = await import(${JSON.stringify(join(MAIN, '../../client/open.js'))});
+    await (await open(${JSON.stringify(config)})).execute('CREATE TABLE t AS SELECT 7 AS a');`;
+  await writeFile(join(folder, 'program.mjs'), text);
+  return (await promisify(execFile)(process.execPath, ['program.mjs'], { cwd: folder })).stderr;
 }
 
 async function ask<T>(path: string, method = 'GET'): Promise<T> {
@@ -118,6 +126,9 @@ it(
     await tidemark('restore', 'store', 'main@early', 'as-early');
     expect(await sql('as-early', 'SELECT a FROM t')).toEqual([1]);
     await expect(tidemark('restore', 'store', 'main', 'as-early')).rejects.toThrow(/NOT_EMPTY/);
+    await expect(tidemark('restore', 'store', 'main@-3d', 'old')).rejects.toThrow(
+      /does not reach.*NO_BACKUP/,
+    );
     expect(await ask('volumes/main/timeline')).toMatchObject({
       backups: [{ fromMicros: expect.any(Number) }],
     });
@@ -144,6 +155,11 @@ it(
       'tidemark_backup_failing_volumes 1',
     );
     expect(await tidemark('backup', 'verify')).toBe('main: restored and checked\n');
+
+    const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
+    await runProgram({ nodes, volume: 'own', create: true, backup: { url: store, volumes: ['own'] } });
+    await tidemark('restore', store, 'own', '--file', 'own.db');
+    expect(await sql('own.db', 'SELECT a FROM t')).toEqual([7]);
 
     // The same volume id, the same LSNs, and other commits.
     await real.killAll();
@@ -187,13 +203,21 @@ it(
         TMPDIR: join(folder, 'scratch'),
       },
     });
-    await sql('main', 'CREATE TABLE t(a)', `INSERT INTO t VALUES ('${SECRET}')`);
+    await sql('main', 'CREATE TABLE t(a CHECK (a <> 2))', `INSERT INTO t VALUES ('${SECRET}')`);
     await caughtUp('main');
+    // Its data key goes, too.
+    await rename(store, `${store}-gone`);
+    await caughtUp('main');
+    const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
+    const said = await runProgram({ nodes, volume: 'own', create: true, backup: { url: 'clear' } });
+    expect(said).toMatch(/backup of 'own' lacks its last commits: storage nodes encrypt/);
+    expect(await readdir(folder)).not.toContain('clear');
     await tidemark('keys', 'rotate', 'key');
     await expect
       .poll(() => tidemark('keys', 'retire', 'key'), { ...WITHIN, interval: 2_000 })
       .toContain('alone');
-    await sql('main', 'INSERT INTO t VALUES (2)');
+    const statements = ['PRAGMA ignore_check_constraints = ON', 'INSERT INTO t VALUES (2)'];
+    await fetch(real.url(), { method: 'POST', body: JSON.stringify({ statements }) });
     await caughtUp('main');
     await expect
       .poll(async () => (await statusOf('main'))?.backup?.verified, WITHIN)

@@ -227,6 +227,7 @@ function drawBackups(chance: Chance): Scenario['backups'] {
   return {
     keepMs: chance.pick([2_000, 600_000]),
     backlogBytes: chance.pick([0, 1_000_000]),
+    pieceBytes: chance.pick([100, 2_000, 2_000]),
     spells: chance.some(SPELLS, chance.pick([0, 1, 2, 5])),
     isStorageForgetful: chance.chance(0.3),
     rots: chance.chance(0.2),

@@ -30,6 +30,10 @@ export interface BackupLabel extends VolumeFacts {
   readonly damaged: readonly string[];
 }
 
+/** By then what was found is mended, and a further trial can say so. */
+const AFTER_FAILURE_MS = 6 * 3_600_000;
+
 export function isVerificationDue(label: BackupLabel, nowMicros: number, verifyMs: number): boolean {
-  return verifyMs > 0 && nowMicros >= (label.verified?.atMicros ?? label.begunAtMicros) + verifyMs * 1_000;
+  const pauseMs = label.verified?.problem == null ? verifyMs : Math.min(verifyMs, AFTER_FAILURE_MS);
+  return verifyMs > 0 && nowMicros >= (label.verified?.atMicros ?? label.begunAtMicros) + pauseMs * 1_000;
 }

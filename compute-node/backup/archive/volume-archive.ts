@@ -41,6 +41,12 @@ const LABEL_NAME = /^\d{16}_\d{16}_[0-9a-f]+$/;
 /** Whoever has just listed the one before the newest can still read it. */
 const KEPT_LABELS = 2;
 
+/** There were later commits than the newest that can be restored: something is missing. */
+export function isCutOff({ catalogue, label }: ArchiveSurvey): boolean {
+  const newestLsn = catalogue.newest?.lsn ?? -1;
+  return (label?.checkedLsn ?? -1) > newestLsn || catalogue.pieces.some(({ to }) => to.lsn > newestLsn);
+}
+
 export class VolumeArchive {
   readonly place: ArchivePlace;
   /** Tells backups of one name apart. */
@@ -48,6 +54,9 @@ export class VolumeArchive {
   readonly #store: ObjectStore;
   readonly #codec: ObjectCodec;
   readonly #root: string;
+  #ownLabel: string | null = null;
+  /** Of an upload that may be there, and was not read back. */
+  #doubtfulKey: string | null = null;
 
   constructor(store: ObjectStore, codec: ObjectCodec, place: ArchivePlace) {
     this.#store = store;
@@ -58,7 +67,9 @@ export class VolumeArchive {
   }
 
   async survey(): Promise<ArchiveSurvey> {
-    const [pieces, label] = await Promise.all([this.pieces(), this.#label()]);
+    // In this order, the label tells of no piece that came after the listing.
+    const label = await this.#label();
+    const pieces = await this.pieces();
     const catalogue = new Catalogue(pieces.filter(({ name }) => !label?.damaged.includes(name)));
     return { archive: this, catalogue, label };
   }
@@ -89,6 +100,8 @@ export class VolumeArchive {
     };
     try {
       for await (const name of readAhead(parts, upload)) names.push(name);
+      // The store may have been emptied meanwhile.
+      if (names[0] !== undefined) await this.#get(folder, names[0]);
     } catch (error) {
       await this.#clear(folder).catch(() => undefined);
       throw error;
@@ -121,8 +134,16 @@ export class VolumeArchive {
 
   async putLabel(label: BackupLabel): Promise<void> {
     const stem = `${sortable(label.epoch)}_${sortable(label.sequence)}`;
-    await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));
-    await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS));
+    this.#ownLabel = await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));
+    // A store that deletes nothing must still get its backup.
+    await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS)).catch(() => undefined);
+  }
+
+  /** The label that was last put from here is gone: one request tells that a store was emptied or exchanged. */
+  async hasLostLabel(): Promise<boolean> {
+    return (
+      this.#ownLabel !== null && (await this.#store.get(`${this.#root}/labels/${this.#ownLabel}`)) === null
+    );
   }
 
   deletePieces(pieces: readonly Piece[]): Promise<void> {
@@ -172,10 +193,14 @@ export class VolumeArchive {
   /** Resolves with its name. */
   async #put(folder: string, stem: string, content: Uint8Array): Promise<string> {
     const place = `${this.#root}/${folder}/${stem}`;
+    // A store that takes objects and gives none back is not to get a further one with each attempt.
+    if (this.#doubtfulKey !== null) await this.#store.get(this.#doubtfulKey);
+    this.#doubtfulKey = null;
     const stored = await this.#codec.encode(content, place);
     const hash = await this.#codec.hash(stored);
     const key = `${place}_${hash}`;
     await putChecked(this.#store, key, stored).catch(async (error: unknown) => {
+      this.#doubtfulKey = key;
       if (isTidemarkError(error, 'CORRUPT')) await this.#store.delete(key);
       throw error;
     });

@@ -4,7 +4,7 @@ import type { State } from '../../../src/backup/piece.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { formatMoment, formatTime, type Moment } from '../../../src/timeline/moment.ts';
 import type { Archive } from '../archive/archive.ts';
-import type { ArchiveSurvey } from '../archive/volume-archive.ts';
+import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 
 export interface RestoreWish {
   readonly name: string;
@@ -100,11 +100,6 @@ function stateIn(
     : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatMoment(moment)}`, {
         nextStep: `The nearest moments are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
       });
-}
-
-/** The store has later commits than the newest that can be restored: something in between is missing. */
-export function isCutOff({ catalogue }: ArchiveSurvey): boolean {
-  return catalogue.pieces.some(({ to }) => to.lsn > (catalogue.newest?.lsn ?? -1));
 }
 
 function boundOf({ label }: ArchiveSurvey, moment: FixedMoment): Bound | null {

@@ -7,7 +7,8 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { checkDatabase } from '../../engine/worker/check-database.ts';
 import { giveWay } from '../../engine/worker/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';
-import { chooseState, isCutOff, stateText } from './choose.ts';
+import { isCutOff } from '../archive/volume-archive.ts';
+import { chooseState, stateText } from './choose.ts';
 import type { FromRebuild, RebuildSetup, RebuiltState } from './messages.ts';
 import { PageFile } from './page-file.ts';
 import { replay } from './replay.ts';
@@ -30,7 +31,7 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
     tell({ kind: 'damaged', piece, why });
   };
   if (wish.moment === null && isCutOff(survey))
-    onDamaged(null, 'the backup has later commits that cannot be restored: a piece before them is missing');
+    onDamaged(null, 'there were later commits that cannot be restored: the backup lacks a piece');
   const folder = dirname(path);
   // Storage nodes may need the disk that temporary files are on.
   if (scratchKey !== null)
@@ -68,7 +69,8 @@ async function check({ wish, path, scratchKey }: RebuildSetup, sizeBytes: number
   });
   if (result.kind === 'fits') return;
   throw new TidemarkError('CORRUPT', `the database from the backup of '${wish.name}' ${result.why}`, {
-    nextStep: 'Name an earlier moment, or have it as it is with --file FILE --no-check.',
+    nextStep:
+      'The volume itself may have had this fault. Name an earlier moment, or take it as it is with --no-check.',
   });
 }
 

@@ -1,5 +1,5 @@
 /** Work in the background that runs once at a time, when it is asked for, and again after it has failed. */
-import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { BackupContext } from './context.ts';
 
@@ -63,8 +63,9 @@ export class Chore {
       if (this.#error !== null) logger.log('info', `${this.#what} works again`);
       this.#error = null;
       this.#failures = 0;
-    } catch (error) {
-      if (!isTidemarkError(error)) throw error;
+    } catch (cause) {
+      // Not even a bug here is worth an outage.
+      const error = isTidemarkError(cause) ? cause : new TidemarkError('INTERNAL', String(cause), { cause });
       if (error.code !== this.#error?.code && !this.#isStopped)
         logger.log('warn', `${this.#what} fails, and is tried again; commits go on`, { error });
       this.#error = error;

@@ -19,6 +19,23 @@ export function missingSnapshots({ holdings, backlog }: BackupTerm): readonly Ls
   );
 }
 
+/** Resolves with the damaged pieces that the store still has. */
+export async function relist({ holdings, context, log }: BackupTerm): Promise<readonly Piece[]> {
+  const before = holdings.catalogue.spans;
+  const damaged = await holdings.relist();
+  const { spans } = holdings.catalogue;
+  const lost = before.filter(
+    ({ from, to }) => !spans.some((span) => span.from.lsn <= from.lsn && to.lsn <= span.to.lsn),
+  );
+  if (lost.length > 0)
+    context.logger.log('error', 'the store has lost some of the backup', {
+      name: log.name,
+      had: lost,
+      has: spans,
+    });
+  return damaged;
+}
+
 export async function copySnapshots(term: BackupTerm): Promise<void> {
   for (const lsn of missingSnapshots(term))
     term.holdings.add(await term.copies.all('snapshot', { lsn, micros: 0 }));
@@ -69,16 +86,18 @@ export async function deleteExpired(
 
 export async function verify(term: BackupTerm): Promise<void> {
   const { context, holdings, log } = term;
-  const { problem, damaged } = await context.tryRestore(holdings.archive.place);
-  if (problem !== null) {
-    context.logger.log('error', 'a trial restore has failed; the backup is mended', {
-      name: log.name,
-      problem,
-    });
-    await holdings.distrust(damaged);
-    // Damaged pieces leave a hole, which is closed like any other.
-    if (damaged.length === 0) await copyBase(term);
-  }
+  const { problem, damaged } = await context.tryRestore(holdings.archive.place).catch((error: unknown) => {
+    // What is wrong with this machine will be so in a second, too: the next trial has its time.
+    if (!isTidemarkError(error) || error.code === 'UNAVAILABLE' || error.code === 'INTERRUPTED') throw error;
+    return { problem: `it could not be tried: ${error.message}`, damaged: null };
+  });
+  // Damaged pieces leave a hole, which is closed like any other. A fault that one new base has not cured is
+  // the volume's own.
+  if (damaged !== null && damaged.length > 0) await holdings.distrust(damaged);
+  else if (damaged !== null && problem !== null && problem !== holdings.label.verified?.problem)
+    await copyBase(term);
+  if (problem !== null)
+    context.logger.log('error', 'a trial restore has failed', { name: log.name, problem });
   await holdings.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
 }
 

@@ -16,7 +16,15 @@ import type { BackupContext } from './context.ts';
 import { BackupHoldings } from './holdings.ts';
 import { type BackupTerm, hasHole, mend } from './mend.ts';
 import { type CopyProgress, PageCopies } from './page-copies.ts';
-import { copyBaseIfDue, copySnapshots, deleteExpired, mergeLogs, missingSnapshots, verify } from './tend.ts';
+import {
+  copyBaseIfDue,
+  copySnapshots,
+  deleteExpired,
+  mergeLogs,
+  missingSnapshots,
+  relist,
+  verify,
+} from './tend.ts';
 import { namedOf, readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;
@@ -157,14 +165,15 @@ export class VolumeBackup {
     const isSurveyDue =
       this.#nowMs() - this.#surveyedAtMs >= limits.surveyMs ||
       this.#isVerificationWanted ||
-      this.error !== null;
+      this.error !== null ||
+      (await holdings.archive.hasLostLabel());
     // The opening has just listed it.
     const isListingDue = isSurveyDue && this.#round > 1;
     if (isListingDue) await archive.codec.prepare();
-    const damaged = isListingDue ? await holdings.relist() : [];
+    const damaged = isListingDue ? await relist(term) : [];
     const facts = await readFacts(directory, namedOf(this.log));
-    // A store that is full takes nothing before something has gone.
-    if (this.error !== null) await deleteExpired(term, facts, damaged);
+    // A store that is full takes nothing before something has gone. What fails here is told further down.
+    if (this.error !== null) await deleteExpired(term, facts, damaged).catch(() => undefined);
     await holdings.relabel(facts);
     if (hasHole(term)) this.#behindSinceMs ??= this.#nowMs();
     await mend(term);

@@ -164,6 +164,8 @@ class Check {
   /** `except`: tables that check themselves by what is not here. */
   #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): void {
     if (!this.#setup.isReadWhole) return;
+    // A volume may have rows that were written so: that is no damage to its backup.
+    if (this.#setup.isThorough) db.execute('PRAGMA ignore_check_constraints=ON');
     const tables =
       except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
     for (const table of tables) {

@@ -13,7 +13,7 @@ import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { closingOf, loadDatabase, refuseUnlessEmpty, tellProgress } from './admin-files.ts';
-import { bad, textField } from './admin-http.ts';
+import { bad, flagField, textField } from './admin-http.ts';
 
 const ASK_TIMEOUT_MS = 1_500;
 
@@ -88,7 +88,7 @@ export async function restoreBackup(
   await tellProgress(node.underWay.begin('restore', name), response, async (tell) => {
     const onProgress = (progress: RestoreProgress): void => tell(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
-      { ...destination.rebuildOf(wish, signal), onProgress },
+      { ...destination.rebuildOf(wish, signal), isChecked: flagField(body, 'check'), onProgress },
       async (rebuilt, source) => {
         const { foreignKeys, sizeBytes: total } = rebuilt;
         await loadDatabase(node, { name, isThere, foreignKeys, signal }, source, ({ doneBytes: done }) =>

@@ -194,12 +194,11 @@ export async function tellProgress(
     line({ done: true, ...outcome });
   } catch (error) {
     operation.end(error);
-    if (!response.headersSent) throw error;
-    line({ error: errorBody(error) });
-    // The client has been told; the audit log has not.
+    if (response.headersSent) line({ error: errorBody(error) });
+    // For the audit log, and for a client that has had no line yet.
     throw error;
   } finally {
-    response.end();
+    if (response.headersSent) response.end();
   }
 }
 

@@ -13,8 +13,8 @@ const TIMEOUT_MS = 60_000;
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #freeSpace: ReadFreeSpace;
-  /** Calls that have timed out and still hold one of the few threads that Node.js has for files. */
-  #hanging = 0;
+  /** Calls wait in two lines: a share that hangs must not take all four threads that Node.js has for files. */
+  readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
 
   constructor(path: string, freeSpace: ReadFreeSpace = freeSpaceOf(path)) {
     this.url = path;
@@ -85,21 +85,16 @@ export class DirectoryStore implements ObjectStore {
   }
 
   #inTime<T>(act: () => Promise<T>): Promise<T> {
-    const silent = (): Error => new Error(`its file system has not answered for ${TIMEOUT_MS / 1_000} s`);
-    if (this.#hanging > 0) return Promise.reject(silent());
     return new Promise((resolve, reject) => {
-      let isLate = false;
+      let wanted: typeof act | null = act;
       const timer = setTimeout(() => {
-        isLate = true;
-        this.#hanging += 1;
-        reject(silent());
+        wanted = null;
+        reject(new Error(`its file system has not answered for ${TIMEOUT_MS / 1_000} s`));
       }, TIMEOUT_MS).unref();
-      act()
-        .then(resolve, reject)
-        .finally(() => {
-          clearTimeout(timer);
-          if (isLate) this.#hanging -= 1;
-        });
+      const before = this.#lanes.shift() as Promise<unknown>;
+      this.#lanes.push(
+        before.then(() => wanted?.().then(resolve, reject)).finally(() => clearTimeout(timer)),
+      );
     });
   }
 }

@@ -24,6 +24,7 @@ const FORMS =
 export function parseLocation(text: string): StoreLocation {
   if (text.trim() === '') throw refused('is empty');
   const scheme = /^([a-z][a-z0-9+.-]+):\//i.exec(text)?.[1]?.toLowerCase();
+  if (/^s3:(?!\/)/i.test(text)) throw refused('lacks // behind s3:');
   if (scheme === undefined) return { kind: 'directory', url: resolve(text) };
   if (scheme !== 'file' && scheme !== 's3') throw refused(`cannot begin with ${scheme}:`);
   try {

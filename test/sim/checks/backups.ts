@@ -24,7 +24,7 @@ import type { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
 
-export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes'> {
+export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes' | 'pieceBytes'> {
   /** Those that the store has now and then. */
   readonly spells: readonly Spell[];
   /** Objects are damaged, or lost, where they lie. */
@@ -33,7 +33,7 @@ export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes
 }
 
 const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
-  ...{ intervalMs: 80, verifyMs: 3_000, pieceBytes: 2_000, partPages: 3, mergePieces: 3, minLogBytes: 1_000 },
+  ...{ intervalMs: 80, verifyMs: 3_000, partPages: 3, mergePieces: 3, minLogBytes: 1_000 },
   ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, patienceMs: 1_500 },
 };
 const LOOK_EVERY_MS = 150;
@@ -168,8 +168,10 @@ export class BackupChecks {
   }
 
   async #checkPromises(): Promise<void> {
+    const held = this.#cluster.computes.flatMap(({ backups }) => backups?.held ?? []);
+    for (const { error } of held) if (error?.code === 'INTERNAL') this.#world.fail('a backup', error.cause);
     if (this.#shape.rots) return;
-    for (const { survey, newest } of this.#cluster.computes.flatMap(({ backups }) => backups?.held ?? []))
+    for (const { survey, newest } of held)
       if (survey !== null && newest !== null)
         this.#promised.push({ place: survey.archive.place, state: newest });
     const kept = this.#promised.filter(({ state }) => !this.#hasExpired(state));

@@ -1,0 +1,37 @@
+/** A compute node that was not given the master key must not upload in the clear what storage nodes encrypt. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { Archive } from './archive/archive.ts';
+
+const STATUS_TIMEOUT_MS = 1_500;
+
+/** The same archive, which is written to only once storage nodes have said that they do not encrypt. */
+export function unlessStorageEncrypts({ store, codec }: Archive, clients: StorageNodeClients): Archive {
+  let isAllowed = false;
+  const prepare = async (): Promise<void> => {
+    if (!isAllowed) await requirePlainStorage(clients);
+    isAllowed = true;
+    await codec.prepare();
+  };
+  return new Archive(store, { ...codec, prepare });
+}
+
+async function requirePlainStorage(clients: StorageNodeClients): Promise<void> {
+  const answers = await Promise.allSettled(
+    [...clients.values()].map((client) =>
+      client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
+    ),
+  );
+  const heard = answers.flatMap((answer) =>
+    answer.status === 'fulfilled' && answer.value.refusal === null ? answer.value : [],
+  );
+  if (heard.length === 0) throw new TidemarkError('NO_QUORUM', 'no storage node says whether it encrypts');
+  if (!heard.some(({ masterKey }) => masterKey)) return;
+  throw new TidemarkError(
+    'WRONG_KEY',
+    'storage nodes encrypt, and this compute node has no master key for the backup',
+    {
+      nextStep: 'Give it one with --encryption-key-file, or in TIDEMARK_ENCRYPTION_KEY_FILE.',
+    },
+  );
+}
