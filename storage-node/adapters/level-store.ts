@@ -54,6 +54,10 @@ export class LevelStore implements KvStore {
    */
   static async open(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
     const { cacheBytes, writeBufferBytes, isCompressed } = { ...DEFAULTS, ...options };
+    // First: LevelDB begins to open by itself as soon as its object is made.
+    await makeDirectory(directory).catch((error: unknown) => {
+      throw openError(directory, error);
+    });
     const db: Db = new Level<Uint8Array, Uint8Array>(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
@@ -63,7 +67,6 @@ export class LevelStore implements KvStore {
       maxOpenFiles: MAX_OPEN_FILES,
     });
     try {
-      await makeDirectory(directory);
       await db.open();
       // Which MANIFEST counts says CURRENT, and LevelDB leaves its renaming unsynced.
       await sync(directory);
