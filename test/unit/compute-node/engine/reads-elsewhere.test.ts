@@ -120,7 +120,8 @@ const CASES: Readonly<Record<string, readonly Statement[]>> = {
 function told(events: readonly ProgramEvent[]): unknown[] {
   return events.flatMap((event): unknown[] => {
     if (event.kind === 'rows') return [...event.rows];
-    return [event.kind === 'step-end' ? { ...event, durationMs: 0 } : event];
+    // What it took is for insights, and depends on what each thread's SQLite has at hand.
+    return [{ ...event, durationMs: 0, use: null }];
   });
 }
 
