@@ -13,7 +13,7 @@ import { DirectoryStore } from '../../src/adapters/object-store/directory-store.
 import { MAIN } from '../support/real-cluster.ts';
 
 /** Objects by key, in base64. */
-const FIXTURE = join(import.meta.dirname, '../fixtures/data/backup-v1.json');
+const FIXTURE = join(import.meta.dirname, '../fixtures/backup-v1.json');
 
 it.for([
   ['main@both', 'Lisbon,Porto'],
