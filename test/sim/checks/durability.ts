@@ -5,6 +5,7 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { ENVELOPE_BYTES } from '../../../src/base/envelope.ts';
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
 import { decodeBoxcar } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
@@ -42,7 +43,14 @@ export class Durability {
 
   onStoreSynced(node: NodeId, ops: readonly KvOp[]): void {
     this.onPages(node, ops);
-    for (const op of ops) if (op.type === 'put') this.#note(node, op.key, op.value);
+    for (const op of ops) {
+      try {
+        if (op.type === 'put') this.#note(node, op.key, op.value);
+      } catch (error) {
+        // A store that is divided copies its rotten chunks, too (seed 415): they put no record on the disk.
+        if (!isTidemarkError(error)) throw error;
+      }
+    }
   }
 
   /** How many of `members` have had the record on disk. */
