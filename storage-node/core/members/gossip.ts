@@ -139,7 +139,9 @@ function pullFor(ctx: NodeContext, segment: Segment, wantsRecords: boolean): Pul
     scl,
     vdl,
     tail,
-    configVersion: segment.configVersion,
+    // A damaged store may have brought back an older manifest, under pages of a later run: by its VDL peers
+    // would take it to have theirs (mayLackManifest).
+    configVersion: segment.isQuarantined && !segment.isInTerm ? 0 : segment.configVersion,
   };
 }
 
