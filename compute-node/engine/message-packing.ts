@@ -6,6 +6,7 @@
 import type { Transferable } from 'node:worker_threads';
 import { isNativeAccelerationEnabled, Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import type { Statement } from './api.ts';
+import { MESSAGE_SHAPES } from './message-shapes.ts';
 import type { FromWorker, ProgramSource, ToWorker } from './worker-messages.ts';
 
 type Message = ToWorker | FromWorker;
@@ -17,8 +18,13 @@ type Message = ToWorker | FromWorker;
  */
 export type Posted<M extends Message> = Uint8Array | readonly M[];
 
-/** Copies of byte strings: whoever is given one may keep it, or look at its whole buffer. */
-const packr = new Packr({ copyBuffers: true });
+const packr = new Packr({
+  // Whoever is given a byte string may keep it, or look at its whole buffer.
+  copyBuffers: true,
+  structures: MESSAGE_SHAPES.map((shape) => shape.split(' ')),
+  // No room for more: the other thread would not learn of them.
+  maxSharedStructures: MESSAGE_SHAPES.length,
+});
 const MAX_PACKED_BYTES = 262_144;
 
 export function postMessages<M extends Message>(

@@ -9,7 +9,7 @@ import { type Token, tokensOf } from '../engine/sql-tokens.ts';
 
 export interface Pattern {
   readonly sql: string;
-  /** Nothing was left out of the text: it may be kept, to be known again. */
+  /** Nothing but a 0 or a 1 was left out of the text (`n + 1`, `LIMIT 1`): it may be kept, to be known again. */
   readonly isWhole: boolean;
 }
 
@@ -57,11 +57,15 @@ export function patternOf(sql: string, names: KnownNames): Pattern {
       const isCertain = isPlace || names.has(name);
       shown = isCertain ? sql.slice(token.at, token.end) : '?';
     }
-    isWhole &&= token.kind === 'parameter' || !shown.includes('?');
+    isWhole &&= token.kind === 'parameter' || !shown.includes('?') || isZeroOrOne(token);
     places.pass(token);
     text += isApart && text !== '' ? ` ${shown}` : shown;
   }
   return { sql: shortened(isCut ? `${text} …` : text), isWhole };
+}
+
+function isZeroOrOne({ kind, text }: Token): boolean {
+  return kind === 'word' && (text === '0' || text === '1');
 }
 
 /** null: a name or a literal. */

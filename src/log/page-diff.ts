@@ -182,12 +182,14 @@ function findMove(base: Uint8Array, next: Uint8Array): Move | null {
   let found: Move | null = null;
   if (longest.end - longest.start < MIN_MOVE_BYTES) return found;
   for (const shift of [CELL_POINTER_BYTES, -CELL_POINTER_BYTES]) {
-    let start = longest.start;
-    for (let at = start; at <= longest.end; at += 1) {
-      if (at < longest.end && next[at] === base[at - shift]) continue;
+    // Every stretch that is long enough has one of these bytes.
+    for (let at = longest.start + MIN_MOVE_BYTES - 1; at < longest.end; at += MIN_MOVE_BYTES) {
+      if (next[at] !== base[at - shift]) continue;
+      let start = at;
+      while (start > longest.start && next[start - 1] === base[start - 1 - shift]) start -= 1;
+      while (at < longest.end && next[at] === base[at - shift]) at += 1;
       if (at - start >= Math.max(MIN_MOVE_BYTES, (found?.length ?? 0) + 1))
         found = { to: start, length: at - start, from: start - shift };
-      start = at + 1;
     }
   }
   return found;
@@ -211,7 +213,8 @@ function writeRanges(
   let start = -1; // of the range that is open
   let end = 0; // one past its last differing byte
   for (let word = 0; word < PAGE_WORDS; word += 1) {
-    if (baseWords[word] === nextWords[word]) continue;
+    if (baseWords[word] === nextWords[word]) word = nextDifference(baseWords, nextWords, word);
+    if (word === PAGE_WORDS) break;
     const wordStart = word * WORD_BYTES;
     for (let at = wordStart; at < wordStart + WORD_BYTES; at += 1) {
       if (base[at] === next[at]) continue;
@@ -227,6 +230,18 @@ function writeRanges(
     }
   }
   return start < 0 ? written : writeRange(next, written, start - previousEnd, start, end);
+}
+
+/** PAGE_WORDS: there is none. Most of a page is as it was, so four words are looked at together. */
+function nextDifference(a: Int32Array, b: Int32Array, from: number): number {
+  let i = from;
+  for (; i <= PAGE_WORDS - 4; i += 4) {
+    const bits =
+      (a[i]! ^ b[i]!) | (a[i + 1]! ^ b[i + 1]!) | (a[i + 2]! ^ b[i + 2]!) | (a[i + 3]! ^ b[i + 3]!);
+    if (bits !== 0) break;
+  }
+  while (i < PAGE_WORDS && a[i] === b[i]) i += 1;
+  return i;
 }
 
 function writeRange(next: Uint8Array, written: number, skip: number, start: number, end: number): number {

@@ -20,6 +20,7 @@ import { assert } from '../../../src/base/assert.ts';
 import type { KvRange } from '../../../src/env/env.ts';
 import type { KeyRange } from './effects.ts';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
+import { extend, getLsn, getUint32, setLsn, setUint32 } from './key-bytes.ts';
 
 export const KIND = {
   manifest: 0x4d,
@@ -48,7 +49,6 @@ export const LAST_PAGE = (COMMIT_INDEX - 1) as PageNumber;
 const MAX_LSN = Number.MAX_SAFE_INTEGER as Lsn;
 /** Of a page entry: page, LSN, kind. */
 const LONGEST_SUFFIX_BYTES = 13;
-const TWO_32 = 2 ** 32;
 
 /** The keys of one segment. */
 export class SegmentKeys {
@@ -127,7 +127,7 @@ export class SegmentKeys {
 
   garbage(lsn: Lsn, page: PageNumber): Uint8Array {
     const key = extend(withLsn(this.#prefixes.garbage, lsn), 4);
-    new DataView(key.buffer).setUint32(key.length - 4, page);
+    setUint32(key, key.length - 4, page);
     return key;
   }
 
@@ -177,9 +177,8 @@ export class SegmentKeys {
   #pageEntry(page: PageNumber, lsn: Lsn, kind: number): Uint8Array {
     const prefix = this.#prefixes.page;
     const key = extend(prefix, 13);
-    const view = new DataView(key.buffer);
-    view.setUint32(prefix.length, page);
-    setLsn(view, prefix.length + 4, lsn);
+    setUint32(key, prefix.length, page);
+    setLsn(key, prefix.length + 4, lsn);
     key[prefix.length + 12] = kind;
     return key;
   }
@@ -211,12 +210,12 @@ export function parseKey(key: Uint8Array): ParsedKey | null {
   const end = key.indexOf(0, 1);
   if (kind === undefined || end < 2 || key.length < end + 5) return null;
   const volume = String.fromCharCode(...key.subarray(1, end)) as VolumeId;
-  return { kind, volume, pg: viewOf(key).getUint32(end + 1) as PgIndex };
+  return { kind, volume, pg: getUint32(key, end + 1) as PgIndex };
 }
 
 /** The LSN that ends a chunk's or a round's key. */
 export function trailingLsn(key: Uint8Array): Lsn {
-  return getLsn(viewOf(key), key.length - 8);
+  return getLsn(key, key.length - 8);
 }
 
 export interface PageEntryKey {
@@ -226,18 +225,16 @@ export interface PageEntryKey {
 }
 
 export function parsePageKey(key: Uint8Array): PageEntryKey {
-  const view = viewOf(key);
   const at = key.length - 13;
   return {
-    page: view.getUint32(at) as PageNumber,
-    lsn: getLsn(view, at + 4),
+    page: getUint32(key, at) as PageNumber,
+    lsn: getLsn(key, at + 4),
     kind: key[at + 12] === IMAGE ? IMAGE : BUNDLE,
   };
 }
 
 export function parseGarbageKey(key: Uint8Array): { readonly lsn: Lsn; readonly page: PageNumber } {
-  const view = viewOf(key);
-  return { lsn: getLsn(view, key.length - 12), page: view.getUint32(key.length - 4) as PageNumber };
+  return { lsn: getLsn(key, key.length - 12), page: getUint32(key, key.length - 4) as PageNumber };
 }
 
 /**
@@ -319,31 +316,12 @@ function segmentPrefix(kind: number, volume: VolumeId, pg: PgIndex): Uint8Array 
     assert(code > 0x20 && code < 0x7f, 'volume ids are printable ASCII');
     key[i + 1] = code;
   }
-  new DataView(key.buffer).setUint32(volume.length + 2, pg);
+  setUint32(key, volume.length + 2, pg);
   return key;
 }
 
 function withLsn(prefix: Uint8Array, lsn: Lsn): Uint8Array {
   const key = extend(prefix, 8);
-  setLsn(new DataView(key.buffer), prefix.length, lsn);
+  setLsn(key, prefix.length, lsn);
   return key;
-}
-
-function extend(prefix: Uint8Array, byBytes: number): Uint8Array {
-  const key = new Uint8Array(prefix.length + byBytes);
-  key.set(prefix);
-  return key;
-}
-
-function setLsn(view: DataView, at: number, lsn: Lsn): void {
-  view.setUint32(at, Math.floor(lsn / TWO_32));
-  view.setUint32(at + 4, lsn % TWO_32);
-}
-
-function getLsn(view: DataView, at: number): Lsn {
-  return (view.getUint32(at) * TWO_32 + view.getUint32(at + 4)) as Lsn;
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -46,11 +46,18 @@ function withDeltas(cached: CachedPage, deltas: readonly PageRecord[]): CachedPa
 /** A page had to make room for another. */
 type OnLeft = (segment: string, page: PageNumber, chainRecords: number) => void;
 
-/** The node's page versions, least recently used go first. Keys are segments (by identity) and pages. */
+interface Slot {
+  readonly segment: string;
+  readonly page: PageNumber;
+  cached: CachedPage;
+}
+
+/** The node's page versions, least recently used go first. */
 export class PageCache {
   readonly #maxPages: number;
   readonly #onLeft: OnLeft;
-  readonly #pages = new Map<string, CachedPage>();
+  readonly #segments = new Map<string, Map<PageNumber, Slot>>();
+  readonly #byUse = new Set<Slot>();
 
   constructor(maxBytes: number, onLeft: OnLeft = () => {}) {
     this.#maxPages = Math.max(1, Math.floor(maxBytes / PAGE_SIZE_BYTES));
@@ -59,27 +66,27 @@ export class PageCache {
 
   /** As `get`, but no use of the page: it goes no later for that. */
   peek(segment: string, page: PageNumber): CachedPage | null {
-    return this.#pages.get(`${segment}/${page}`) ?? null;
+    return this.#segments.get(segment)?.get(page)?.cached ?? null;
   }
 
   get(segment: string, page: PageNumber): CachedPage | null {
-    const key = `${segment}/${page}`;
-    const cached = this.#pages.get(key);
-    if (cached === undefined) return null;
-    this.#pages.delete(key);
-    this.#pages.set(key, cached);
-    return cached;
+    return this.#use(segment, page)?.cached ?? null;
   }
 
   put(segment: string, page: PageNumber, cached: CachedPage): void {
-    const key = `${segment}/${page}`;
-    this.#pages.delete(key);
-    this.#pages.set(key, cached);
-    if (this.#pages.size <= this.#maxPages) return;
-    for (const [oldest, { chainRecords }] of this.#pages) {
-      this.#pages.delete(oldest);
-      const end = oldest.lastIndexOf('/');
-      this.#onLeft(oldest.slice(0, end), Number(oldest.slice(end + 1)) as PageNumber, chainRecords);
+    const known = this.#use(segment, page);
+    if (known !== null) {
+      known.cached = cached;
+      return;
+    }
+    const slot = { segment, page, cached };
+    const pages = this.#segments.get(segment) ?? new Map<PageNumber, Slot>();
+    this.#segments.set(segment, pages.set(page, slot));
+    this.#byUse.add(slot);
+    if (this.#byUse.size <= this.#maxPages) return;
+    for (const oldest of this.#byUse) {
+      this.#forget(oldest);
+      this.#onLeft(oldest.segment, oldest.page, oldest.cached.chainRecords);
       break;
     }
   }
@@ -88,28 +95,45 @@ export class PageCache {
    * Puts the page's next records, all of `run`, on its version. Where that cannot be, it is forgotten: false.
    */
   renew(segment: string, page: PageNumber, run: RunId, next: readonly PageRecord[]): boolean {
-    const cached = this.get(segment, page);
-    if (cached === null) return false;
+    const slot = this.#use(segment, page);
+    if (slot === null) return false;
     if (next.length === 0) return true;
-    this.#pages.delete(`${segment}/${page}`);
-    if (cached.run !== run || next.some(({ kind }) => kind !== 'delta')) return false;
     try {
-      this.put(segment, page, withDeltas(cached, next));
-      return true;
+      if (slot.cached.run === run && next.every(({ kind }) => kind === 'delta')) {
+        slot.cached = withDeltas(slot.cached, next);
+        return true;
+      }
     } catch (error) {
       // Those who read the page meet the same one.
       if (!isTidemarkError(error)) throw error;
-      return false;
     }
+    this.#forget(slot);
+    return false;
   }
 
   /** Clones' versions are made of their parents' pages: where one of those is wrong, all go. */
   clear(): void {
-    this.#pages.clear();
+    this.#segments.clear();
+    this.#byUse.clear();
   }
 
   dropSegment(segment: string): void {
-    for (const key of this.#pages.keys()) if (key.startsWith(`${segment}/`)) this.#pages.delete(key);
+    for (const slot of this.#segments.get(segment)?.values() ?? []) this.#forget(slot);
+  }
+
+  #use(segment: string, page: PageNumber): Slot | null {
+    const slot = this.#segments.get(segment)?.get(page);
+    if (slot === undefined) return null;
+    this.#byUse.delete(slot);
+    this.#byUse.add(slot);
+    return slot;
+  }
+
+  #forget(slot: Slot): void {
+    const pages = this.#segments.get(slot.segment);
+    pages?.delete(slot.page);
+    if (pages?.size === 0) this.#segments.delete(slot.segment);
+    this.#byUse.delete(slot);
   }
 }
 

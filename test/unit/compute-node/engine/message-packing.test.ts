@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { isNativeAccelerationEnabled } from 'msgpackr';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import {
   type Posted,
@@ -79,6 +79,17 @@ describe('messages between main thread and SQL worker', () => {
         expect(received).toStrictEqual(messages);
       }),
     );
+  });
+
+  it('are read by a thread that has seen none before, whatever their fields', async () => {
+    const messages = Array.from({ length: 100 }, (_, i) => ({ ...runOf(i), [`field${i % 70}`]: i }));
+    post(messages);
+    let posted: Posted<ToWorker> = [];
+    postMessages<ToWorker>({ postMessage: (value) => (posted = value) }, messages);
+    vi.resetModules();
+    const other = await import('../../../../compute-node/engine/message-packing.ts');
+    expect(other.receivedMessages).not.toBe(receivedMessages);
+    expect(other.receivedMessages(posted)).toStrictEqual(messages);
   });
 
   it('keep the sign of a negative zero', () => {

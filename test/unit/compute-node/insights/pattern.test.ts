@@ -33,8 +33,11 @@ describe('a pattern', () => {
   it('says whether its text may be kept', () => {
     const isWhole = (sql: string): boolean => patternOf(sql, new Set()).isWhole;
     expect(isWhole('select a from t where b = ? and c = :c')).toBe(true);
+    expect(isWhole('update t set n = n + 1 where gone = 0')).toBe(true);
     for (const sql of [
-      'select 1',
+      'select 2',
+      'select 10',
+      "select '1'",
       "select 'a'",
       'select a /* b */',
       'select "a"',
