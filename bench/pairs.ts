@@ -6,6 +6,8 @@ import { prepareWorkload, type Workload, workloadContender } from './workloads/w
 
 export type Pair<T> = Readonly<Record<'off' | 'on', T>>;
 
+const SIDES = ['off', 'on'] as const;
+
 export interface Turns {
   readonly clients: number;
   /** Short ones, many of them: a machine is not the same from one second to the next. */
@@ -29,7 +31,9 @@ export async function comparePairs(
   const rates: Pair<number>[] = [];
   try {
     for (let i = -warmUpPairs; i < pairs; i += 1) {
-      const pair = { off: await rateOf(crews.off), on: await rateOf(crews.on) };
+      const pair = { off: 0, on: 0 };
+      // Each is first as often as the other: all still get faster, and the second has the first's background work.
+      for (const side of i % 2 === 0 ? SIDES : SIDES.toReversed()) pair[side] = await rateOf(crews[side]);
       if (i >= 0) rates.push(pair);
     }
   } finally {

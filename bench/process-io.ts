@@ -22,7 +22,16 @@ export function processIo(pid: number): ProcessIo | null {
 
 /** Resident. Null where that cannot be known. */
 export function processMemoryBytes(pid: number): number | null {
-  const found = /^VmRSS:\s+(\d+) kB$/m.exec(readProc(pid, 'status') ?? '')?.[1];
+  return statusBytes(pid, 'VmRSS');
+}
+
+/** Without mapped files, which are the system's cache: code, and up to 64 tables of each LevelDB. */
+export function processHeapBytes(pid: number): number | null {
+  return statusBytes(pid, 'RssAnon');
+}
+
+function statusBytes(pid: number, field: string): number | null {
+  const found = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(readProc(pid, 'status') ?? '')?.[1];
   return found === undefined ? null : Number(found) * 1_024;
 }
 

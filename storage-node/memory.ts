@@ -5,10 +5,11 @@
  * the figures. (MALLOC_ARENA_MAX=2 in the environment, which only the parent can set, does the rest.)
  */
 import { setFlagsFromString } from 'node:v8';
+import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
 
 export function keepHeapSmall(): void {
   // A full collection when the heap has grown by one and a half times its size since the last one.
-  setFlagsFromString('--heap-growing-percent=150');
+  governHeapGrowth(150);
   // The young generation stays as small as it began.
   setFlagsFromString('--semi-space-growth-factor=1');
 }

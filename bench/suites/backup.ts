@@ -22,7 +22,7 @@ import { updates } from '../workloads/update.ts';
 import { workloadContender } from '../workloads/workload.ts';
 
 const MB = 1e6;
-const FULL = { warmUpPairs: 5, pairs: 15, lagMs: 20_000, restoredBytes: 1_000 * MB };
+const FULL = { warmUpPairs: 8, pairs: 25, lagMs: 20_000, restoredBytes: 1_000 * MB };
 const QUICK = { warmUpPairs: 3, pairs: 7, lagMs: 8_000, restoredBytes: 250 * MB };
 /** The upload of a turn's last commits falls into the next one's warm-up; each turn that counts has its own. */
 const TURN = { warmUpMs: 500, durationMs: 500 };

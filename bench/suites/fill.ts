@@ -4,12 +4,14 @@
  * is looked at meanwhile: it must not depend on the size of the file.
  */
 import { join } from 'node:path';
+import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
+import { fillBareStores } from '../floor/level-floor.ts';
 import { ownCluster } from '../own-cluster.ts';
-import { processMemoryBytes, processorTimeMs } from '../process-io.ts';
+import { processHeapBytes, processorTimeMs } from '../process-io.ts';
 import { figure } from '../report.ts';
 import type { OwnCluster, Suite } from '../suite.ts';
 import { ratio } from '../target.ts';
@@ -37,7 +39,10 @@ export const fill: Suite = {
   name: 'fill',
   about: 'a database file into a new volume, six disks’ worth of writes on one; and through the log',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'memory is read of processes of this machine');
+    const { own, target } = await ownCluster(context, 'memory is read of processes of this machine', {
+      isApart: true,
+      storageProcesses: DEFAULT_STORAGE_PROCESSES,
+    });
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
     const imported = async (volume: string, bytes: number): Promise<Imported> => {
@@ -53,6 +58,12 @@ export const fill: Suite = {
     await admin.json('POST', '/-/volumes', { name: 'through-log' });
     const throughLog = await imported('through-log', THROUGH_LOG_BYTES);
     const filled = await imported('filled', context.isQuick ? QUICK_BYTES : FULL_BYTES);
+    context.say('the same into six bare LevelDBs…');
+    const floorMs = await fillBareStores(
+      join(context.scratch, 'filled.sqlite'),
+      join(context.scratch, 'bare'),
+    );
+    const floor = rateOf({ ...filled, tookMs: floorMs });
     const growth = (samples: readonly number[]): number | null =>
       ratio(
         median(samples.slice(-samples.length / 4)),
@@ -68,26 +79,26 @@ export const fill: Suite = {
             'MB/s',
             'processor ms per MB',
             'compute node, MiB at most',
-            'storage node, MiB at most',
+            'storage process, MiB at most',
           ],
           rows: [
             ['a new volume', ...rowOf(filled)],
             ['an empty volume that is there', ...rowOf(throughLog)],
           ],
-          note: 'From the first byte sent to the last answer; all six copies on one disk.',
+          note: `From the first byte sent to the last answer; all six copies on one disk, a process for each zone. Six bare LevelDBs take ${floor.toFixed(1)} MB/s. Memory is without mapped files.`,
         },
       ],
       targets: [
         { name: 'import into a new volume', wanted: 20, is: 'at-least', unit: 'MB/s', found: rateOf(filled) },
         ...(['computeBytes', 'storageBytes'] as const).map((which) => ({
-          name: `memory of the ${which === 'computeBytes' ? 'compute node' : 'largest storage node'} in the last quarter of that, to the second`,
+          name: `memory of the ${which === 'computeBytes' ? 'compute node' : 'largest storage process'} in the last quarter of that, to the second`,
           wanted: 1.25,
           is: 'at-most' as const,
           unit: '×',
           found: context.isQuick ? null : growth(filled[which]),
         })),
       ],
-      results: { filled, throughLog },
+      results: { filled, throughLog, floorMs },
     };
   },
 };
@@ -97,8 +108,8 @@ async function watched(own: OwnCluster, act: () => Promise<void>): Promise<Omit<
   const computeBytes: number[] = [];
   const storageBytes: number[] = [];
   const sample = (): void => {
-    computeBytes.push(processMemoryBytes(own.pid('compute')) ?? Number.NaN);
-    storageBytes.push(Math.max(...own.storagePids.map((pid) => processMemoryBytes(pid) ?? Number.NaN)));
+    computeBytes.push(processHeapBytes(own.pid('compute')) ?? Number.NaN);
+    storageBytes.push(Math.max(...own.storagePids.map((pid) => processHeapBytes(pid) ?? Number.NaN)));
   };
   const timer = setInterval(sample, SAMPLE_PAUSE_MS);
   const beforeMs = processorTimeMs(pids);

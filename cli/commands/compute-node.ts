@@ -5,6 +5,7 @@ import { parseOrigins } from '../../compute-node/server/access/origins.ts';
 import { parseDefaultConsistencies } from '../../compute-node/server/http-consistency.ts';
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
+import { governHeapGrowth, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
@@ -228,6 +229,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       const doAllEnd = listenForAllEnd();
       await parentsWord(context.env);
       const running = await startComputeNode(config);
+      governHeapGrowth(V8_DECIDES);
       return {
         ready: { ready: true, kind: 'compute-node', url: running.url },
         close: () => running.close({ handsOver: !doAllEnd() }),

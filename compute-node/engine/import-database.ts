@@ -6,11 +6,12 @@
  * The worker holds the writer lock meanwhile, so no other MTR comes in between. Its cache knows nothing of
  * these pages; that is why all of it is durable before the worker goes on.
  */
-import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
+import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { decryptSectors, newScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
+import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
+import { readUpTo } from '../../src/adapters/read-file.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
@@ -95,8 +96,14 @@ export async function openPages(
   const handle = await open(path, 'r');
   return {
     read: async (firstPage, count) => {
-      const stored = await readPages(handle, firstPage, count);
-      return key === null ? stored : decryptSectors(key, stored, firstPage - 1);
+      const [offset, length] = [(firstPage - 1) * PAGE_SIZE_BYTES, count * PAGE_SIZE_BYTES];
+      const bytes = await (key === null
+        ? readUpTo(handle, offset, length)
+        : readScratch(handle, key, offset, length));
+      if (bytes.length === length) return bytes;
+      throw new TidemarkError('IO_ERROR', 'the file became shorter while it was imported', {
+        nextStep: 'Import a copy that no program writes to.',
+      });
     },
     close: () => handle.close(),
   };
@@ -170,22 +177,6 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
   putU32(page1, AT.pages, pages);
   const cookie = u32(page1, AT.schemaCookie);
   if (cookie <= present.schemaCookie) putU32(page1, AT.schemaCookie, present.schemaCookie + 1);
-}
-
-async function readPages(file: FileHandle, firstPage: number, count: number): Promise<Uint8Array> {
-  const bytes = new Uint8Array(count * PAGE_SIZE_BYTES);
-  const offset = (firstPage - 1) * PAGE_SIZE_BYTES;
-  let done = 0;
-  while (done < bytes.length) {
-    const { bytesRead } = await file.read(bytes, done, bytes.length - done, offset + done);
-    if (bytesRead === 0) {
-      throw new TidemarkError('IO_ERROR', 'the file became shorter while it was imported', {
-        nextStep: 'Import a copy that no program writes to.',
-      });
-    }
-    done += bytesRead;
-  }
-  return bytes;
 }
 
 async function check(

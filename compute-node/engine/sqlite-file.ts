@@ -3,7 +3,7 @@
  * they are? Says what to do where it is not.
  */
 import { open } from 'node:fs/promises';
-import { decryptSectors, type ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
+import { readScratch, type ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { CHANGE_COUNTER_AT, HEADER_BYTES, SQLITE_MAGIC, u16, u32, VALID_FOR_AT } from './sqlite-header.ts';
@@ -30,7 +30,7 @@ export async function inspectSqliteFile(
   name: string,
   scratch: ScratchKey | null = null,
 ): Promise<SqliteFileShape> {
-  let head: Uint8Array = new Uint8Array(PAGE_SIZE_BYTES);
+  const head = new Uint8Array(HEADER_BYTES);
   let sizeBytes: number;
   try {
     const file = await open(path, 'r');
@@ -38,9 +38,8 @@ export async function inspectSqliteFile(
       const stats = await file.stat();
       if (!stats.isFile()) throw notADatabase(name, 'it is not a regular file');
       sizeBytes = scratch?.sizeBytes ?? stats.size;
-      await file.read(head, 0, head.length, 0);
-      if (scratch !== null) head = decryptSectors(scratch.key, head, 0);
-      head = head.subarray(0, HEADER_BYTES);
+      if (scratch === null) await file.read(head, 0, HEADER_BYTES, 0);
+      else head.set(await readScratch(file, scratch.key, 0, HEADER_BYTES));
     } finally {
       await file.close();
     }

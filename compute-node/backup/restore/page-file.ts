@@ -11,10 +11,13 @@ type Bytes = Pick<ScratchFile, 'read' | 'write' | 'truncate' | 'close'>;
 
 /** Pages that deltas change stay in memory: most are changed again. */
 const MAX_DIRTY_PAGES = (64 * MIB) / PAGE_SIZE_BYTES;
+/** Written at once, at most. */
+const STRETCH_PAGES = 64;
 
 export class PageFile implements PageSink {
   readonly #file: Bytes;
   readonly #dirty = new Map<number, Uint8Array>();
+  readonly #stretch = new Uint8Array(STRETCH_PAGES * PAGE_SIZE_BYTES);
 
   /** `key`: of a scratch file; null: a plain one, which is synced when it is closed. */
   constructor(path: string, key: Uint8Array | null) {
@@ -27,15 +30,20 @@ export class PageFile implements PageSink {
   }
 
   apply(changes: readonly PageChange[]): void {
+    const images = new Map<number, Uint8Array>();
     for (const { page, kind, body } of changes) {
       if (kind === 'delta') {
+        const image = images.get(page);
+        if (image !== undefined) this.#dirty.set(page, new Uint8Array(image));
+        images.delete(page);
         applyInPlace(this.#frame(page), body);
       } else {
         this.#dirty.delete(page);
-        this.#file.write(body, offsetOf(page));
+        images.set(page, body);
       }
       if (this.#dirty.size > MAX_DIRTY_PAGES) this.#flush();
     }
+    this.#write(images);
   }
 
   /** Cuts it to the size that page 1 tells, and returns that in bytes. */
@@ -61,8 +69,20 @@ export class PageFile implements PageSink {
   }
 
   #flush(): void {
-    for (const [page, frame] of this.#dirty) this.#file.write(frame, offsetOf(page));
+    this.#write(this.#dirty);
     this.#dirty.clear();
+  }
+
+  /** Neighbours go together: a scratch file encrypts several pages as one. */
+  #write(pages: ReadonlyMap<number, Uint8Array>): void {
+    let count = 0;
+    for (const [page, bytes] of [...pages].sort(([a], [b]) => a - b)) {
+      this.#stretch.set(bytes, count * PAGE_SIZE_BYTES);
+      count += 1;
+      if (pages.has(page + 1) && page % STRETCH_PAGES !== 0) continue;
+      this.#file.write(this.#stretch.subarray(0, count * PAGE_SIZE_BYTES), offsetOf(page - count + 1));
+      count = 0;
+    }
   }
 }
 

@@ -2,7 +2,7 @@
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { MAX_BOXCAR_BYTES, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { KIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
@@ -28,8 +28,11 @@ import { FilledGroup } from './filled-group.ts';
 import { filledManifest } from './first-values.ts';
 import type { SignOfLife } from './sign-of-life.ts';
 
-/** One message's worth. */
-const BATCH_PAGES = MAX_BOXCAR_BYTES / PAGE_SIZE_BYTES;
+/**
+ * One message's worth. Each is copied twice for each of six nodes, and V8 answers 64 MiB of such copies with a
+ * full collection: what is under way has to stay well below that.
+ */
+const BATCH_PAGES = (256 * KIB) / PAGE_SIZE_BYTES;
 
 export interface FillingOptions {
   readonly directory: VolumeDirectory;

@@ -4,7 +4,12 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
-import { receiveScratch, ScratchFile } from '../../../../../src/adapters/encryption/scratch-file.ts';
+import {
+  newScratchKey,
+  receiveScratch,
+  ScratchFile,
+  SECTOR_BYTES,
+} from '../../../../../src/adapters/encryption/scratch-file.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-scratch-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -13,39 +18,50 @@ const path = join(folder, 'file');
 const TEXT = 'nothing of this may be on a disk ';
 
 it('holds what a plain file would, and nothing that can be read', () => {
-  const write = fc.record({
+  const step = fc.record({
     offset: fc.oneof(
-      fc.nat(20_000),
-      fc.nat(4).map((sector) => sector * 4_096),
+      fc.nat(4 * SECTOR_BYTES),
+      fc.nat(4).map((sector) => sector * SECTOR_BYTES),
     ),
-    length: fc.oneof(fc.nat(9_000), fc.constantFrom(4_096, 8_192)),
+    // null: it is cut there.
+    length: fc.oneof(fc.nat(3 * SECTOR_BYTES), fc.constantFrom(null, 4_096, SECTOR_BYTES)),
   });
   fc.assert(
-    fc.property(fc.array(write, { minLength: 1, maxLength: 8 }), (writes) => {
-      const file = ScratchFile.create(path);
-      const plain = Buffer.alloc(40_000);
+    fc.property(fc.array(step, { minLength: 1, maxLength: 8 }), (steps) => {
+      const key = newScratchKey();
+      const file = ScratchFile.create(path, key);
+      const plain = Buffer.alloc(8 * SECTOR_BYTES);
       let sizeBytes = 0;
-      for (const { offset, length } of writes) {
+      for (const { offset, length } of steps) {
+        if (length === null) {
+          file.truncate(offset);
+          plain.fill(0, offset);
+          sizeBytes = offset;
+          continue;
+        }
         const bytes = Buffer.alloc(length, TEXT);
         file.write(bytes, offset);
         plain.set(bytes, offset);
         sizeBytes = length === 0 ? sizeBytes : Math.max(sizeBytes, offset + length);
       }
-      const into = Buffer.alloc(40_000);
-      expect(file.read(into, 0)).toBe(sizeBytes);
-      expect(into.equals(plain)).toBe(true);
-      const part = Buffer.alloc(100);
-      expect(file.read(part, 4_050)).toBe(Math.max(0, Math.min(100, sizeBytes - 4_050)));
-      expect(part.equals(plain.subarray(4_050, 4_150))).toBe(true);
+      const elsewhere = ScratchFile.open(path, { key, sizeBytes });
+      for (const reader of [file, elsewhere]) {
+        for (const from of [SECTOR_BYTES - 50, 0]) {
+          const into = Buffer.alloc(plain.length - from);
+          expect(reader.read(into, from)).toBe(Math.max(0, sizeBytes - from));
+          expect(into.equals(plain.subarray(from))).toBe(true);
+        }
+      }
+      elsewhere.close();
       expect(readFileSync(path).includes('may be')).toBe(false);
       file.close();
     }),
-    { numRuns: 50 },
+    { numRuns: 200 },
   );
 });
 
 it('takes in a stream, cut anywhere', async () => {
-  for (const chunks of [[], [1], [4_096], [4_000, 200, 9_000], [100, 4_000, 8_192, 3]]) {
+  for (const chunks of [[], [1], [SECTOR_BYTES], [SECTOR_BYTES - 96, 200, 2 * SECTOR_BYTES, 3]]) {
     const parts = chunks.map((length) => Buffer.alloc(length, TEXT));
     const key = await receiveScratch(Readable.from(parts), path);
     const all = Buffer.concat(parts);

@@ -1,0 +1,14 @@
+/** A stretch of an open file, however many reads that takes. */
+import type { FileHandle } from 'node:fs/promises';
+
+/** Fewer than `length` bytes at the end of the file alone. */
+export async function readUpTo(file: FileHandle, offset: number, length: number): Promise<Uint8Array> {
+  const bytes = new Uint8Array(length);
+  let done = 0;
+  while (done < length) {
+    const { bytesRead } = await file.read(bytes, done, length - done, offset + done);
+    if (bytesRead === 0) break;
+    done += bytesRead;
+  }
+  return bytes.subarray(0, done);
+}
