@@ -1,6 +1,6 @@
 /** Objects as files below a directory: on another disk, or on a mounted share. */
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, readFile, rm, rmdir } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { TidemarkError } from '../../base/errors.ts';
 import type { FolderListing, ObjectStore } from '../../env/object-store.ts';
@@ -15,6 +15,8 @@ export class DirectoryStore implements ObjectStore {
   readonly #freeSpace: ReadFreeSpace;
   /** Calls wait in two lines: a share that hangs must not take all four threads that Node.js has for files. */
   readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
+  /** That was written to first. */
+  #device: number | null = null;
 
   constructor(path: string, freeSpace: ReadFreeSpace = freeSpaceOf(path)) {
     this.url = path;
@@ -28,8 +30,10 @@ export class DirectoryStore implements ObjectStore {
     const write = async (): Promise<void> => {
       requireSpareRoom(await this.#freeSpace(), bytes.length, this.url);
       await replaceFile(path, bytes, temporary);
+      this.#device ??= await deviceOf(this.url);
     };
     return this.#call('written to', async () => {
+      await this.#refuseIfUnmounted();
       try {
         if ((await unlessMissing(write())) !== null) return;
         await mkdir(this.url, { recursive: true, mode: 0o700 });
@@ -71,6 +75,14 @@ export class DirectoryStore implements ObjectStore {
 
   close(): void {}
 
+  /** The path of a share that is gone leads to the disk beneath it, where a backup would only seem to be one. */
+  async #refuseIfUnmounted(): Promise<void> {
+    if (this.#device === null || this.#device === (await deviceOf(this.url))) return;
+    // Mounted anew, it may have another number, but has its files.
+    if (((await unlessMissing(readdir(this.url))) ?? []).length === 0)
+      throw new Error('the disk or share that it was on is not there any more');
+  }
+
   async #call<T>(how: string, act: () => Promise<T>): Promise<T> {
     try {
       return await this.#inTime(act);
@@ -97,6 +109,11 @@ export class DirectoryStore implements ObjectStore {
       );
     });
   }
+}
+
+/** Where `path` is, or would be made. */
+async function deviceOf(path: string): Promise<number> {
+  return (await unlessMissing(stat(path)))?.dev ?? deviceOf(dirname(path));
 }
 
 function unlessMissing<T>(call: Promise<T>): Promise<T | null> {

@@ -1,9 +1,10 @@
 /** What every object store does alike: a directory, a real S3 server, and the simulator's. */
 import { randomBytes } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { statSync } from 'node:fs';
+import { mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DirectoryStore } from '../../../src/adapters/object-store/directory-store.ts';
 import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { GIB, MIB } from '../../../src/base/limits.ts';
@@ -12,6 +13,10 @@ import { MemoryObjectStore } from '../../support/memory-object-store.ts';
 import { hasS3Server, S3_ENVIRONMENT, type S3Server, startS3Server } from '../../support/s3-server.ts';
 
 const BYTE = Uint8Array.of(1);
+const OTHER_DISK = '/dev/shm';
+const hasOtherDisk = ![undefined, statSync(tmpdir()).dev].includes(
+  statSync(OTHER_DISK, { throwIfNoEntry: false })?.dev,
+);
 
 function contract(open: (name: string) => Promise<ObjectStore>): void {
   it('gives back what it was given, until that is deleted', async () => {
@@ -48,6 +53,26 @@ describe('a directory', () => {
     const store = new DirectoryStore(folder, async () => ({ freeBytes: 900 * MIB, totalBytes: 100 * GIB }));
     await expect(store.put('full', BYTE)).rejects.toMatchObject({ code: 'DISK_FULL' });
     expect(await store.get('full')).toBeNull();
+  });
+
+  it.skipIf(!hasOtherDisk)(`does not go on beneath a share that is gone (needs ${OTHER_DISK})`, async () => {
+    const share = await mkdtemp(join(OTHER_DISK, 'tidemark-share-'));
+    onTestFinished(() => rm(share, { recursive: true }));
+    const mount = join(folder, 'mount');
+    const store = new DirectoryStore(mount, async () => ({ freeBytes: 90 * GIB, totalBytes: 100 * GIB }));
+    await symlink(share, mount);
+    await store.put('a/1', BYTE);
+
+    await rm(mount);
+    await expect(store.put('a/2', BYTE)).rejects.toThrow(/not there any more/);
+    await mkdir(mount);
+    await expect(store.put('2', BYTE)).rejects.toThrow(/not there any more/);
+    expect(await readdir(mount)).toEqual([]);
+
+    await rm(mount, { recursive: true });
+    await symlink(share, mount);
+    await store.put('a/2', BYTE);
+    expect((await store.list('a')).objects).toHaveLength(2);
   });
 
   it('does not take a place that cannot be read for an empty one', async () => {
