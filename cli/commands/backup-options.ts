@@ -1,9 +1,13 @@
 /** What commands share that read a backup themselves: the master key, progress, and an orderly end at Ctrl-C. */
 import type { Command } from 'commander';
 import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
-import { keySourceIn, readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
+import {
+  type EncryptionSettings,
+  keySourceIn,
+  keySourceOf,
+  readMasterKeys,
+} from '../../src/adapters/encryption/key-source.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
-import { type EncryptionSettings, keySourceOf } from '../process/encryption-settings.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { addTargetOptions, type TargetFlags } from './target-options.ts';

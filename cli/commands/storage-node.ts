@@ -11,7 +11,8 @@ import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/re
 import { tellParent } from '../../client/local-cluster/notices.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { ENCRYPTION_SETTINGS, keySourceOf } from '../process/encryption-settings.ts';
+import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
+import { ENCRYPTION_SETTINGS } from '../process/encryption-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { type Served, serve } from '../process/serve.ts';
 import {

@@ -9,11 +9,8 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK, errorBody } from '../terminal/exit.ts';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';
 import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
-import {
-  ENCRYPTION_SETTINGS,
-  type EncryptionSettings,
-  encryptionVariables,
-} from '../process/encryption-settings.ts';
+import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
+import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';

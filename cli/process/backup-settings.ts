@@ -3,7 +3,8 @@ import type { BackupConfig } from '../../compute-node/backup/config.ts';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { ENCRYPTION_SETTINGS, keySourceOf } from './encryption-settings.ts';
+import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
+import { ENCRYPTION_SETTINGS } from './encryption-settings.ts';
 import { type Settings, wholeNumber } from './settings.ts';
 
 const MAX_INTERVAL_MS = 3_600_000;

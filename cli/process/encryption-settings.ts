@@ -1,7 +1,6 @@
 /** Where processes get the master key of encryption at rest: settings that they share. */
-import type { KeySource } from '../../src/adapters/encryption/key-source.ts';
-import { TidemarkError } from '../../src/base/errors.ts';
-import { flagOf, text, variableOf } from './settings.ts';
+import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
+import { text, variableOf } from './settings.ts';
 
 export const ENCRYPTION_SETTINGS = {
   encryptionKeyFile: {
@@ -23,26 +22,6 @@ export const ENCRYPTION_SETTINGS = {
     parse: text(),
   },
 } as const;
-
-export interface EncryptionSettings {
-  readonly encryptionKeyFile?: string;
-  readonly encryptionKeyCommand?: string;
-  readonly encryptionKey?: string;
-}
-
-/** null: nothing is to be encrypted. Throws BAD_REQUEST. */
-export function keySourceOf(settings: EncryptionSettings): KeySource | null {
-  const { encryptionKeyFile: path, encryptionKeyCommand: command, encryptionKey: key } = settings;
-  const sources: KeySource[] = [];
-  if (path !== undefined) sources.push({ kind: 'file', path });
-  if (command !== undefined) sources.push({ kind: 'command', command });
-  if (key !== undefined) sources.push({ kind: 'text', text: key });
-  if (sources.length <= 1) return sources[0] ?? null;
-  const names = Object.values(ENCRYPTION_SETTINGS).map((definition) => `--${flagOf(definition)}`);
-  throw new TidemarkError('BAD_REQUEST', `the encryption key is given in ${sources.length} ways`, {
-    nextStep: `Give one of ${names.join(', ')}, and none of the others' variables.`,
-  });
-}
 
 /** For the processes of a cluster that is started as a whole: they take them from there. */
 export function encryptionVariables(settings: EncryptionSettings): Readonly<Record<string, string>> {

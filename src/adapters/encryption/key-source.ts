@@ -15,12 +15,33 @@ export type KeySource =
   | { readonly kind: 'file'; readonly path: string }
   | { readonly kind: 'command'; readonly command: string };
 
-/** By the variables that nodes take, for processes that have no settings. null: none is set. */
+export interface EncryptionSettings {
+  readonly encryptionKeyFile?: string;
+  readonly encryptionKeyCommand?: string;
+  readonly encryptionKey?: string;
+}
+
+/** null: nothing is to be encrypted. Throws BAD_REQUEST. */
+export function keySourceOf(settings: EncryptionSettings): KeySource | null {
+  const { encryptionKeyFile: path, encryptionKeyCommand: command, encryptionKey: key } = settings;
+  const sources: KeySource[] = [];
+  if (path !== undefined) sources.push({ kind: 'file', path });
+  if (command !== undefined) sources.push({ kind: 'command', command });
+  if (key !== undefined) sources.push({ kind: 'text', text: key });
+  if (sources.length <= 1) return sources[0] ?? null;
+  throw new TidemarkError('BAD_REQUEST', `the encryption key is given in ${sources.length} ways`, {
+    nextStep:
+      "Give one of --encryption-key-file, --encryption-key-command, --encryption-key, and none of the others' variables.",
+  });
+}
+
+/** The same by the variables that nodes take, for processes that have no settings. */
 export function keySourceIn(env: Readonly<Record<string, string | undefined>>): KeySource | null {
-  if (env.TIDEMARK_ENCRYPTION_KEY_FILE) return { kind: 'file', path: env.TIDEMARK_ENCRYPTION_KEY_FILE };
-  if (env.TIDEMARK_ENCRYPTION_KEY_COMMAND)
-    return { kind: 'command', command: env.TIDEMARK_ENCRYPTION_KEY_COMMAND };
-  return env.TIDEMARK_ENCRYPTION_KEY ? { kind: 'text', text: env.TIDEMARK_ENCRYPTION_KEY } : null;
+  return keySourceOf({
+    encryptionKeyFile: env.TIDEMARK_ENCRYPTION_KEY_FILE || undefined,
+    encryptionKeyCommand: env.TIDEMARK_ENCRYPTION_KEY_COMMAND || undefined,
+    encryptionKey: env.TIDEMARK_ENCRYPTION_KEY || undefined,
+  });
 }
 
 /** Throws BAD_REQUEST or IO_ERROR, and tells nothing of a key. */
