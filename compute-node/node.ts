@@ -6,7 +6,6 @@
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
-import type { Logger } from '../src/adapters/logger.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
@@ -15,9 +14,8 @@ import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { Backups } from './backup/backups.ts';
-import type { BackupConfig } from './backup/config.ts';
 import type { BackupDestination } from './backup/destination.ts';
-import { nameOfLife, newLife } from './cluster/compute-life.ts';
+import { newLife } from './cluster/compute-life.ts';
 import { askComputeNode, type Credentials, type Question } from './cluster/io/ask-compute-node.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { ComputeNodes } from './cluster/io/compute-nodes.ts';
@@ -26,12 +24,13 @@ import { type NewVolume, openDirectory, type VolumeDirectory } from './cluster/i
 import { NodeClients } from './cluster/io/node-clients.ts';
 import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
-import type { EngineConnection, EngineLimits, ImportFile, ImportSource } from './engine/api.ts';
+import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
 import type { RunningPrograms } from './engine/running-programs.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
 import { leadName } from './log/write/io/register-mover.ts';
+import type { ComputeNodeOptions } from './node-options.ts';
 import { localMembers, remoteMembers } from './operations/members-access.ts';
 import { NodeOperations } from './operations/nodes.ts';
 import { type ScrubProgress, scrubNodes } from './operations/scrub.ts';
@@ -41,7 +40,7 @@ import { ownPulse, type Pulse, pulseOfHolder } from './pulse.ts';
 import { Remembered } from './remembered.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
 import type { PeerDoor } from './peers/door.ts';
-import { type Dial, PeerLinks, PeerUnreachable } from './peers/links.ts';
+import { PeerLinks, PeerUnreachable } from './peers/links.ts';
 import type { FromHolder, PeerChannel, ToHolder } from './peers/messages.ts';
 import { peerHeaders } from './peers/peer-key.ts';
 import { ServedFeeds, ServedLink } from './peers/served-link.ts';
@@ -53,55 +52,13 @@ import { VolumeFillerOnNode } from './volumes/filling/filler.ts';
 import { HandOvers } from './volumes/hand-overs.ts';
 import { OpenVolumes } from './volumes/open.ts';
 import { VolumePlaces } from './volumes/places.ts';
+import { type MovedVolume, PlannedFailovers } from './volumes/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type HowRouted, RoutedConnection } from './volumes/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpHolderAccess } from './volumes/timelines/holder-access.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
-import type { Tls } from '../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
-
-export interface ComputeNodeOptions {
-  /**
-   * Stable over restarts: a restarted node takes its volumes back at once, another one is refused while this
-   * one lives.
-   */
-  readonly computeId: string;
-  /** Where clients reach this node; told to others that ask for its volumes. */
-  readonly advertiseUrl: string;
-  readonly nodes: readonly ClusterNode[];
-  /** Towards storage nodes and other compute nodes. Absent: plain. */
-  readonly tls?: Tls | null;
-  /** The way to a storage node; absent: gRPC. Benchmarks look at what goes over it. */
-  readonly connect?: (node: ClusterNode, level: ProcessLevel) => StorageNodeClient;
-  /**
-   * The way to other compute nodes, by what shows them that this one belongs to the cluster. Absent: this one
-   * serves only what it holds.
-   */
-  readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null) => Dial;
-  /** What it was started for, where that matters: clients can ask for such nodes. */
-  readonly label?: string;
-  /** The built engine worker. */
-  readonly workerUrl: URL;
-  readonly engineLimits: EngineLimits;
-  readonly commitTimeoutMs: number;
-  readonly maxOpenVolumes: number;
-  /** See OpenVolumesOptions. */
-  readonly idleCloseMs?: number;
-  /** Statements that take so long are logged. Absent: none is. */
-  readonly slowStatementMs?: number;
-  /** Pages of one protection group and history window of volumes made here. */
-  readonly pgPages: number;
-  readonly windowMs: number;
-  /**
-   * Raise the cluster's level by itself, once every process knows a higher one: older releases cannot go on
-   * with the data then.
-   */
-  readonly isLevelRaised?: boolean;
-  /** Absent: no backups are made. */
-  readonly backup?: BackupConfig;
-  readonly logger: Logger;
-}
 
 /** Of a connection for questions to another compute node: it ends here long before it does there. */
 const IDLE_CONNECTION_MS = 4_000;
@@ -120,7 +77,7 @@ export class ComputeNode {
   readonly #feeds = new ServedFeeds();
   readonly #followed: FollowedVolumes;
   readonly #places: VolumePlaces;
-  readonly #handOvers: HandOvers;
+  readonly #failovers: PlannedFailovers;
   readonly #computeNodes: ComputeNodes;
   readonly life: string;
   /** For other compute nodes. */
@@ -244,7 +201,7 @@ export class ComputeNode {
       peers: this.#peers,
       links: this.#links,
     });
-    this.#handOvers = new HandOvers({
+    const handOvers = new HandOvers({
       life: computeId,
       volumes: this.#volumes,
       peers: this.#peers,
@@ -259,10 +216,17 @@ export class ComputeNode {
     this.#places = new VolumePlaces({
       ...environment,
       life: computeId,
-      handOvers: this.#handOvers,
+      handOvers,
       volumes: this.#volumes,
       peers: this.#peers,
       followed: this.#followed,
+    });
+    this.#failovers = new PlannedFailovers({
+      volumes: this.#volumes,
+      computeNodes: this.#computeNodes,
+      handOvers,
+      places: this.#places,
+      logger,
     });
     this.peerDoor = { life: computeId, secret, serve: (channel) => this.#serve(channel), logger };
     nodes.onConnected((client) => this.#links.connect(client));
@@ -479,48 +443,14 @@ export class ComputeNode {
    * The volume, held here, moves to another compute node; its clients notice a pause. `to`: its id; null:
    * whichever answers. Rejects UNAVAILABLE, BAD_REQUEST.
    */
-  async failOver(
-    name: string,
-    to: string | null,
-  ): Promise<{ readonly name: string; readonly to: string; readonly url: string }> {
-    await this.#volumes.get(name);
-    const others = await this.#computeNodes.others();
-    const wanted = others.filter(({ life }) => to === null || life === to || nameOfLife(life) === to);
-    let failure: unknown = null;
-    for (const { life, url } of wanted) {
-      try {
-        await this.#handOvers.handOver(name, { computeId: life, url });
-        return { name, to: nameOfLife(life), url };
-      } catch (error) {
-        if (!isTidemarkError(error)) throw error;
-        failure = error;
-      }
-    }
-    if (failure !== null) throw failure;
-    throw new TidemarkError(
-      'UNAVAILABLE',
-      to === null ? 'there is no other compute node' : `there is no other compute node '${to}'`,
-      { nextStep: 'List them with `tidemark status`.' },
-    );
+  failOver(name: string, to: string | null): Promise<MovedVolume> {
+    return this.#failovers.move(name, to);
   }
 
   /** Before it is closed: what is open here moves to other compute nodes, where there are any. */
   async leave(): Promise<void> {
     await this.backup?.volumes.stop(0);
-    // Nobody can take anything over then.
-    if (!(await this.#computeNodes.leave())) return;
-    const next = await this.#computeNodes.others().catch(() => []);
-    if (next.length === 0) return;
-    this.#places.leaveTo(next.map(({ life, url }) => ({ computeId: life, url })));
-    const moves = this.opened().map(({ name }) => this.failOver(name, null));
-    const results = await Promise.allSettled(moves);
-    for (const result of results) {
-      if (result.status === 'rejected') {
-        this.#options.logger.log('warn', 'a volume is closed without a next holder', {
-          error: result.reason,
-        });
-      }
-    }
+    await this.#failovers.leave();
   }
 
   #serve(channel: PeerChannel<FromHolder, ToHolder>): void {

@@ -1,0 +1,72 @@
+/** To whom volumes are handed over: one on an operator's word, all when this compute node stops. */
+import type { Logger } from '../../src/adapters/logger.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { nameOfLife } from '../cluster/compute-life.ts';
+import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
+import type { HandOvers } from './hand-overs.ts';
+import type { OpenVolumes } from './open.ts';
+import type { VolumePlaces } from './places.ts';
+
+export interface PlannedFailoversOptions {
+  readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;
+  readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
+  readonly handOvers: Pick<HandOvers, 'handOver'>;
+  readonly places: Pick<VolumePlaces, 'leaveTo'>;
+  readonly logger: Logger;
+}
+
+export interface MovedVolume {
+  readonly name: string;
+  readonly to: string;
+  readonly url: string;
+}
+
+export class PlannedFailovers {
+  readonly #options: PlannedFailoversOptions;
+
+  constructor(options: PlannedFailoversOptions) {
+    this.#options = options;
+  }
+
+  /** `to` null: whichever answers. */
+  async move(name: string, to: string | null): Promise<MovedVolume> {
+    const { volumes, computeNodes, handOvers } = this.#options;
+    await volumes.get(name);
+    const others = await computeNodes.others();
+    const wanted = others.filter(({ life }) => to === null || life === to || nameOfLife(life) === to);
+    let failure: unknown = null;
+    for (const { life, url } of wanted) {
+      try {
+        await handOvers.handOver(name, { computeId: life, url });
+        return { name, to: nameOfLife(life), url };
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+        failure = error;
+      }
+    }
+    if (failure !== null) throw failure;
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      to === null ? 'there is no other compute node' : `there is no other compute node '${to}'`,
+      { nextStep: 'List them with `tidemark status`.' },
+    );
+  }
+
+  async leave(): Promise<void> {
+    const { volumes, computeNodes, places, logger } = this.#options;
+    // Nobody can take anything over then.
+    if (!(await computeNodes.leave())) return;
+    const next = await computeNodes.others().catch(() => []);
+    if (next.length === 0) return;
+    places.leaveTo(next.map(({ life, url }) => ({ computeId: life, url })));
+    const moves = volumes.opened().map(({ name }) => this.move(name, null));
+    const results = await Promise.allSettled(moves);
+    for (const result of results) {
+      if (result.status === 'rejected') {
+        logger.log('warn', 'a volume is closed without a next holder', {
+          error: result.reason,
+        });
+      }
+    }
+  }
+}
