@@ -122,4 +122,6 @@ export interface OwnCluster {
   readonly storagePids: readonly number[];
   /** A fresh process on the same storage nodes: what it had in memory is gone. */
   restartCompute(): Promise<void>;
+  /** Those that were killed start again now. */
+  reviveCompute(): void;
 }

@@ -132,6 +132,7 @@ async function holderOf(own: OwnCluster, target: WsTarget): Promise<number> {
 
 /** One that was killed is started again. */
 async function untilBothAnswer(own: OwnCluster): Promise<void> {
+  own.reviveCompute();
   for (const url of own.computeUrls) {
     for (;;) {
       const isReady = await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(

@@ -160,6 +160,7 @@ class CommandHost implements BenchHost {
           return [...cluster.pids].flatMap(([name, pid]) => (name.startsWith('compute') ? [] : (pid ?? [])));
         },
         restartCompute: () => cluster.restartCompute(),
+        reviveCompute: () => cluster.reviveCompute(),
       },
       stop: async () => {
         this.#running.delete(cluster);

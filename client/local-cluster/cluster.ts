@@ -166,6 +166,11 @@ export class LocalCluster {
     await Promise.all(ports.map((port, i) => this.startCompute(i, port, Promise.resolve())));
   }
 
+  /** Compute nodes that have died start again now, however often they did. */
+  reviveCompute(): void {
+    for (const { supervisor } of this.compute) supervisor.hurry();
+  }
+
   /** In order: the compute nodes harden what they have, then the storage nodes go. */
   async stop(): Promise<void> {
     if (this.isStopped) return;

@@ -55,6 +55,13 @@ export class Supervisor {
     );
   }
 
+  /** Ends the pause before a restart, where there is one. */
+  hurry(): void {
+    if (this.#timer === null || this.#isStopping) return;
+    clearTimeout(this.#timer);
+    void this.#restart();
+  }
+
   /** See Child. */
   async stop(graceMs: number, doAllEnd = false): Promise<void> {
     this.#isStopping = true;
@@ -90,6 +97,7 @@ export class Supervisor {
   }
 
   async #restart(): Promise<void> {
+    this.#timer = null;
     const child = this.#spawn();
     try {
       await child.ready;

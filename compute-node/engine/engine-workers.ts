@@ -69,12 +69,14 @@ export class EngineWorkers {
     await this.#spareLoaded;
   }
 
-  /** The spare one, else a new one. The next spare is made soon after. */
-  take(): Worker {
+  /** The spare one, else a new one. The next spare is made soon after; after `opening`, where that is given. */
+  take(opening?: Promise<unknown>): Worker {
     const worker = this.#spare ?? this.#start(false);
     this.#spare = null;
     if (!isGuest()) worker.ref();
-    this.#prepareLater();
+    const prepareLater = (): void => this.#prepareLater();
+    if (opening === undefined) prepareLater();
+    else opening.then(prepareLater, prepareLater);
     return worker;
   }
 

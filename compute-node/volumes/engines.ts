@@ -57,7 +57,7 @@ export class SqlEngines implements Engines {
   }
 
   async open(log: Promise<VolumeLog>, onEnded: OnEnded): Promise<Engine> {
-    const worker = this.#workers.take();
+    const worker = this.#workers.take(log);
     let volume: VolumeLog;
     try {
       volume = await log;

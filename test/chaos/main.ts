@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util';
 import { runZones } from './commands/az.ts';
 import { runBackups } from './commands/backup.ts';
 import { runBitrot } from './commands/bitrot.ts';
+import { runCutOff } from './commands/cut-off.ts';
 import { runDisks } from './commands/disks.ts';
 import { runMayhem } from './commands/mayhem.ts';
 import { runMembers } from './commands/members.ts';
@@ -39,6 +40,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     usage: 'zombie --rounds N',
     does: 'deposed writers that wake up, or handed over: no stale read, no acknowledgement in vain',
     run: (context, { rounds }) => runZombies(context, rounds ?? 8),
+  },
+  'cut-off': {
+    usage: 'cut-off --rounds N',
+    does: 'holders that live and reach nobody: how soon another writes; no stale read, nothing lost',
+    run: (context, { rounds }) => runCutOff(context, rounds ?? 10),
   },
   reads: {
     usage: 'reads --reads N',

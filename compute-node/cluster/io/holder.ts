@@ -18,7 +18,7 @@ import { runProposer } from './run-proposer.ts';
 import { sameNodes } from '../placement.ts';
 
 /** A holder whose last heartbeat is older has missed fifteen and counts as gone. */
-const HOLDER_GONE_AFTER_MS = 1_500;
+export const HOLDER_GONE_AFTER_MS = 1_500;
 const STATUS_TIMEOUT_MS = 1_000;
 const PEEK_TIMEOUT_MS = 500;
 /** What the slower nodes get once three have answered. */

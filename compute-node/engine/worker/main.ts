@@ -37,6 +37,7 @@ import { warmUp } from './warm-up.ts';
 const TURN_MS = 2;
 /** Messages collected before they are posted in any case. */
 const MAX_COLLECTED = 64;
+const UNUSED_AFTER_MS = 50;
 
 class ThreadHost implements Host {
   readonly #port: MessagePort;
@@ -106,6 +107,8 @@ async function awaitEngine(port: MessagePort, { isSpare, sqlite, loaded }: Engin
   const module = sqlite ?? (await compileSqlite());
   const library = await SqliteLibrary.load(module);
   if (isSpare) warmUp(library);
+  // Its volume may turn out to be another compute node's: then it waits for a failover.
+  const unused = isSpare ? undefined : setTimeout(warmUp, UNUSED_AFTER_MS, library);
   loaded.postMessage({ sqlite: module } satisfies Loaded);
   loaded.close();
   let accept: ((posted: Posted<ToWorker>) => void) | null = null;
@@ -115,6 +118,7 @@ async function awaitEngine(port: MessagePort, { isSpare, sqlite, loaded }: Engin
       accept(message as Posted<ToWorker>);
       return;
     }
+    clearTimeout(unused);
     accept = runEngine(library, port, message as WorkerSetup, () => {
       accept = null;
     });

@@ -101,6 +101,8 @@ const URL_PREFIX = 'sim://';
 /** Whoever has held a volume for so long is known to, where nothing has been in the way for so long. */
 const HOLDER_SETTLES_MS = 1_000;
 const NETWORK_SETTLES_MS = 3_000;
+/** Whoever has deposed a holder is left in peace by it for so long. */
+const SUCCESSOR_SPARED_MS = 900;
 
 interface Joined {
   readonly directory: VolumeDirectory;
@@ -140,6 +142,8 @@ export class SimComputeNode implements PeerDoor {
   /** Clients that wait for an answer: their connections break when the process ends. */
   readonly callers = new Set<() => void>();
   readonly #forced = new Set<string>();
+  /** By volume id, on the clock of this life. */
+  readonly #deposedAtMs = new Map<string | null, number>();
   readonly #streams = new Map<string, ClientStream>();
   /** Of volumes that others hold. */
   readonly followed = new Set<ModelEngine<FollowedLog>>();
@@ -173,6 +177,7 @@ export class SimComputeNode implements PeerDoor {
     this.engines.clear();
     this.followed.clear();
     this.#streams.clear();
+    this.#deposedAtMs.clear();
     const waiting = [...this.callers];
     this.callers.clear();
     for (const tell of waiting) tell();
@@ -526,6 +531,7 @@ export class SimComputeNode implements PeerDoor {
         const { name } = options.name;
         const force = this.#forced.has(name);
         const rival = this.#settledRival(name);
+        const deposedAtMs = this.#deposedAtMs.get(options.name.volume) ?? Number.NEGATIVE_INFINITY;
         const takenOver = await takeOverVolume({
           ...options,
           force,
@@ -535,6 +541,9 @@ export class SimComputeNode implements PeerDoor {
         oracle.onTakenOver(takenOver);
         if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
           world.violate('yields', `${this.computeId} took ${name} from one that lives`);
+        const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
+        if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
+          world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
         return takenOver;
       },
     });
@@ -544,6 +553,7 @@ export class SimComputeNode implements PeerDoor {
     const { oracle, shape } = this.#options;
     // What was handed over hardens after the engine has been closed, too, and followers hear of it.
     log.onVdl((vdl) => oracle.onVdl(log.volume, log.epoch, vdl));
+    log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
     const engine = new ModelEngine({
       volume: log,
       process: this.process,

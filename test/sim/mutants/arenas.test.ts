@@ -20,6 +20,7 @@ describe('the arenas of mutants', () => {
     'inventories',
     'leases',
     'registers',
+    'staleness',
     'levels',
   ] as const)('%s is quiet over sound code', async (name) => {
     const arena = await arenaOf(name);

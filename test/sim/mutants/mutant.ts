@@ -38,6 +38,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - inventories: what a take-over makes of what segments tell it (arenas/inventories.ts).
  * - leases: read leases while writers take a volume from each other (arenas/leases.ts).
  * - registers: a volume's registers, which move while messages are lost (arenas/registers.ts).
+ * - staleness: how old a follower's reads are while its holder answers slowly (arenas/staleness.ts).
  * - levels: processes of several releases, while the cluster's level rises (arenas/levels.ts).
  */
 export type ArenaName =
@@ -59,6 +60,7 @@ export type ArenaName =
   | 'inventories'
   | 'leases'
   | 'registers'
+  | 'staleness'
   | 'levels';
 
 export interface Mutant {

@@ -21,6 +21,7 @@ import { pause } from '../../../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import { TakeOverCalls } from './send-calls.ts';
 import {
+  HOLDER_GONE_AFTER_MS,
   VolumeHeld,
   type VolumeHolder,
   type VolumeSurvey,
@@ -174,11 +175,27 @@ function pauseBefore(error: TidemarkError, random: Random): number | null {
  * do: another process may have it by now, and the holder be reached by another way. Throws VOLUME_HELD.
  */
 async function missingSilence(options: Options, { holder }: VolumeSurvey): Promise<number> {
-  const { name, computeId, awaits, hasEnded } = options;
+  const { name, computeId, awaits } = options;
   if (holder === null || holder.computeId === computeId) return 0;
   if (holder.computeId === awaits) return RELEASE_LOOK_MS;
-  if (hasEnded === undefined || !(await hasEnded(holder))) throw new VolumeHeld(name.name, holder);
+  const hasEnded = await lookAtAddress(options, holder);
+  if (hasEnded === null) return RIVAL_LOOK_MS;
+  if (!hasEnded) throw new VolumeHeld(name.name, holder);
   return Math.max(0, ENDED_AFTER_MS - holder.ageMs);
+}
+
+/**
+ * Whether the holder has ended. null: its address has said nothing for so long that the storage nodes may have
+ * missed it by now, and are the quicker way to know.
+ */
+function lookAtAddress({ hasEnded, timers }: Options, holder: VolumeHolder): Promise<boolean | null> {
+  if (hasEnded === undefined) return Promise.resolve(false);
+  return new Promise((resolve, reject) => {
+    const timer = timers.after(HOLDER_GONE_AFTER_MS - holder.ageMs, () => resolve(null));
+    hasEnded(holder)
+      .finally(() => timer.cancel())
+      .then(resolve, reject);
+  });
 }
 
 function hasVolume(options: TakeOverVolumeOptions): options is Options {

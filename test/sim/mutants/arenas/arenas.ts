@@ -38,6 +38,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./leases.ts')).leases;
     case 'registers':
       return (await import('./registers.ts')).registers;
+    case 'staleness':
+      return (await import('./staleness.ts')).staleness;
     case 'levels':
       return (await import('./levels.ts')).levels;
     case 'cluster':

@@ -123,6 +123,9 @@ export const FOLLOWERS: SeedBias = {
   scenario: { ...MANY_NODES, windowMs: 2_000, workload: { clients: 10, pauseMs: 12, writes: 0.5 } },
 };
 
+/** … and are deposed while they live. */
+export const RIVALS: SeedBias = { ...FOLLOWERS, weights: { failover: 10_000 } };
+
 /** … and compute nodes come back that know nobody. */
 export const NEWCOMERS: SeedBias = {
   faultCount: 4,

@@ -1,6 +1,6 @@
 /** Any compute node answers for any volume: followers, forwarded programs, and who takes a volume over. */
 import type { Mutant } from '../mutant.ts';
-import { FOLLOWERS, FOLLOWERS_IN_PEACE, NEWCOMERS } from './biases.ts';
+import { FOLLOWERS, FOLLOWERS_IN_PEACE, NEWCOMERS, RIVALS } from './biases.ts';
 
 const FOLLOWED_VOLUMES = 'compute-node/volumes/followed-volumes.ts';
 const FOLLOWED_LOG = 'compute-node/log/follow/io/followed-log.ts';
@@ -129,8 +129,29 @@ export const FOLLOWER_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: TAKE_OVER,
-        find: 'if (hasEnded === undefined || !(await hasEnded(holder))) throw new VolumeHeld(name.name, holder);',
-        replace: 'if (hasEnded !== undefined) return 0;',
+        find: 'if (!hasEnded) throw new VolumeHeld(name.name, holder);',
+        replace: 'if (!hasEnded) return 0;',
+      },
+    ],
+  },
+  {
+    name: 'deposed-holder-takes-it-back-at-once',
+    rule: 'Who was deposed gives its successor time to be heard, unless it is told to take the volume back.',
+    arena: 'cluster',
+    hint: RIVALS,
+    edits: [
+      { file: 'compute-node/volumes/open.ts', find: 'this.#lostTerms.patienceMs(name.volume)', replace: '0' },
+    ],
+  },
+  {
+    name: 'staleness-counted-from-the-answer',
+    rule: 'What a holder has told a follower is as old as the question: the answer may have been long on its way.',
+    arena: 'staleness',
+    edits: [
+      {
+        file: FOLLOWED_VOLUMES,
+        find: '{ lsn, askedAtMs };',
+        replace: '{ lsn, askedAtMs: this.#clock.now().monotonicMs };',
       },
     ],
   },

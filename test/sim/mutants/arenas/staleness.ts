@@ -1,0 +1,46 @@
+/**
+ * Reads with a maximum staleness at a follower, whose holder commits once a millisecond and whose answers are
+ * slow: each read must be given all that was committed so long before it came.
+ */
+import type { FollowedLog } from '../../../../compute-node/log/follow/io/followed-log.ts';
+import type { FollowedFeed } from '../../../../compute-node/peers/link.ts';
+import { FollowedVolume } from '../../../../compute-node/volumes/followed-volumes.ts';
+import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+import { ManualTimers } from '../../../support/manual-timers.ts';
+import { SeededRandom } from '../../../support/seeded-random.ts';
+import type { Arena } from './arena.ts';
+
+const READS = 100;
+const LONGEST_WAY_MS = 200;
+
+export const staleness: Arena = {
+  async runSeed(seed) {
+    const random = new SeededRandom(seed);
+    const clock = new ManualClock();
+    const timers = new ManualTimers();
+    const committed = (): Lsn => toLsn(clock.now().monotonicMs);
+    const travel = () => new Promise<void>((resolve) => timers.after(random.below(LONGEST_WAY_MS), resolve));
+    const askNewest = async (): Promise<Lsn | null> => {
+      await travel();
+      const answer = random.chance(0.2) ? null : committed();
+      await travel();
+      return answer;
+    };
+    const feed = { askNewest } as FollowedFeed;
+    const volume = new FollowedVolume({} as FollowedLog, feed, () => Promise.reject(), clock);
+    const violations: string[] = [];
+    for (let i = 0; i < READS; i += 1) {
+      const maxMs = random.below(3 * LONGEST_WAY_MS);
+      const newest = committed();
+      void volume.askRecent(maxMs).then((lsn) => {
+        if (lsn !== null && newest - lsn > maxMs)
+          violations.push(`a read that may be ${maxMs} ms old is ${newest - lsn} ms old`);
+      });
+      const pauseMs = random.below(LONGEST_WAY_MS / 2);
+      clock.advance(pauseMs);
+      await timers.pass(pauseMs);
+    }
+    return violations;
+  },
+};
