@@ -1,0 +1,44 @@
+apiVersion: apps/v1
+kind: StatefulSet
+# Each zone adds its number to the name.
+metadata: { name: az }
+spec:
+  serviceName: storage
+  replicas: 2
+  # One after the other they would wait for each other for ever.
+  podManagementPolicy: Parallel
+  selector: { matchLabels: { app: tidemark-storage } }
+  template:
+    metadata: { labels: { app: tidemark-storage } }
+    spec:
+      terminationGracePeriodSeconds: 30
+      enableServiceLinks: false
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: { matchLabels: { app: tidemark-storage } }
+      securityContext: { runAsUser: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
+      containers:
+        - name: storage-node
+          image: tidemark
+          args: [storage-node]
+          envFrom: [{ configMapRef: { name: tidemark } }]
+          env:
+            - { name: TIDEMARK_NODE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: TIDEMARK_LISTEN, value: "0.0.0.0:7100" }
+            - { name: TIDEMARK_DATA_DIR, value: /data }
+          ports: [{ containerPort: 7100 }]
+          # The port is open at once; this succeeds when the node has read its store, for which it has a day.
+          startupProbe:
+            exec: { command: [node, dist/cli/main.js, health, --storage-node, "127.0.0.1:7100"] }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 8640
+          # A new pod has a new address, and DNS may give the others the old one for 30 s. An update or a drain must wait that out.
+          readinessProbe: { tcpSocket: { port: 7100 }, initialDelaySeconds: 35, periodSeconds: 5 }
+          volumeMounts: [{ name: data, mountPath: /data }, { name: certs, mountPath: /certs, readOnly: true }]
+      volumes: [{ name: certs, secret: { secretName: tidemark-tls } }]
+  volumeClaimTemplates:
+    - metadata: { name: data }
+      spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 50Gi } } }
