@@ -133,7 +133,7 @@ export function commitName(): string | null {
   try {
     const run = (...args: string[]): string =>
       execFileSync('git', args, {
-        cwd: import.meta.dirname,
+        cwd: new URL('.', import.meta.url),
         encoding: 'utf8',
         stdio: ['ignore', 'pipe', 'ignore'],
       }).trim();

@@ -27,7 +27,7 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const DIST = join(ROOT, 'dist');
 const CONFIG = 'tsconfig.build.json';
 /** What else the result depends on: the compiler's version stands in the lockfile. */
-const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json'];
+const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json', 'scripts/bundle.mjs'];
 /** In `dist/`: of which sources it was made; its first line is about the commands, its second about the page. */
 const STAMP = '.sources';
 const PAGE = 'console';
@@ -59,6 +59,8 @@ export async function build({ ifChanged }) {
       process.exitCode = status ?? 1;
       return;
     }
+    // A development dependency, as the compiler is.
+    await (await import('./bundle.mjs')).bundle(made);
     cpSync(join(ROOT, 'proto'), join(made, 'proto'), { recursive: true });
     await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
     // A command that npm has linked to stays one.

@@ -5,6 +5,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { startChild } from '../children/child.ts';
 import type { ReleaseFigures, ReleaseSettings } from '../children/release.ts';
@@ -188,7 +189,7 @@ function besideScans(of: (field: keyof Round) => number): Table {
 
 /** Both in turns, each with a fresh cluster in its own process. */
 async function compareReleases(context: SuiteContext, root: string) {
-  const here = join(import.meta.dirname, '../../..');
+  const here = fileURLToPath(new URL('../../..', import.meta.url));
   const found: { readonly ours: ReleaseFigures; readonly theirs: ReleaseFigures }[] = [];
   for (let i = 0; i < context.load.rounds; i += 1) {
     context.say(`beside ${root}, round ${i + 1} of ${context.load.rounds}…`);

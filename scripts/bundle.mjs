@@ -1,0 +1,75 @@
+// @ts-check
+/**
+ * Joins the compiled modules of the `tidemark` command, and those of its SQL threads, into fewer files in
+ * `dist/bundle/`: finding and linking them one by one was a tenth of a cluster's start.
+ * Packages stay where npm puts and updates them; programs that import Tidemark get the modules as they are.
+ */
+import { readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative, sep } from 'node:path';
+import { build } from 'esbuild';
+
+const FOLDER = 'bundle';
+/** Where a process or a thread begins. Each comes to lead into the bundle. */
+const ENTRIES = { command: 'cli/program', 'sql-thread': 'compute-node/engine/worker/main' };
+
+/** @param {string} dist as the compiler left it */
+export async function bundle(dist) {
+  for (const [name, entry] of Object.entries(ENTRIES)) {
+    const path = join(dist, `${entry}.js`);
+    renameSync(path, join(dist, `${entry}.unbundled.js`));
+    writeFileSync(path, `import '${urlPath(dirname(path), join(dist, FOLDER, name))}.js';\n`);
+  }
+  await bundleAnew(dist);
+}
+
+/** @param {string} dist that has been bundled; its modules may have changed since */
+export async function bundleAnew(dist) {
+  const root = realpathSync(dist);
+  const outdir = join(root, FOLDER);
+  rmSync(outdir, { recursive: true, force: true });
+  // Each by itself: what they shared would be cut into more files.
+  const builds = Object.entries(ENTRIES).map(([name, entry]) =>
+    build({
+      absWorkingDir: root,
+      entryPoints: { [name]: `./${entry}.unbundled.js` },
+      outdir,
+      bundle: true,
+      splitting: true,
+      packages: 'external',
+      format: 'esm',
+      platform: 'node',
+      sourcemap: true,
+      sourcesContent: false,
+      logLevel: 'warning',
+      plugins: [ownUrls(outdir)],
+    }),
+  );
+  await Promise.all(builds);
+}
+
+/**
+ * Modules find files by where they lie themselves.
+ * @param {string} outdir
+ * @returns {import('esbuild').Plugin}
+ */
+function ownUrls(outdir) {
+  return {
+    name: 'own-urls',
+    setup: ({ onLoad }) =>
+      onLoad({ filter: /\.js$/ }, ({ path }) => {
+        const own = `new URL('${urlPath(outdir, path)}', import.meta.url).href`;
+        const source = readFileSync(path, 'utf8');
+        if (/import\.meta\.(?!url)/.test(source))
+          throw new Error(`${path}: only import.meta.url can be bundled`);
+        return { contents: source.replaceAll('import.meta.url', own) };
+      }),
+  };
+}
+
+/**
+ * @param {string} folder
+ * @param {string} path
+ */
+function urlPath(folder, path) {
+  return relative(folder, path).split(sep).join('/');
+}
