@@ -2,7 +2,9 @@
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
+import { incarnationCounter } from '../../src/log/incarnation.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
+import type { StatusReply } from '../../src/messages/status.ts';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
@@ -12,6 +14,7 @@ import { openMutualTls, TLS_SETTINGS, type TlsSettings } from '../process/tls-se
 
 interface HealthFlags extends TargetFlags {
   readonly storageNode?: string;
+  readonly voting?: boolean;
   readonly json?: boolean;
 }
 
@@ -22,12 +25,17 @@ export function addHealthCommand(program: Command, context: CliContext): void {
     program.command('health').description('Ask a process whether it is well; exit code 0 or 1.'),
   )
     .option('--storage-node <HOST:PORT>', 'ask a storage node; without it, the compute node')
+    .option('--voting', 'a storage node must also count in all its quorums: the next one may be restarted')
     .option('--json', 'as JSON')
     .action(async (flags: HealthFlags) => {
       const answer =
         flags.storageNode === undefined
           ? await computeHealth(flags, context)
-          : await storageHealth(flags.storageNode, resolveSharedSettings(TLS_SETTINGS, flags, context.env));
+          : await storageHealth(
+              flags.storageNode,
+              flags.voting === true,
+              resolveSharedSettings(TLS_SETTINGS, flags, context.env),
+            );
       context.stdout.write(
         flags.json === true ? `${JSON.stringify({ ok: true, ...answer })}\n` : `${answer.text}\n`,
       );
@@ -42,18 +50,20 @@ async function computeHealth(flags: HealthFlags, context: CliContext): Promise<{
   return { text: 'ready' };
 }
 
-async function storageHealth(address: string, settings: TlsSettings): Promise<{ readonly text: string }> {
+async function storageHealth(
+  address: string,
+  mustVote: boolean,
+  settings: TlsSettings,
+): Promise<{ readonly text: string }> {
   parseHostPort(address);
   const { GrpcStorageNodeClient } = await import('../../src/adapters/grpc/client.ts');
   const { startProgressOf } = await import('../../src/adapters/grpc/starting-server.ts');
   const tls = await openMutualTls(settings, silentLogger);
   const client = new GrpcStorageNodeClient({ nodeId: address as NodeId, address }, undefined, tls);
   try {
-    const { nodeId, version, segments } = await client.call(
-      'status',
-      { clusterId: '' },
-      { timeoutMs: TIMEOUT_MS },
-    );
+    const status = await client.call('status', { clusterId: '' }, { timeoutMs: TIMEOUT_MS });
+    if (mustVote) requireVoting(status);
+    const { nodeId, version, segments } = status;
     return { text: `${nodeId} is up, version ${version}, ${segments.length} segments` };
   } catch (error) {
     if (startProgressOf(error) === null) throw error;
@@ -64,4 +74,14 @@ async function storageHealth(address: string, settings: TlsSettings): Promise<{ 
   } finally {
     client.close();
   }
+}
+
+function requireVoting({ nodeId, incarnation, segments }: StatusReply): void {
+  const notYet = (why: string): TidemarkError =>
+    new TidemarkError('UNAVAILABLE', `storage node ${nodeId} is up, but does not vote yet: ${why}`, {
+      nextStep: 'Wait, and stop no other storage node meanwhile; `tidemark status` shows them all.',
+    });
+  if (incarnationCounter(incarnation) === 0) throw notYet('too few of its peers have answered it');
+  const unfit = segments.filter(({ isBase, quarantined, hydrated }) => !isBase && (quarantined || !hydrated));
+  if (unfit.length > 0) throw notYet(`it is copying ${unfit.length} of its ${segments.length} segments`);
 }

@@ -114,7 +114,7 @@ export function resolveSettings<D extends Definitions>(
     const flagName = flagOf(definition).replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
     const sources = [
       [`--${flagOf(definition)}`, flags[flagName]],
-      [variableOf(definition), env[variableOf(definition)] === '' ? undefined : env[variableOf(definition)]],
+      [variableOf(definition), valueIn(env, variableOf(definition))],
       [`${definition.key} in ${configPath}`, file[definition.key]],
     ] as const;
     const [source, value] = sources.find(([, given]) => given !== undefined) ?? [];
@@ -164,4 +164,10 @@ function readConfig(path: string, definitions: Definitions): Readonly<Record<str
     );
   }
   return parsed as Record<string, unknown>;
+}
+
+/** For a service named tidemark, Kubernetes sets TIDEMARK_PORT=tcp://… in every pod: nobody's wish. */
+function valueIn(env: Readonly<Record<string, string | undefined>>, variable: string): string | undefined {
+  const value = env[variable];
+  return value === '' || (variable === 'TIDEMARK_PORT' && value?.startsWith('tcp://')) ? undefined : value;
 }

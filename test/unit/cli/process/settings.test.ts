@@ -37,6 +37,10 @@ describe('settings', () => {
     expect(resolveSettings(SETTINGS, {}, {})).toEqual({});
   });
 
+  it('are not taken from what Kubernetes tells of a service', () => {
+    expect(resolveSettings(SETTINGS, {}, { TIDEMARK_PORT: 'tcp://10.96.0.116:8080' })).toEqual({});
+  });
+
   it('name the source of a wrong value', () => {
     expect(() => resolveSettings(SETTINGS, { port: '99999' }, {})).toThrow(
       /--port: "99999" is not a whole number/,
