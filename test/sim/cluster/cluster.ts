@@ -132,7 +132,7 @@ export class SimCluster {
           computeOf: (computeId) => this.compute(computeId),
           programs,
           backups: this.backups,
-          isQuiet: () => this.isQuiet,
+          isQuiet: (volume) => this.isQuiet && this.chosen.retentionOf(volume)?.dropped !== true,
         }),
     );
     this.everyWorkload = [];

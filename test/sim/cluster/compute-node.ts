@@ -5,7 +5,7 @@
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { type Lsn, type NodeId, NO_LSN } from '../../../src/log/lsn.ts';
+import { type Lsn, type NodeId, NO_LSN, type VolumeId } from '../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
 import { Backups } from '../../../compute-node/backup/backups.ts';
@@ -82,8 +82,8 @@ export interface ComputeNodeOptions {
   readonly programs: Programs;
   /** null: none are made. */
   readonly backups: BackupChecks | null;
-  /** Nothing goes wrong in this run. */
-  readonly isQuiet: () => boolean;
+  /** Nothing goes wrong in this run, and the volume is not dropped. */
+  readonly isQuiet: (volume: VolumeId) => boolean;
 }
 
 const COMMIT_TIMEOUT_MS = 4_000;
@@ -612,7 +612,7 @@ export class SimComputeNode implements PeerDoor {
           },
           onUsed: (at, version) => oracle.onCached(oracle.pointAt(volume, at), version, who),
           onGone: (at, error) => {
-            if (isQuiet())
+            if (isQuiet(volume))
               world.violate('held', `${who} reads at LSN ${at}, which is gone: ${error.message}`);
           },
         },
