@@ -30,6 +30,8 @@ const MAX_OPEN_FILES = 74;
 /** How much a range query fetches from LevelDB at a time. */
 const RANGE_CHUNK_BYTES = 256 * KIB;
 const ENTRIES_PER_FETCH = 1_000;
+/** On average in a batch. */
+const LARGE_VALUE_BYTES = 1 * KIB;
 /** A key no other key is near: compacting just it flushes the memory table and rewrites nothing. */
 const NOWHERE = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
 
@@ -121,8 +123,9 @@ export class LevelStore implements KvStore {
   batch(ops: readonly KvOp[], { sync }: { readonly sync: boolean }): Promise<void> {
     this.#lastKey = ops.at(-1)?.key ?? this.#lastKey;
     return this.#run('writing', () => {
-      // A chained batch: the array form clones every operation and is read property by property (5.5 µs an
-      // operation against 0.8).
+      // A chained batch keeps its bytes until it is collected, and V8 does not know of them.
+      if (hasLargeValues(ops)) return this.#db.batch([...ops], { sync });
+      // The array form clones every operation and is read property by property (5.5 µs for each against 0.8).
       const batch = this.#db.batch();
       for (const op of ops) {
         if (op.type === 'put') batch.put(op.key, op.value);
@@ -173,6 +176,12 @@ export class LevelStore implements KvStore {
       throw storeError(`${what} the store failed`, this.#directory, cause);
     }
   }
+}
+
+function hasLargeValues(ops: readonly KvOp[]): boolean {
+  let bytes = 0;
+  for (const op of ops) if (op.type === 'put') bytes += op.value.length;
+  return bytes > ops.length * LARGE_VALUE_BYTES;
 }
 
 function compact(db: Db, start: Uint8Array, end: Uint8Array): Promise<void> {

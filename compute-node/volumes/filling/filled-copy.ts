@@ -8,8 +8,8 @@ import type { StorageNodeMethods } from '../../../src/messages/methods.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 
-/** Batches sent and not answered: enough for the way there and the store to be busy at the same time. */
-const MAX_UNDER_WAY = 4;
+/** Batches sent and not answered: enough for five stores to go on while the sixth syncs a table. */
+const MAX_UNDER_WAY = 10;
 /** The journal's next sync. */
 const BEGIN_TIMEOUT_MS = 5_000;
 /** A store merges its tables now and then, and a slow disk is no reason to copy everything once more. */

@@ -143,7 +143,14 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   mutant(
     'dropped-before-uploaded',
     'A drop first uploads up to VDL, and so does a term that ends: here neither.',
-    bias({}, { volumes: 2, timelines: { ...OPERATORS, operators: 1, pauseMs: 80 }, workload: { clients: 4, pauseMs: 20, writes: 1 } }),
+    bias(
+      {},
+      {
+        volumes: 2,
+        timelines: { ...OPERATORS, operators: 1, pauseMs: 80 },
+        workload: { clients: 4, pauseMs: 20, writes: 1 },
+      },
+    ),
     ['compute-node/volumes/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
     [`${UPLOAD}/volume-backup.ts`, 'this.#tending.stop();', 'this.#tending.stop(); this.#shipping.stop();'],
   ),
