@@ -8,6 +8,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from '../../../src/messages/methods.ts';
+import type { Life } from './event-queue.ts';
 import type { Link, Links } from './links.ts';
 import type { SimProcess } from './process.ts';
 import type { SimServer } from './server.ts';
@@ -29,6 +30,8 @@ const REFUSED_AFTER_MS = 0.5;
 export class SimClient implements StorageNodeClient {
   readonly nodeId: NodeId;
   readonly #caller: SimProcess;
+  /** Of the caller, when it made this client. */
+  readonly #life: Life | null;
   readonly #host: Host;
   readonly #links: Links;
   readonly #tap: Tap;
@@ -46,6 +49,7 @@ export class SimClient implements StorageNodeClient {
   }) {
     this.nodeId = options.nodeId;
     this.#caller = options.caller;
+    this.#life = options.caller.life;
     this.#host = options.host;
     this.#links = options.links;
     this.#tap = options.tap;
@@ -58,6 +62,8 @@ export class SimClient implements StorageNodeClient {
     request: StorageNodeMethods[M]['request'],
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<StorageNodeMethods[M]['reply']> {
+    // A fault may still hold objects of a process that was killed since. The dead send nothing.
+    if (this.#life?.isOver !== false) return new Promise(() => {});
     if (this.#isClosed) return Promise.reject(this.#unavailable('the client is closed'));
     return new Promise((resolve, reject) => {
       let isOver = false;

@@ -132,6 +132,8 @@ export class SimProcess implements Clock, Timers {
 
   #plan(delayMs: number, what: string, run: () => void): Timer {
     const event = this.world.after(delayMs / this.#rate, this.life, what, run);
+    // Killed in the middle of a step. Without a life the event would be the world's, and happen.
+    event.isCancelled = this.life === null && this.lives > 0;
     return {
       cancel: () => {
         event.isCancelled = true;

@@ -170,7 +170,8 @@ class Connection implements AppendSource, Watcher {
     this.#handlers = handlers;
     const { links, outward, inward, host, caller, server } = place;
     this.#toServer = new Lane(links, outward, host.process);
-    this.#toClient = new Lane(links, inward, caller);
+    // To this life of the caller: an answer that is sent after its death must not wake it.
+    this.#toClient = new Lane(links, inward, { life: caller.life });
     links.watchers.add(this);
     server.joinAppends(this);
     this.#forgetServer = server.onClosed(() => this.#breakAtClient(links.delayMs(inward, 0)));
