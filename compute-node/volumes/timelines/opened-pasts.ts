@@ -14,7 +14,7 @@ import { placeOf } from '../../../src/register/place.ts';
 import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { READER_EXPIRY_MS } from '../../log/write/io/floor-keeper.ts';
+import { MIN_PAUSE_MS } from '../../log/write/io/floor-keeper.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import { readPointAt } from '../../log/read-point.ts';
 import type { OpenedMoment } from './api.ts';
@@ -24,7 +24,8 @@ import { PastLog, runsSeenBy } from '../../log/read/io/past-log.ts';
 
 /** How long a use of a moment keeps its history from being collected. */
 const HOLD_MS = 15 * 60_000;
-const TELL_INTERVAL_MS = READER_EXPIRY_MS / 3;
+/** With a short window, a new term raises the floor after its first pause. */
+const TELL_INTERVAL_MS = MIN_PAUSE_MS / 2;
 
 /** An open moment with its pages, for who looks below SQL. */
 export interface OpenedPoint extends OpenedMoment {

@@ -14,9 +14,12 @@ export interface FillingShape {
   /** In a run; 0: none. */
   readonly fillings: number;
   readonly maxPages: number;
+  /** Typical, between two writes. */
+  readonly pauseMs?: number;
 }
 
 const WITHIN_MS = 6_000;
+const PAUSE_MS = 20;
 /** Longer than anything takes that ends by itself. */
 const ANSWER_TIMEOUT_MS = 30_000;
 const LOOK_AGAIN_MS = 200;
@@ -129,7 +132,7 @@ export class FillingOperators {
         const count = Math.min(chance.integer(1, 4), pages - page + 1);
         await filling.write(page, this.#pagesOf(count));
         page += count + (chance.chance(0.1) ? 1 : 0);
-        await this.#pauseOf(compute, chance.heavyTailed(20, 2_000));
+        await this.#pauseOf(compute, chance.heavyTailed(this.#shape.pauseMs ?? PAUSE_MS, 2_000));
       }
       await filling.finish(pages + 1);
       return filling.volume;

@@ -21,8 +21,8 @@ import { LiveReadPoints } from '../live-read-points.ts';
 import { FloorWindow } from '../writer-floor.ts';
 import type { Registers } from '../../../cluster/io/registers.ts';
 
-/** Between attempts: a share of the window, so that a short window (tests) is kept too. */
-const MIN_PAUSE_MS = 1_000;
+/** Before each attempt, the first too: a share of the window, so that a short window is kept as well. */
+export const MIN_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
 const PAUSES_PER_WINDOW = 10;
 /** Who reads tells so more often than that. A window that is shorter lasts no longer for that. */

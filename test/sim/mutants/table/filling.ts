@@ -23,13 +23,13 @@ const UNDER_FAULTS: SeedBias = {
   },
 };
 
-/** Somebody looks for what others have left all the time. */
+/** Somebody looks for what others have left all the time, and fillings last longer than orphans are spared. */
 const AMONG_SWEEPS: SeedBias = {
   faultCount: 0,
   scenario: {
     volumes: 1,
     computeNodes: 2,
-    fillings: { fillings: 8, maxPages: 14 },
+    fillings: { fillings: 8, maxPages: 14, pauseMs: 700 },
     timelines: { operators: 3, pauseMs: 60, kills: 0, maxVolumes: 2, backMs: 300 },
     workload: { clients: 3, pauseMs: 200, writes: 0.5 },
   },
