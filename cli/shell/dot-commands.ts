@@ -1,6 +1,7 @@
 /** The shell's own commands. Each is a name, what it takes, what it is for, and what it does with a shell. */
 import { createWriteStream } from 'node:fs';
 import { finished } from 'node:stream/promises';
+import { withSemicolon } from '../../compute-node/engine/sql-tokens.ts';
 import { STATEMENT_FORMS } from '../../compute-node/volumes/timelines/sql/statement.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../client/admin.ts';
@@ -250,7 +251,8 @@ async function runSchema(shell: Shell, args: readonly string[]): Promise<void> {
   );
   let text = '';
   for (const [name, sql] of rows)
-    if (!shadows.has(String(name))) text += `${printable(String(sql).replaceAll('\r\n', '\n'))};\n`;
+    if (!shadows.has(String(name)))
+      text += `${printable(withSemicolon(String(sql)).replaceAll('\r\n', '\n'))}\n`;
   await shell.options.write(text);
 }
 

@@ -7,6 +7,7 @@
  * Others (FTS5 without content or over another table's, other modules) come as the stock tool has them all:
  * an entry in sqlite_schema, written by hand under writable_schema, and the tables behind it as they are.
  */
+import { tokensOf, withSemicolon } from '../../compute-node/engine/sql-tokens.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
 import { eachExactRow } from '../client/exact-rows.ts';
@@ -110,7 +111,7 @@ class Dumper {
        ORDER BY type = 'trigger', rowid`,
       [pattern],
     );
-    for (const [sql] of rest) await this.#write(`${sql};\n`);
+    for (const [sql] of rest) await this.#write(`${withSemicolon(String(sql))}\n`);
     if (this.#isSchemaWritable) await this.#write('PRAGMA writable_schema=RESET;\n');
   }
 
@@ -122,7 +123,7 @@ class Dumper {
     } else if (name.startsWith('sqlite_')) {
       return;
     } else {
-      await this.#write(`${sql};\n`);
+      await this.#write(`${withSemicolon(sql)}\n`);
     }
     const columns = await insertableColumns(this.#client, name);
     await this.#rows(name, columns.map(quoteName), '');
@@ -139,7 +140,7 @@ class Dumper {
   }
 
   async #virtualTable(name: string, sql: string): Promise<void> {
-    await this.#write(`${sql};\n`);
+    await this.#write(`${withSemicolon(sql)}\n`);
     const { module } = usingOf(sql);
     if (module === 'fts5') {
       await this.#ftsConfig(name);
@@ -187,14 +188,16 @@ class Dumper {
 /** Virtual tables that give out all that they were given; and those that hold nothing of their own. */
 function canBeAsked(sql: string): boolean {
   const { module, options } = usingOf(sql);
-  if (module === 'fts5') return !/(?:^|,)\s*(?:content|locale)\s*=/i.test(options);
+  if (module === 'fts5') return !options.includes('content') && !options.includes('locale');
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);
 }
 
-function usingOf(sql: string): { readonly module: string; readonly options: string } {
-  const [, module = '', options = ''] =
-    /\bUSING\s+["'`[]?(\w+)["'`\]]?\s*(?:\((.*)\)\s*)?$/is.exec(sql) ?? [];
-  return { module: module.toLowerCase(), options };
+/** The module of a virtual table and the names of its `name = value` options, in lower case. */
+function usingOf(sql: string): { readonly module: string; readonly options: readonly string[] } {
+  const tokens = tokensOf(sql);
+  const using = tokens.findIndex(({ kind, text }) => kind === 'word' && text.toUpperCase() === 'USING');
+  const [module = '', ...rest] = tokens.slice(using + 1).map(({ text }) => text.toLowerCase());
+  return { module, options: rest.filter((_, i) => rest[i + 1] === '=') };
 }
 
 /** SQLite names the tables that a virtual one keeps so. */

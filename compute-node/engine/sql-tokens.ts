@@ -47,6 +47,18 @@ export function tokensOf(sql: string, isFirstOnly = false): readonly Token[] {
   return tokens;
 }
 
+/**
+ * `sql` with a closing semicolon. SQLite stores a comment at the end of a view or an index as part of its text,
+ * so a comment that is still open is closed first.
+ */
+export function withSemicolon(sql: string): string {
+  const afterLastToken = sql.slice(tokensOf(sql).at(-2)?.end ?? 0);
+  const comment = afterLastToken.match(/--[^\n]*\n?|\/\*[\s\S]*?(?:\*\/|$)/g)?.at(-1) ?? '';
+  if (comment.startsWith('--') && !comment.endsWith('\n')) return `${sql}\n;`;
+  if (comment.startsWith('/*') && !comment.slice(2).endsWith('*/')) return `${sql}*/;`;
+  return `${sql};`;
+}
+
 function unquote(text: string): string {
   const quote = text[0]!;
   const inside = text.slice(1, -1);

@@ -1,7 +1,30 @@
 import { expect, it } from 'vitest';
 import type { SqlClient } from '../../../../cli/client/sql-client.ts';
 import { dump } from '../../../../cli/shell/dump.ts';
+import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
 import { CoreHarness, stepOf } from '../../../support/core-harness.ts';
+
+async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Promise<string> {
+  const text: string[] = [];
+  const client: SqlClient = {
+    isAutocommit: true,
+    run: async (statements, onEvent) => {
+      const run = h.start(c, {
+        kind: 'steps',
+        steps: statements.map(({ sql, args = [] }) => ({
+          ...stepOf(sql),
+          statement: { sql, args, namedArgs: [], wantRows: true },
+        })),
+      });
+      h.finish(run);
+      for (const event of h.output(run).events) await onEvent(event);
+    },
+    interrupt: () => false,
+    close: () => undefined,
+  };
+  await dump(client, (more) => void text.push(more), null);
+  return text.join('');
+}
 
 it('names the export when the time for a dump is over', async () => {
   const error = {
@@ -40,30 +63,55 @@ it('writes virtual tables in a form that the engine takes', async () => {
     "INSERT INTO found(found) VALUES ('rebuild')",
     'DROP TABLE note',
   );
-  const text: string[] = [];
-  const client: SqlClient = {
-    isAutocommit: true,
-    run: async (statements, onEvent) => {
-      const run = h.start(c, {
-        kind: 'steps',
-        steps: statements.map(({ sql, args = [] }) => ({
-          ...stepOf(sql),
-          statement: { sql, args, namedArgs: [], wantRows: true },
-        })),
-      });
-      h.finish(run);
-      for (const event of h.output(run).events) await onEvent(event);
-    },
-    interrupt: () => false,
-    close: () => undefined,
-  };
-  await dump(client, (more) => void text.push(more), null);
+  const text = await dumpOf(h, c);
   const copy = await CoreHarness.create();
   const d = copy.connect();
-  expect(copy.script(d, text.join(''))).toBe(null);
+  expect(copy.script(d, text)).toBe(null);
   const schema = 'SELECT type, name, sql FROM sqlite_schema ORDER BY name';
   expect(copy.rows(d, schema)).toEqual(h.rows(c, schema));
   expect(copy.rows(d, `SELECT rowid FROM "it's ""bare""" WHERE "it's ""bare""" MATCH 'low'`)).toEqual([[3n]]);
   expect(copy.rows(d, 'SELECT * FROM place')).toEqual([[1n, 2, 3]]);
   expect(copy.rows(d, "SELECT rowid FROM found WHERE found MATCH 'sea'")).toEqual([[1n]]);
+});
+
+it.each([' -- note', ' -- note\n', ' /* note', ' /* note */', ' /* a */ -- b /* c', ' /* a -- b\n', ' /*/'])(
+  'writes statements that can be read back when they end in %j',
+  async (comment) => {
+    const h = await CoreHarness.create();
+    const c = h.connect();
+    const statements = [
+      'CREATE TABLE t (x, y)',
+      'CREATE TABLE keyed (k PRIMARY KEY) WITHOUT ROWID',
+      'CREATE INDEX by_x ON t (x)',
+      "CREATE INDEX some_y ON t (y) WHERE y <> '--'",
+      'CREATE VIEW v AS SELECT x FROM t',
+      'CREATE TRIGGER copy AFTER INSERT ON t BEGIN INSERT INTO keyed VALUES (new.x); END',
+      'CREATE VIRTUAL TABLE words USING fts5(body)',
+      'INSERT INTO t VALUES (1, 2)',
+    ];
+    h.ok(c, ...statements.map((sql) => sql + comment));
+    const splitter = new SqlSplitter();
+    const dumped = (await dumpOf(h, c)).split('\n').flatMap((line) => splitter.pushLine(line));
+    expect(splitter.finish()).toBe(null);
+    const copy = await CoreHarness.create();
+    const d = copy.connect();
+    copy.ok(d, ...dumped.map(({ text }) => text));
+    const names = 'SELECT type, name FROM sqlite_schema ORDER BY name';
+    expect(copy.rows(d, names)).toEqual(h.rows(c, names));
+    expect(copy.rows(d, 'SELECT * FROM v, keyed')).toEqual([[1n, 1n]]);
+  },
+);
+
+it('keeps the index of a contentless table whose options have comments', async () => {
+  const h = await CoreHarness.create();
+  const c = h.connect();
+  h.ok(
+    c,
+    "CREATE VIRTUAL TABLE words USING fts5(body, -- the text is stored elsewhere\n content='')",
+    "INSERT INTO words(rowid, body) VALUES (3, 'low tide')",
+  );
+  const copy = await CoreHarness.create();
+  const d = copy.connect();
+  expect(copy.script(d, await dumpOf(h, c))).toBe(null);
+  expect(copy.rows(d, "SELECT rowid FROM words WHERE words MATCH 'low'")).toEqual([[3n]]);
 });
