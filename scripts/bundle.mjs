@@ -38,6 +38,8 @@ export async function bundleAnew(dist) {
       packages: 'external',
       format: 'esm',
       platform: 'node',
+      // A thread may be terminated, which can abort the process during a top-level await.
+      supported: { 'top-level-await': name === 'command' },
       sourcemap: true,
       sourcesContent: false,
       logLevel: 'warning',

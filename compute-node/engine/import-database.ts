@@ -198,7 +198,8 @@ async function check(
   try {
     const result = await new Promise<CheckResult>((resolve, reject) => {
       worker.once('message', resolve);
-      worker.once('error', reject);
+      worker.on('error', reject);
+      worker.once('exit', () => reject(new Error(`the thread that checks ${name} ended without a result`)));
     });
     if (result.kind === 'fits') return result;
     throw new TidemarkError(result.code, `${name} ${result.why}`, { nextStep: result.nextStep });

@@ -5,6 +5,7 @@ import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-k
 import { freeSpaceOf, requireSpareRoom } from '../../../src/adapters/free-space.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { checkDatabase } from '../../engine/worker/check-database.ts';
+import { failThread } from '../../engine/worker/fail-thread.ts';
 import { giveWay } from '../../engine/worker/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';
 import { isCutOff } from '../archive/volume-archive.ts';
@@ -85,9 +86,13 @@ function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
 }
 
 giveWay();
-try {
-  tell({ kind: 'done', rebuilt: await rebuild(workerData as RebuildSetup) });
-} catch (error) {
-  const { code, message, nextStep } = failureOf(error, workerData as RebuildSetup);
-  tell({ kind: 'failed', code, message, nextStep });
-}
+// No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
+rebuild(workerData as RebuildSetup)
+  .then(
+    (rebuilt) => tell({ kind: 'done', rebuilt }),
+    (error: unknown) => {
+      const { code, message, nextStep } = failureOf(error, workerData as RebuildSetup);
+      tell({ kind: 'failed', code, message, nextStep });
+    },
+  )
+  .catch(failThread);

@@ -23,6 +23,7 @@ import type {
 } from '../worker-messages.ts';
 import { checkDatabase } from './check-database.ts';
 import { EngineCore } from './core.ts';
+import { failThread } from './fail-thread.ts';
 import type { Host } from './host.ts';
 import { LongReads } from './long-reads.ts';
 import { SqliteLibrary } from './sqlite-library.ts';
@@ -210,6 +211,11 @@ function publish(core: EngineCore, shared: SharedState): void {
 }
 
 assert(parentPort !== null, 'the SQL worker runs in a worker thread');
+const starter = parentPort;
 const start = workerData as EngineStart | CheckSetup;
-if (start.kind === 'engine') await awaitEngine(parentPort, start);
-else parentPort.postMessage(await checkDatabase(start));
+// No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
+const started =
+  start.kind === 'engine'
+    ? awaitEngine(starter, start)
+    : checkDatabase(start).then((result) => starter.postMessage(result));
+started.catch(failThread);
