@@ -25,7 +25,7 @@ export interface ComputeNodeOptions {
    * The way to other compute nodes, by what shows them that this one belongs to the cluster. Absent: this one
    * serves only what it holds.
    */
-  readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null) => Dial;
+  readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null, logger: Logger) => Dial;
   /** What it was started for, where that matters: clients can ask for such nodes. */
   readonly label?: string;
   /** The built engine worker. */

@@ -7,6 +7,7 @@ import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
+import { noteRequestBug } from '../src/adapters/request-bugs.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
@@ -180,7 +181,8 @@ export class ComputeNode {
       agents: new PeerAgents(tls, { keepAlive: true, timeout: IDLE_CONNECTION_MS }),
     };
     const dial =
-      options.dialBy?.(secret, tls) ?? ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
+      options.dialBy?.(secret, tls, logger) ??
+      ((peer) => Promise.reject(new PeerUnreachable(peer, false, null)));
     this.#peers = new PeerLinks(dial, nodeTimers);
     this.#volumes = new OpenVolumes({
       ...environment,
@@ -462,6 +464,7 @@ export class ComputeNode {
       nextHolder: (volume) => this.#places.nextHolder(volume),
       timers: nodeTimers,
       onClosed: () => this.#served.delete(link),
+      onBug: (error) => noteRequestBug(this.#options.logger, error, 'a forwarded request'),
     });
     this.#served.add(link);
   }

@@ -1,7 +1,7 @@
 /** A connection to a volume that is open here, for a client of another compute node. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
-import type { EngineConnection, ProgramEvent } from '../engine/api.ts';
+import { type EngineConnection, type ProgramEvent, SqlFailure } from '../engine/api.ts';
 import {
   type ConnectionState,
   type ForwardedProgram,
@@ -34,6 +34,7 @@ export interface ServedConnectionOptions {
   /** Once the volume is not open here any more; null: that is not known. */
   readonly nextHolder: () => Peer | null;
   readonly timers: Timers;
+  readonly onBug: ((error: unknown) => void) | undefined;
 }
 
 export class ServedConnection {
@@ -69,6 +70,7 @@ export class ServedConnection {
       hadEnded = connection.hasEnded;
       end = await this.#perform(connection, program, request, run);
     } catch (error) {
+      this.#noteIfBug(error);
       const isRefused = this.#connection === null || isNothingDone(error, this.#connection, hadEnded);
       const told = tellError(error);
       end = isRefused
@@ -116,8 +118,12 @@ export class ServedConnection {
     this.#looking?.cancel();
     for (const id of this.#runs.keys()) this.stop(id);
     const connection = await this.#options.opening.catch(() => null);
-    await connection?.close();
+    await connection?.close().catch((error: unknown) => this.#noteIfBug(error));
     this.#send({ kind: 'disconnected', connection: this.#id });
+  }
+
+  #noteIfBug(error: unknown): void {
+    if (!isTidemarkError(error) && !(error instanceof SqlFailure)) this.#options.onBug?.(error);
   }
 
   async #perform(

@@ -59,6 +59,8 @@ export interface ServedLinkOptions {
   readonly nextHolder: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
+  /** Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown. */
+  readonly onBug?: (error: unknown) => void;
 }
 
 /** Of a volume that is used over this link: how long its holder has been waiting for a proof of being it. */
@@ -90,7 +92,14 @@ export class ServedLink {
     const { channel, timers } = options;
     channel.onMessages = (messages) => {
       this.#silentMs = 0;
-      for (const message of messages) this.#handle(message);
+      for (const message of messages) {
+        try {
+          this.#handle(message);
+        } catch (error) {
+          if (!('connection' in message)) throw error;
+          this.#failConnection(message.connection, error);
+        }
+      }
     };
     channel.onClosed = () => this.#onClosed();
     this.#aliveTimer = timers.every(ALIVE_INTERVAL_MS, () => this.#onInterval());
@@ -107,7 +116,10 @@ export class ServedLink {
         this.#connect(message);
         return;
       case 'run':
-        void this.#connections.get(message.connection)?.run(message);
+        this.#connections
+          .get(message.connection)
+          ?.run(message)
+          .catch((error: unknown) => this.#failConnection(message.connection, error));
         return;
       case 'taken':
         this.#connections.get(message.connection)?.taken(message.run, message.events);
@@ -198,20 +210,34 @@ export class ServedLink {
     }
   }
 
+  /** Ends only that connection: the link also carries other clients' transactions. */
+  #failConnection(id: number, error: unknown): void {
+    const { onBug } = this.#options;
+    if (onBug === undefined) throw error;
+    onBug(error);
+    const reason = new TidemarkError('INTERNAL', 'an internal error happened at the primary', {
+      nextStep: "See that compute node's log.",
+    });
+    const connection = this.#connections.get(id);
+    if (connection === undefined) this.#send({ kind: 'given-up', connection: id, error: tellError(reason) });
+    else connection.giveUp(reason);
+    this.#forget(id);
+  }
+
   #forget(connection: number): void {
     this.#connections.delete(connection);
     this.#used.delete(connection);
   }
 
   #connect({ connection: id, volume, role }: Extract<ToHolder, { kind: 'connect' }>): void {
-    const { volumes, nextHolder, timers } = this.#options;
+    const { volumes, nextHolder, timers, onBug } = this.#options;
     const opening = (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume))).then(({ engine, log }) => {
       if (this.#connections.has(id)) this.#used.set(id, log);
       return engine.connect({ readonly: false, role });
     });
     const send = (message: FromHolder): void => this.#send(message);
     const next = (): Peer | null => nextHolder(volume);
-    this.#connections.set(id, new ServedConnection({ id, opening, send, nextHolder: next, timers }));
+    this.#connections.set(id, new ServedConnection({ id, opening, send, nextHolder: next, timers, onBug }));
   }
 
   async #follow(feed: number, volume: string): Promise<void> {

@@ -13,6 +13,7 @@ import type { HttpEncoding, Part } from './hrana/encoding.ts';
 import { readBody } from './hrana/http-body.ts';
 import { consistencyOf } from './http-consistency.ts';
 import { writeBody } from './http-reply.ts';
+import { canSendTrailers } from './http-response.ts';
 import { endQuietly, takeStream } from './http-take-stream.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -36,16 +37,18 @@ export async function handleCursor<T extends Part>(
       sqls: taken.sqls,
       maxConditionDepth: context.limits.maxConditionDepth,
     });
+    response.writeHead(200, {
+      'content-type': encoding.cursorType,
+      ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),
+    });
+    response.write(encoding.cursorHead(context.httpStreams.baton(taken)));
   } catch (error) {
     endQuietly(context, taken);
     throw error;
   }
-  const baton = context.httpStreams.baton(taken);
   // The program takes its place in the stream's order first, then the stream may be taken by the next baton.
   const done = streamProgram(context, encoding, taken.stream, steps, consistency, response);
   context.httpStreams.rest(taken);
-  response.writeHead(200, { 'content-type': encoding.cursorType, trailer: 'tidemark-lsn' });
-  response.write(encoding.cursorHead(baton));
   await done;
 }
 
@@ -61,6 +64,7 @@ async function streamProgram<T extends Part>(
   response.once('close', () => {
     if (!response.writableFinished) stopper.abort();
   });
+  if (response.destroyed) stopper.abort();
   const onEvent = (event: ProgramEvent): void | Promise<void> => {
     if (response.destroyed) return;
     const entries: T[] = [];

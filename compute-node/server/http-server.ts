@@ -23,6 +23,7 @@ import type { PassOn } from './admin/admin-at-holder.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http-endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './http-reply.ts';
 import { ServerRequest } from './http-request.ts';
+import { AbortableResponse } from './http-response.ts';
 import { HttpStreams } from './http-streams.ts';
 import type { HranaLimits } from './limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -64,7 +65,7 @@ export interface HttpServerOptions {
   /** Absent: there are none of any label. */
   readonly findLabelled?: FindLabelled;
   /** Links of other compute nodes; absent: there are none. */
-  readonly acceptPeer?: (request: IncomingMessage, socket: Socket, head: Buffer) => void;
+  readonly acceptPeer?: (request: IncomingMessage, socket: Socket, head: Buffer) => void | Promise<void>;
   /** Prometheus text. */
   readonly metrics: () => string;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
@@ -143,6 +144,7 @@ class RunningServer implements HttpServer {
     this.#server = createServer(
       {
         IncomingMessage: ServerRequest,
+        ServerResponse: AbortableResponse,
         keepAliveTimeout: limits.keepAliveMs,
         requestTimeout: limits.receiveRequestMs,
         connectionsCheckingInterval: Math.min(30_000, limits.receiveRequestMs),
@@ -150,17 +152,21 @@ class RunningServer implements HttpServer {
       },
       (request, response) => {
         this.#responses.set(request.socket, response);
-        void this.#answer(request, response);
+        this.#answer(request, response).catch((error: unknown) => {
+          // Even the error response or the audit record failed.
+          noteIfBug(this.#context, error, `${request.method} ${request.url}`);
+          if (!response.writableEnded) response.destroy();
+        });
       },
     );
     this.#acceptor = tls === null ? null : acceptTls(this.#server, tls, 'http/1.1');
     this.#server.on('upgrade', (request, socket, head) => {
-      const { acceptPeer } = this.#options;
-      const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
-      if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
-      else if (request.url === PEER_PATH && acceptPeer !== undefined)
-        acceptPeer(request, socket as Socket, head);
-      else this.#wsServer.upgrade(request, socket as Socket, head);
+      // Node.js has removed its own listener, and an error without a listener ends the process.
+      socket.on('error', () => undefined);
+      this.#upgrade(request, socket as Socket, head).catch((error: unknown) => {
+        noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
+        socket.destroy();
+      });
     });
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       this.#onClientError(error, socket as Socket);
@@ -204,6 +210,14 @@ class RunningServer implements HttpServer {
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
+  }
+
+  async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
+    const { acceptPeer, tls = null } = this.#options;
+    const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
+    if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
+    else if (request.url === PEER_PATH && acceptPeer !== undefined) await acceptPeer(request, socket, head);
+    else await this.#wsServer.upgrade(request, socket, head);
   }
 
   #onClientError(error: NodeJS.ErrnoException, socket: Socket): void {
@@ -377,7 +391,7 @@ function parseRouteOf(request: IncomingMessage, response: ServerResponse): Route
 
 /** The client has gone away in the middle of a large answer, or of its own file. */
 function isHangUp(response: ServerResponse, error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
+  const code = (error as NodeJS.ErrnoException | null | undefined)?.code;
   return response.destroyed && /^(?:ERR_STREAM_PREMATURE_CLOSE|ECONNRESET|EPIPE)$/.test(code ?? '');
 }
 

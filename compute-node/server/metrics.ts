@@ -1,4 +1,5 @@
 /** The compute node's figures for Prometheus, all of them from memory. */
+import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
@@ -46,6 +47,11 @@ export function metricsText(
       'plain_accepted_total',
       'Requests and WebSockets without TLS that --allow-plain let in.',
       tls === null ? [] : [[{}, tls.plainAdmitted]],
+    ),
+    counter(
+      'request_exceptions_total',
+      'Requests that an unexpected exception ended; the log has each one.',
+      [[{}, requestBugCount()]],
     ),
     gauge('streams', 'Client streams open.', [[{}, sessions.streams]]),
     gauge(

@@ -1,6 +1,7 @@
 /** Where other compute nodes reach one that runs in a program's own process, and serves no clients. */
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
+import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
 import type { PeerDoor } from '../peers/door.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
@@ -27,11 +28,16 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
   let door: PeerDoor | null = null;
   const server = createServer((_request, response) => response.writeHead(404).end());
   server.on('upgrade', (request, socket, head) => {
+    socket.on('error', () => undefined);
     const refusal = transportRefusal(request, tls);
     if (refusal !== null) refuseSocket(socket, refusal);
-    else if (door !== null && request.url === PEER_PATH)
-      void peers.accept(door, request, socket as Socket, head);
-    else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this program serves no clients'));
+    else if (door !== null && request.url === PEER_PATH) {
+      const { logger } = door;
+      peers.accept(door, request, socket as Socket, head).catch((error: unknown) => {
+        noteRequestBug(logger, error, 'a link from another compute node');
+        socket.destroy();
+      });
+    } else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this program serves no clients'));
   });
   const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
   await new Promise<void>((resolve, reject) => {

@@ -32,7 +32,7 @@ export class PeerServer {
     }
     rest(socket);
     this.#server.handleUpgrade(request, socket, head, (webSocket) =>
-      serve(new SocketChannel<FromHolder, ToHolder>(webSocket)),
+      serve(new SocketChannel<FromHolder, ToHolder>(webSocket, logger)),
     );
   }
 }

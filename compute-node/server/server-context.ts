@@ -1,5 +1,5 @@
 /** What the endpoints of one server share. */
-import { AssertionError } from '../../src/base/assert.ts';
+import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
 import { isExpected } from '../session/errors.ts';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
@@ -35,15 +35,7 @@ export interface ServerContext {
   readonly logger: Logger;
 }
 
-/**
- * Logs what is no client's doing. A failed assertion ends the process: its memory cannot be trusted any more.
- */
+/** Logs and counts an error that no client, network or disk can have caused. */
 export function noteIfBug(context: ServerContext, error: unknown, where: string): void {
-  if (isExpected(error)) return;
-  context.logger.log('error', `${where} failed unexpectedly`, { error });
-  if (error instanceof AssertionError) {
-    setImmediate(() => {
-      throw error;
-    });
-  }
+  if (!isExpected(error)) noteRequestBug(context.logger, error, where);
 }

@@ -162,10 +162,10 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     watchMember: (to, onLost) => opened().watch(to, onLost),
     defaultConsistency: config.defaultConsistency ?? [],
     findLabelled: (label) => opened().findLabelled(label),
-    acceptPeer: (request, socket, head) => {
-      if (node === null) refuseSocket(socket, starting());
-      else void peerServer.accept(node.peerDoor, request, socket, head);
-    },
+    acceptPeer: (request, socket, head) =>
+      node === null
+        ? refuseSocket(socket, starting())
+        : peerServer.accept(node.peerDoor, request, socket, head),
     metrics: () => metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls),
     ready: () => (isReady ? { ready: true, reason: null } : { ready: false, reason: waitsFor }),
     version: `tidemark ${BUILD_VERSION}`,

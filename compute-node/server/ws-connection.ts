@@ -187,7 +187,7 @@ export class WsConnection<T extends Part> {
       if (message.jwt != null && typeof message.jwt !== 'string')
         throw new MalformedError('jwt must be a string');
       const client = this.#context.auth.checkToken(message.jwt as string | null | undefined);
-      if (client instanceof Promise) void this.#greetLater(client, message);
+      if (client instanceof Promise) this.#greetLater(client, message).catch((error) => this.#break(error));
       else this.#greet(client, message);
     } catch (error) {
       this.#refuseHello(error);
@@ -268,23 +268,25 @@ export class WsConnection<T extends Part> {
     }
     this.#flow.requestBegins(bytes);
     const account = this.#context.budget.account();
-    this.#perform(message.request, account).then(
-      ({ answer, lsn }) => {
+    this.#perform(message.request, account)
+      .then(({ answer, lsn }) => {
         if (lsn > this.#seenLsn) this.#seenLsn = lsn;
         this.#send(this.#encoding.responseOk(requestId, answer, lsn), account);
         this.#flow.requestEnds(bytes);
-      },
-      (error: unknown) => {
-        account.release();
-        if (error instanceof ProtocolError) {
-          this.#break(error);
-        } else {
-          noteIfBug(this.#context, error, 'a WebSocket request');
-          this.#send(this.#encoding.responseError(requestId, reportError(error)));
-        }
-        this.#flow.requestEnds(bytes);
-      },
-    );
+      })
+      .catch((error: unknown) => this.#failRequest(requestId, bytes, account, error));
+  }
+
+  #failRequest(requestId: number, bytes: number, account: ResponseAccount, error: unknown): void {
+    try {
+      account.release();
+      if (error instanceof ProtocolError) throw error;
+      noteIfBug(this.#context, error, 'a WebSocket request');
+      this.#send(this.#encoding.responseError(requestId, reportError(error)));
+    } catch (fatal) {
+      this.#break(fatal);
+    }
+    this.#flow.requestEnds(bytes);
   }
 
   /** Decodes and takes its place in its stream's order before it first waits. */
@@ -512,7 +514,7 @@ function done(type: PlainAnswer): Performed<never> {
 }
 
 function closeReason(message: string): string {
-  let reason = message;
+  let reason = message.slice(0, MAX_CLOSE_REASON_BYTES);
   while (Buffer.byteLength(reason) > MAX_CLOSE_REASON_BYTES) reason = reason.slice(0, -1);
   return reason;
 }

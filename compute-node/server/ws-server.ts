@@ -16,7 +16,7 @@ import { chooseConsistency, type DefaultConsistencies } from './http-consistency
 import { JSON_TYPE } from './http-reply.ts';
 import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../peers/peer-key.ts';
 import { NEARBY, parseRoute } from './routes.ts';
-import type { ServerContext } from './server-context.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
 import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from './hrana/version.ts';
 import { WsConnection } from './ws-connection.ts';
 import { recordRequest } from './audited-requests.ts';
@@ -61,41 +61,33 @@ export class WsServer {
     return this.#connections.size;
   }
 
-  upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+  async upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     let target: Target;
     try {
       this.#context.origins.checkVolumeRequest(request);
       target = upgradeTarget(request, this.#context.defaultConsistency);
+      const { place } = target;
+      if (claimsToBePeer(request.headers)) {
+        const { secret, life } = await this.#context.member();
+        checkPeer(request.headers, secret, life);
+      } else if (place !== null && place !== NEARBY) {
+        if (await passSocketToLabel(this.#context, place, request, socket, head))
+          return this.#keepPassedOn(socket);
+      }
     } catch (error) {
-      this.refuse(request, socket, error);
-      return;
+      noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
+      return this.refuse(request, socket, error);
     }
-    const { place } = target;
-    const isFromPeer = claimsToBePeer(request.headers);
-    if (!isFromPeer && (place === null || place === NEARBY)) {
-      this.#accept(target, request, socket, head);
-      return;
-    }
-    socket.on('error', () => undefined);
-    const passing = isFromPeer
-      ? this.#context.member().then(({ secret, life }) => {
-          checkPeer(request.headers, secret, life);
-          return false;
-        })
-      : passSocketToLabel(this.#context, place ?? NEARBY, request, socket, head);
-    passing.then(
-      (isPassedOn) => {
-        if (isPassedOn) this.#keepPassedOn(socket);
-        else this.#accept(target, request, socket, head);
-      },
-      (error: unknown) => refuseSocket(socket, error),
-    );
+    this.#accept(target, request, socket, head);
   }
 
   refuse(request: IncomingMessage, socket: Duplex, error: unknown): void {
     const { audit } = this.#context;
     const asked = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
-    if (audit !== null) void recordRequest(audit, request, asked);
+    if (audit !== null)
+      recordRequest(audit, request, asked).catch((bug: unknown) =>
+        noteIfBug(this.#context, bug, 'an audit record'),
+      );
     refuseSocket(socket, error);
   }
 
@@ -123,6 +115,7 @@ export class WsServer {
   }
 
   #keepPassedOn(socket: Socket): void {
+    if (socket.destroyed) return;
     this.#passedOn.add(socket);
     socket.once('close', () => this.#passedOn.delete(socket));
   }

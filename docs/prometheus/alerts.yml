@@ -34,6 +34,13 @@ groups:
           summary: '{{ $labels.instance }} does not answer Prometheus'
           description: 'It has ended, cannot be reached, or wants a token.'
 
+      - alert: TidemarkRequestExceptions
+        expr: increase(tidemark_request_exceptions_total[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: 'A bug ended requests at {{ $labels.instance }}'
+          description: 'Search its log for "failed unexpectedly", and please report what you find.'
+
       - alert: TidemarkCertificateExpires
         expr: (tidemark_certificate_expiry_seconds or tidemark_storage_certificate_expiry_seconds) - time() < 14 * 86400
         for: 15m

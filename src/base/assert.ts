@@ -8,6 +8,13 @@ export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
+/** A value is outside its range. No shared state is known to be broken, so a server ends only the request. */
+export class ValueAssertionError extends AssertionError {}
+
+export function assertValue(condition: unknown, message: string): asserts condition {
+  if (!condition) throw new ValueAssertionError(message);
+}
+
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }

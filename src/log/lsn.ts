@@ -3,7 +3,7 @@
  * `NO_LSN` (0) stands before the first. With LAL = 10^7 burnt per take-over, 2^53 allows 900 million
  * take-overs of one volume.
  */
-import { assert } from '../base/assert.ts';
+import { assertValue } from '../base/assert.ts';
 import type { Brand } from '../base/brand.ts';
 
 export type Lsn = Brand<number, 'Lsn'>;
@@ -20,22 +20,22 @@ export type NodeId = Brand<string, 'NodeId'>;
 export const NO_LSN = 0 as Lsn;
 
 export function toLsn(value: number): Lsn {
-  assert(Number.isSafeInteger(value) && value >= 0, `not an LSN: ${value}`);
+  assertValue(Number.isSafeInteger(value) && value >= 0, `not an LSN: ${value}`);
   return value as Lsn;
 }
 
 export function toPageNumber(value: number): PageNumber {
-  assert(Number.isInteger(value) && value >= 1 && value <= 0xffff_fffe, `not a page number: ${value}`);
+  assertValue(Number.isInteger(value) && value >= 1 && value <= 0xffff_fffe, `not a page number: ${value}`);
   return value as PageNumber;
 }
 
 export function toPgIndex(value: number): PgIndex {
-  assert(Number.isInteger(value) && value >= 0, `not a PG index: ${value}`);
+  assertValue(Number.isInteger(value) && value >= 0, `not a PG index: ${value}`);
   return value as PgIndex;
 }
 
 export function toRunId(value: number): RunId {
-  assert(Number.isInteger(value) && value >= 0, `not a run id: ${value}`);
+  assertValue(Number.isInteger(value) && value >= 0, `not a run id: ${value}`);
   return value as RunId;
 }
 

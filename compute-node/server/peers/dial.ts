@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { rest } from '../../../src/adapters/guest.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from '../../peers/messages.ts';
 import { type Dial, PeerUnreachable } from '../../peers/links.ts';
 import { PEER_PATH, peerHeaders } from '../../peers/peer-key.ts';
@@ -14,15 +15,16 @@ const HANDSHAKE_TIMEOUT_MS = 1_000;
 /** Nobody listens there any more. */
 const NOBODY = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
-export function dialBy(secret: () => Promise<string>, tls: Tls | null): Dial {
+export function dialBy(secret: () => Promise<string>, tls: Tls | null, logger: Logger): Dial {
   const agents = new PeerAgents(tls, {}, HANDSHAKE_TIMEOUT_MS);
-  return async (peer) => connect(peer, agents, peerHeaders(await secret(), peer.computeId));
+  return async (peer) => connect(peer, agents, peerHeaders(await secret(), peer.computeId), logger);
 }
 
 function connect(
   peer: Peer,
   agents: PeerAgents,
   headers: Readonly<Record<string, string>>,
+  logger: Logger,
 ): Promise<PeerChannel<ToHolder, FromHolder>> {
   if (!URL.canParse(peer.url) || !/^https?:/.test(peer.url)) {
     return Promise.reject(new PeerUnreachable(peer, false, new Error('it takes no connections')));
@@ -37,7 +39,7 @@ function connect(
       maxPayload: MAX_PEER_MESSAGE_BYTES,
       perMessageDeflate: false,
     });
-    const channel = new SocketChannel<ToHolder, FromHolder>(socket);
+    const channel = new SocketChannel<ToHolder, FromHolder>(socket, logger);
     socket.once('upgrade', (response) => rest(response.socket));
     socket.once('open', () => resolve(channel));
     socket.once('error', (error: NodeJS.ErrnoException) => {

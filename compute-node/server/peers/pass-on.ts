@@ -13,6 +13,7 @@ import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { canSendTrailers } from '../http-response.ts';
 import { watchOutcome } from './answer-outcome.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;
@@ -90,6 +91,7 @@ export class PassingOn {
     for (const [name, value] of Object.entries(answer.headers)) {
       if (value !== undefined && !KEPT_BACK.has(name)) response.setHeader(name, value);
     }
+    if (!canSendTrailers(response)) response.removeHeader('trailer');
     response.writeHead(answer.statusCode ?? 502);
     const outcome = onOutcome === undefined ? null : watchOutcome(answer);
     try {

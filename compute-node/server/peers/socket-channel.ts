@@ -6,6 +6,8 @@
  */
 import { deserialize, serialize } from 'node:v8';
 import { WebSocket } from 'ws';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { noteRequestBug } from '../../../src/adapters/request-bugs.ts';
 import type { PeerChannel } from '../../peers/messages.ts';
 
 /** Of one message: a row, or a request, with what belongs to it. */
@@ -13,6 +15,7 @@ export const MAX_PEER_MESSAGE_BYTES = 128 * 1024 * 1024;
 
 export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received> {
   readonly #socket: WebSocket;
+  readonly #logger: Logger;
   #outbox: Sent[] = [];
   #isFlushDue = false;
   #closed: string | null = null;
@@ -21,9 +24,10 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
   #listener: ((messages: readonly Received[]) => void) | null = null;
   onClosed: (why: string) => void = () => {};
 
-  constructor(socket: WebSocket) {
+  constructor(socket: WebSocket, logger: Logger) {
     this.#socket = socket;
-    socket.on('message', (data) => this.#receive(data as Buffer));
+    this.#logger = logger;
+    socket.on('message', (data) => this.#guarded(() => this.#receive(data as Buffer)));
     socket.on('close', (code, reason) =>
       this.#onClosed(reason.toString() || `the connection ended (${code})`),
     );
@@ -59,10 +63,22 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
     const messages = this.#outbox;
     this.#outbox = [];
     if (messages.length > 0 && this.#socket.readyState === WebSocket.OPEN)
-      this.#socket.send(serialize(messages));
+      this.#guarded(() => this.#socket.send(serialize(messages)));
+  }
+
+  /** After an exception, messages are missing from the sequence, so the link ends. The next request opens another. */
+  #guarded(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      noteRequestBug(this.#logger, error, 'a message between compute nodes');
+      this.#socket.terminate();
+      this.#onClosed('an internal error ended the link');
+    }
   }
 
   #receive(data: Buffer): void {
+    if (this.#closed !== null) return;
     let messages: Received[];
     try {
       messages = deserialize(data) as Received[];

@@ -81,7 +81,7 @@ describe.each([
     const secret = async () => 'known to both';
     listener.open({ life: 'holder', secret, serve: () => undefined, logger: silentLogger });
     const url = listener.url.replace('https:', 'http:');
-    const link = dialBy(secret, await tlsOf(from))({ computeId: 'holder', url });
+    const link = dialBy(secret, await tlsOf(from), silentLogger)({ computeId: 'holder', url });
     if (refusal === null) (await link).close();
     else
       await expect(link).rejects.toMatchObject({ hasEnded: false, message: expect.stringMatching(refusal) });

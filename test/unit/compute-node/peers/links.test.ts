@@ -109,6 +109,8 @@ class Linked {
   /** What the holder is told that wants to know whether it still is one. */
   proof: Promise<void> = Promise.resolve();
   vcl = 0;
+  readonly bugs: unknown[] = [];
+  readonly link: PeerLink;
 
   constructor(isHeld = true) {
     const { intervals: timers } = this;
@@ -139,7 +141,9 @@ class Linked {
       nextHolder: () => null,
       timers,
       onClosed: () => undefined,
+      onBug: (error) => this.bugs.push(error),
     });
+    this.link = link;
     this.client = link.connect('app', 'admin');
   }
 
@@ -343,5 +347,23 @@ describe('a holder', () => {
     expect(await follow(200)).toMatchObject([{ feed: 200, error: { code: 'OVERLOADED' } }]);
     linked.there.send({ kind: 'unfollow', feed: 100 });
     expect(await follow(201)).toEqual([]);
+  });
+});
+
+describe('an exception at the primary', () => {
+  it('is reported, and ends only the connection that caused it', async () => {
+    const linked = new Linked();
+    const other = linked.link.connect('app', 'admin');
+    await linked.carryAll();
+    const bug = new TypeError('a bug');
+    linked.engine.renew = () => {
+      throw bug;
+    };
+    linked.client.renew();
+    const describing = expect(other.describe('SELECT 1')).rejects.toMatchObject({ code: 'INTERNAL' });
+    await linked.carryAll();
+    await describing;
+    expect(linked.bugs).toEqual([bug, expect.any(Error)]);
+    expect([linked.client.hasEnded, other.hasEnded]).toEqual([true, false]);
   });
 });

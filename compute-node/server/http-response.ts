@@ -1,0 +1,22 @@
+/** Responses as this server sends them, also to clients and proxies that speak HTTP/1.0. */
+import { type IncomingMessage, ServerResponse } from 'node:http';
+import { TLSSocket } from 'node:tls';
+
+/** Trailers need chunked encoding, which HTTP/1.0 lacks. Node.js throws if a response announces one there. */
+export function canSendTrailers(response: ServerResponse): boolean {
+  return response.useChunkedEncodingByDefault;
+}
+
+export class AbortableResponse<T extends IncomingMessage = IncomingMessage> extends ServerResponse<T> {
+  /**
+   * Without chunked encoding, closing the connection marks the end of a streamed body, so a partial body would
+   * look complete. A TCP reset makes the client report an error. (With TLS, the missing close_notify does.)
+   */
+  override destroy(error?: Error): this {
+    const { socket } = this;
+    const isPartial = this.headersSent && !this.writableFinished && !this.chunkedEncoding;
+    if (isPartial && socket !== null && !socket.destroyed && !(socket instanceof TLSSocket))
+      socket.resetAndDestroy();
+    return super.destroy(error);
+  }
+}
