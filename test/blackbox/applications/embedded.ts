@@ -1,0 +1,21 @@
+/** An application that uses `open()` from the built package, and so is a compute node itself. */
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Client } from '@libsql/client';
+import type * as Tidemark from '../../../client/open.ts';
+import { MAIN } from '../../support/real-cluster.ts';
+import type { Recorder } from '../history.ts';
+import { quickScenarios } from './client-scenarios.ts';
+import { type ApplicationConfig, Worker } from './worker.ts';
+
+export async function runEmbeddedApplication(config: ApplicationConfig, record: Recorder): Promise<void> {
+  const entry = pathToFileURL(join(dirname(MAIN), '../client/open.js'));
+  const { open } = (await import(entry.href)) as typeof Tidemark;
+  const db = await open({ nodes: config.storageNodes, backup: { url: config.backupUrl } });
+  // It would keep the other volumes open, and the operator wants to see them close.
+  await new Worker('open()', config, record).run(
+    ['main'],
+    quickScenarios(() => db as unknown as Client),
+  );
+  await db.close();
+}

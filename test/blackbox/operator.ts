@@ -1,0 +1,275 @@
+/**
+ * The operator changes volumes and stops processes while the applications work. It draws its acts from a
+ * shuffled deck, so that even a short run performs each of them.
+ */
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
+import type { SeededRandom } from '../support/seeded-random.ts';
+import type { Admin } from './admin.ts';
+import { APPLICATIONS, type ApplicationProcesses } from './application-processes.ts';
+import { pauseFile } from './applications/worker.ts';
+import { type Found, nowMs, type Recorder, type State } from './history.ts';
+import { ENTRY_COLUMNS, SCHEMA, VOLUMES } from './schema.ts';
+
+export const COMPUTE_NODES = ['compute-1', 'compute-2', 'compute-3'] as const;
+
+export interface Deployment {
+  readonly cluster: RealCluster;
+  readonly applications: ApplicationProcesses;
+  readonly admin: Admin;
+  readonly directory: string;
+  readonly backupUrl: string;
+}
+
+type Act = readonly [name: string, perform: () => Promise<unknown>];
+
+/** A state that can be named in a request. */
+interface Bookmark extends State {
+  readonly lsn: number;
+}
+
+interface Topology {
+  readonly nodes: readonly { readonly volumes: readonly { name: string; role: string }[] }[];
+}
+
+const MAX_PAUSE_MS = 1_500;
+/** The share of volume operations during which a process is stopped as well. */
+const OVERLAP_SHARE = 0.3;
+/** Clients may still be resting on the volume when the operator begins to wait. */
+const IDLE_WAIT_MS = 30_000;
+
+export class Operator {
+  readonly #deployment: Deployment;
+  readonly #admin: Admin;
+  readonly #random: SeededRandom;
+  readonly #record: Recorder;
+  #bookmarks: Bookmark[] = [];
+  #fileCount = 0;
+
+  readonly #volumeActs: readonly Act[] = [
+    ['failover', () => Promise.all(VOLUMES.map((volume) => this.#failOver(volume)))],
+    ['backtrack', () => this.#backtrack(this.#random.pick(VOLUMES))],
+    ['clone', () => this.#clone()],
+    ['drop and recreate', () => this.#recreate(this.#disposableVolume())],
+    ['export and import', () => this.#exportAndImport()],
+    ['schema change', () => this.#changeSchema(this.#random.pick(VOLUMES))],
+    ['backup and restore', () => this.restore(this.#random.pick(VOLUMES))],
+  ];
+
+  readonly #processActs: readonly Act[] = [
+    ['SIGTERM', () => this.#restartComputeNode('SIGTERM')],
+    ['SIGKILL', () => this.#restartComputeNode('SIGKILL')],
+    ['storage node killed', () => this.#restartStorageNode()],
+    ['application killed', () => this.#restartApplication()],
+  ];
+
+  constructor(deployment: Deployment, random: SeededRandom, record: Recorder) {
+    this.#deployment = deployment;
+    this.#admin = deployment.admin;
+    this.#random = random;
+    this.#record = record;
+  }
+
+  async createVolume(name: string): Promise<void> {
+    await this.#admin.json('POST', '/-/volumes', { body: { name }, accept: ['VOLUME_EXISTS'] });
+    await this.#admin.script(name, SCHEMA);
+  }
+
+  /** Works until the deadline has passed and every act has been performed at least once. */
+  async work(untilMs: number, progress: (act: string) => void): Promise<void> {
+    const idleClose: Act = ['failover, then idle close', () => this.#closeAsIdle(this.#disposableVolume())];
+    const perform = async ([name, act]: Act): Promise<void> => {
+      progress(name);
+      this.#record({ kind: 'act', name, atMs: nowMs() });
+      await act();
+    };
+    for (let isFirstDeck = true; nowMs() < untilMs || isFirstDeck; isFirstDeck = false) {
+      const deck = [...this.#volumeActs, ...this.#processActs, idleClose];
+      while (deck.length > 0 && (isFirstDeck || nowMs() < untilMs)) {
+        await sleep(this.#random.below(MAX_PAUSE_MS));
+        const acts = deck.splice(this.#random.below(deck.length), 1);
+        if (this.#volumeActs.includes(acts[0]!) && this.#random.chance(OVERLAP_SHARE))
+          acts.push(this.#random.pick(this.#processActs));
+        const results = await Promise.allSettled(acts.map(perform));
+        for (const result of results) if (result.status === 'rejected') throw result.reason;
+      }
+    }
+  }
+
+  /** Brings the volume's backup up to date, restores it to a file, and records what the file holds. */
+  async restore(volume: string): Promise<Found[]> {
+    const fromMs = nowMs();
+    const deadlineMs = fromMs + IDLE_WAIT_MS;
+    while (
+      !(await this.#admin.json<{ isCurrent: boolean }>('POST', `/-/volumes/${volume}/backup`)).isCurrent
+    ) {
+      if (nowMs() > deadlineMs) throw new Error(`the backup of ${volume} does not catch up`);
+    }
+    // Volumes that were dropped have backups under the same name.
+    type Status = { volumes: { name: string; backup: { id: string } | null }[] };
+    let id: string | undefined;
+    while (id === undefined) {
+      if (nowMs() > deadlineMs) throw new Error(`the status names no backup of ${volume}`);
+      const { volumes } = await this.#admin.json<Status>('GET', '/-/backup');
+      id = volumes.find(({ name }) => name === volume)?.backup?.id;
+      await sleep(100);
+    }
+    const path = this.#newFile();
+    await this.#admin.command('restore', this.#deployment.backupUrl, volume, '--id', id, '--file', path);
+    return this.#admin.readFile(path, 'a restore', { volume, fromMs, toMs: nowMs() });
+  }
+
+  /** `open()` needs `main` to exist when it starts. */
+  #disposableVolume(): string {
+    return this.#random.pick(VOLUMES.filter((volume) => volume !== 'main'));
+  }
+
+  #newFile(): string {
+    return join(this.#deployment.directory, `${this.#fileCount++}.sqlite`);
+  }
+
+  async #failOver(volume: string): Promise<void> {
+    await this.#admin.json('POST', `/-/volumes/${volume}/failover`, { body: {} });
+  }
+
+  /** Every compute node learns where the primary is, the primary moves, and the volume closes. */
+  async #closeAsIdle(volume: string): Promise<void> {
+    const { cluster, directory } = this.#deployment;
+    const urls = COMPUTE_NODES.map((name) => cluster.url(name));
+    const touch = (): Promise<unknown> =>
+      Promise.all(urls.map((url) => this.#admin.script(volume, ['REPLACE INTO ticket VALUES (0)'], { url })));
+    writeFileSync(pauseFile(directory, volume), '');
+    await touch();
+    await this.#failOver(volume);
+    await touch();
+    for (const deadlineMs = nowMs() + IDLE_WAIT_MS; await this.#hasPrimary(volume); await sleep(250)) {
+      if (nowMs() > deadlineMs) throw new Error(`${volume} does not close, although it is idle`);
+    }
+    // The first node must open the volume by itself: a request to another node could hide a stale route.
+    const first = this.#random.below(urls.length);
+    for (const url of [...urls.slice(first), ...urls.slice(0, first)]) await this.#admin.read(volume, url);
+    rmSync(pauseFile(directory, volume));
+  }
+
+  async #hasPrimary(volume: string): Promise<boolean> {
+    const { nodes } = await this.#admin.json<Topology>('GET', '/-/topology');
+    return nodes.some(({ volumes }) =>
+      volumes.some(({ name, role }) => name === volume && role === 'holder'),
+    );
+  }
+
+  async #bookmark(volume: string): Promise<Bookmark> {
+    const fromMs = nowMs();
+    type Response = { result: { commit_lsn: number } };
+    const body = { stmt: { sql: `INSERT INTO positive VALUES (1)` } };
+    const { result } = await this.#admin.json<Response>('POST', `/${volume}/v1/execute`, { body });
+    const bookmark = { volume, lsn: result.commit_lsn, fromMs, toMs: nowMs() };
+    this.#bookmarks.push(bookmark);
+    return bookmark;
+  }
+
+  /** The target may lie on a branch that an earlier backtrack left, so the volume also goes forward. */
+  async #backtrack(volume: string): Promise<void> {
+    await this.#bookmark(volume);
+    await sleep(this.#random.below(MAX_PAUSE_MS));
+    const target = this.#random.pick(this.#bookmarks.filter((each) => each.volume === volume));
+    await this.#bookmark(volume);
+    await this.#reset(volume, 'backtrack', target, () =>
+      this.#admin.json('POST', `/-/volumes/${volume}/backtrack`, { body: { to: `lsn:${target.lsn}` } }),
+    );
+  }
+
+  async #clone(): Promise<void> {
+    const name = this.#disposableVolume();
+    const source = await this.#bookmark(this.#random.pick(VOLUMES.filter((volume) => volume !== name)));
+    await this.#reset(name, 'clone', source, async () => {
+      await this.#drop(name);
+      const body = { source: `${source.volume}@lsn:${source.lsn}`, name };
+      await this.#admin.json('POST', '/-/clones', { body, accept: ['VOLUME_EXISTS'] });
+    });
+  }
+
+  async #recreate(volume: string): Promise<void> {
+    await this.#reset(volume, 'recreation', null, async () => {
+      await this.#drop(volume);
+      await this.createVolume(volume);
+    });
+  }
+
+  async #exportAndImport(): Promise<void> {
+    const volume = this.#random.pick(VOLUMES);
+    const path = this.#newFile();
+    const fromMs = nowMs();
+    const file = await this.#admin.retry(`export of ${volume}`, () =>
+      this.#admin.send('GET', `/-/volumes/${volume}/database`),
+    );
+    const source = { volume, fromMs, toMs: nowMs() };
+    writeFileSync(path, file);
+    this.#admin.readFile(path, 'an export', source);
+    const target = this.#disposableVolume();
+    await this.#reset(target, 'import', source, async () => {
+      await this.#drop(target);
+      await this.#admin.retry(`import into ${target}`, () =>
+        this.#admin.send('PUT', `/-/volumes/${target}/database`, { body: file, accept: ['NOT_EMPTY'] }),
+      );
+    });
+  }
+
+  async #changeSchema(volume: string): Promise<void> {
+    const rebuild = [
+      'BEGIN IMMEDIATE',
+      `CREATE TABLE rebuilt(${ENTRY_COLUMNS})`,
+      'INSERT INTO rebuilt SELECT txn, part, padding FROM entry',
+      'DROP TABLE entry',
+      'ALTER TABLE rebuilt RENAME TO entry',
+      'ALTER TABLE entry ADD COLUMN added DEFAULT 1',
+      'COMMIT',
+    ];
+    const index = ['DROP INDEX IF EXISTS by_txn', 'CREATE INDEX by_txn ON entry(txn, part)'];
+    await this.#admin.script(volume, this.#random.pick([rebuild, index, ['VACUUM']]));
+  }
+
+  async #drop(volume: string): Promise<void> {
+    this.#bookmarks = this.#bookmarks.filter((each) => each.volume !== volume);
+    await this.#admin.json('DELETE', `/-/volumes/${volume}?force=true`, { accept: ['VOLUME_NOT_FOUND'] });
+  }
+
+  async #reset(
+    volume: string,
+    how: string,
+    source: State | null,
+    work: () => Promise<unknown>,
+  ): Promise<void> {
+    const fromMs = nowMs();
+    let toMs = Number.MAX_VALUE;
+    try {
+      await work();
+      toMs = nowMs();
+    } finally {
+      this.#record({ kind: 'reset', volume, how, source, fromMs, toMs });
+    }
+  }
+
+  async #restartComputeNode(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    const { cluster } = this.#deployment;
+    const name = this.#random.pick(COMPUTE_NODES);
+    const fromMs = nowMs();
+    await cluster.signal(name, signal);
+    await cluster.startCompute(name);
+    this.#record({ kind: 'outage', what: `${signal} to ${name}`, fromMs, toMs: nowMs() });
+  }
+
+  async #restartStorageNode(): Promise<void> {
+    const name = this.#random.pick(STORAGE_NODES);
+    await this.#deployment.cluster.signal(name, 'SIGKILL');
+    await this.#deployment.cluster.startStorage(name);
+  }
+
+  async #restartApplication(): Promise<void> {
+    const kind = this.#random.pick(APPLICATIONS);
+    await this.#deployment.applications.kill(kind);
+    await this.#deployment.applications.start(kind);
+  }
+}
