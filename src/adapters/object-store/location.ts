@@ -1,4 +1,4 @@
-/** Where backups lie, as people write it: a directory, or `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`. */
+/** Where backups lie, as people write it: a directory, or `s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=STYLE`. */
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../base/errors.ts';
@@ -12,11 +12,14 @@ export interface BucketLocation {
   /** null: as AWS's tools find it. */
   readonly endpoint: string | null;
   readonly region: string | null;
+  /** Whether the bucket is named in the path or in the host name. null: the path where an endpoint is given. */
+  readonly addressing: 'path' | 'virtual' | null;
 }
 
 /** `url` is the same however the place was written, and is read as the same again. */
 export type StoreLocation = { readonly kind: 'directory'; readonly url: string } | BucketLocation;
 
+const PARAMETERS = ['endpoint', 'region', 'addressing'];
 const FORMS =
   'Give a directory, or s3://BUCKET/PREFIX; for other stores than AWS add ?endpoint=https://HOST.';
 
@@ -39,17 +42,20 @@ export function parseLocation(text: string): StoreLocation {
 function bucketOf({ host: bucket, username, port, pathname, searchParams }: URL): BucketLocation {
   const endpoint = searchParams.get('endpoint');
   const region = searchParams.get('region');
+  const addressing = searchParams.get('addressing');
   if (username !== '' || endpoint?.includes('@'))
     throw refused('must hold no credentials', 'Put them into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.');
   if (bucket === '' || port !== '') throw refused('names no bucket');
-  const unknown = [...searchParams.keys()].find((name) => name !== 'endpoint' && name !== 'region');
+  const unknown = [...searchParams.keys()].find((name) => !PARAMETERS.includes(name));
   if (unknown !== undefined) throw refused(`has no parameter '${unknown}'`);
   if (endpoint !== null && !/^https?:\/\/./.test(endpoint)) throw refused('has an endpoint without https://');
+  if (addressing !== null && addressing !== 'path' && addressing !== 'virtual')
+    throw refused('has an unknown addressing style', 'Write addressing=path or addressing=virtual.');
   const folders = pathname.split('/').filter((folder) => folder !== '');
   const query = [...searchParams].map(([name, value]) => `${name}=${value}`).sort();
   const url = `s3://${[bucket, ...folders].join('/')}${query.length === 0 ? '' : `?${query.join('&')}`}`;
   const prefix = folders.map((folder) => `${decodeURIComponent(folder)}/`).join('');
-  return { kind: 's3', url, bucket, prefix, endpoint, region };
+  return { kind: 's3', url, bucket, prefix, endpoint, region, addressing };
 }
 
 function refused(why: string, nextStep = FORMS): TidemarkError {

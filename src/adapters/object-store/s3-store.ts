@@ -2,15 +2,21 @@
  * Objects in a bucket of S3, or of any store that speaks its protocol: plain PUT, GET, DELETE and listings,
  * nothing that only some of them have. Credentials come from where AWS's tools find them.
  */
+import { createHash, getFips } from 'node:crypto';
 import {
   DeleteObjectCommand,
   GetObjectCommand,
+  ListObjectsCommand,
+  type ListObjectsOutput,
   ListObjectsV2Command,
+  type ListObjectsV2Output,
   PutObjectCommand,
+  type PutObjectRequest,
   S3Client,
 } from '@aws-sdk/client-s3';
 import { TidemarkError } from '../../base/errors.ts';
 import type { FolderListing, ObjectStore } from '../../env/object-store.ts';
+import { regionOfProfile } from './aws-profile.ts';
 import type { BucketLocation } from './location.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -29,6 +35,14 @@ const NEXT_STEPS: Readonly<Record<string, string>> = {
   NoSuchBucket: 'Create the bucket, or check its name.',
 };
 
+interface ListingPage {
+  readonly keys: readonly string[];
+  readonly prefixes: readonly string[];
+  readonly isTruncated: boolean;
+  /** Where the next page begins. */
+  readonly next: string | undefined;
+}
+
 export class S3Store implements ObjectStore {
   readonly url: string;
   readonly #bucket: string;
@@ -44,8 +58,10 @@ export class S3Store implements ObjectStore {
     this.#bucket = bucket;
     this.#prefix = prefix;
     this.#client = new S3Client({
-      ...(endpoint ? { endpoint, forcePathStyle: true } : { followRegionRedirects: true }),
-      region: where.region ?? (env.AWS_REGION || env.AWS_DEFAULT_REGION || DEFAULT_REGION),
+      ...(endpoint ? { endpoint } : { followRegionRedirects: true }),
+      forcePathStyle: where.addressing === null ? Boolean(endpoint) : where.addressing === 'path',
+      region:
+        where.region ?? (env.AWS_REGION || env.AWS_DEFAULT_REGION || regionOfProfile(env) || DEFAULT_REGION),
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
       requestHandler: { connectionTimeout: CONNECT_TIMEOUT_MS, socketTimeout: SILENCE_TIMEOUT_MS },
@@ -53,7 +69,8 @@ export class S3Store implements ObjectStore {
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    const command = new PutObjectCommand({ ...this.#object(key), Body: bytes });
+    // Buckets with Object Lock refuse uploads without a checksum. Every store knows this one.
+    const command = new PutObjectCommand({ ...this.#object(key), Body: bytes, ...checksumOf(bytes) });
     await this.#call('written to', (limit) => this.#client.send(command, limit));
   }
 
@@ -70,29 +87,57 @@ export class S3Store implements ObjectStore {
   }
 
   async list(folder: string): Promise<FolderListing> {
-    const { Bucket, Key: Prefix } = this.#object(`${folder}/`);
-    const objects: string[] = [];
-    const folders: string[] = [];
-    let ContinuationToken: string | undefined;
-    do {
-      const command = new ListObjectsV2Command({ Bucket, Prefix, Delimiter: '/', ContinuationToken });
-      const page = await this.#call('read', (limit) => this.#client.send(command, limit));
-      for (const { Key = '' } of page.Contents ?? []) objects.push(Key.slice(Prefix.length));
-      for (const { Prefix: key = '' } of page.CommonPrefixes ?? [])
-        folders.push(key.slice(Prefix.length, -1));
-      ContinuationToken = page.NextContinuationToken;
-    } while (ContinuationToken);
-    return { objects, folders };
+    const { Key: prefix } = this.#object(`${folder}/`);
+    // Some stores answer ListObjectsV2 as if it were the first version, which has no continuation tokens.
+    const listing = (await this.#listAll(prefix, 2)) ?? (await this.#listAll(prefix, 1));
+    if (listing !== null) return listing;
+    throw new TidemarkError('UNAVAILABLE', `the store at ${this.url} lists only a part of ${folder}`, {
+      nextStep: 'Check that the store, and any proxy in front of it, supports paginated listings.',
+    });
   }
 
   async delete(key: string): Promise<void> {
     await this.#call('cleared', (limit) =>
-      this.#client.send(new DeleteObjectCommand(this.#object(key)), limit),
+      this.#client.send(new DeleteObjectCommand(this.#object(key)), limit).catch((error: Error) => {
+        // Google Cloud Storage answers 404 where S3 answers 204.
+        if (error.name !== 'NoSuchKey' && error.name !== 'NotFound') throw error;
+      }),
     );
   }
 
   close(): void {
     this.#client.destroy();
+  }
+
+  /** null: the store truncated the listing and gave no way to continue it. */
+  async #listAll(prefix: string, version: 1 | 2): Promise<FolderListing | null> {
+    const objects = new Set<string>();
+    const folders = new Set<string>();
+    const cursors = new Set<string>();
+    let cursor: string | undefined;
+    for (;;) {
+      const page = await this.#listPage(prefix, version, cursor);
+      for (const key of page.keys) objects.add(key.slice(prefix.length));
+      for (const key of page.prefixes) folders.add(key.slice(prefix.length, -1));
+      if (!page.isTruncated) return { objects: [...objects], folders: [...folders] };
+      cursor = page.next;
+      if (!cursor || cursors.has(cursor)) return null;
+      cursors.add(cursor);
+    }
+  }
+
+  async #listPage(Prefix: string, version: 1 | 2, cursor: string | undefined): Promise<ListingPage> {
+    const input = { Bucket: this.#bucket, Prefix, Delimiter: '/' };
+    const page = await this.#call<ListObjectsOutput & ListObjectsV2Output>('read', (limit) =>
+      version === 2
+        ? this.#client.send(new ListObjectsV2Command({ ...input, ContinuationToken: cursor }), limit)
+        : this.#client.send(new ListObjectsCommand({ ...input, Marker: cursor }), limit),
+    );
+    const keys = (page.Contents ?? []).map(({ Key = '' }) => Key);
+    const prefixes = (page.CommonPrefixes ?? []).map(({ Prefix: key = '' }) => key);
+    const next =
+      version === 2 ? page.NextContinuationToken : page.NextMarker || [...keys, ...prefixes].sort().at(-1);
+    return { keys, prefixes, next, isTruncated: page.IsTruncated === true || !!page.NextContinuationToken };
   }
 
   #object(key: string): { readonly Bucket: string; readonly Key: string } {
@@ -115,4 +160,10 @@ export class S3Store implements ObjectStore {
       clearTimeout(timer);
     }
   }
+}
+
+/** Node.js has no MD5 in FIPS mode. */
+function checksumOf(bytes: Uint8Array): Pick<PutObjectRequest, 'ContentMD5' | 'ChecksumSHA256'> {
+  const digest = (algorithm: string): string => createHash(algorithm).update(bytes).digest('base64');
+  return getFips() === 1 ? { ChecksumSHA256: digest('sha256') } : { ContentMD5: digest('md5') };
 }

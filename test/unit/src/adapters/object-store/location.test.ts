@@ -22,6 +22,7 @@ it.each([
   ['s3://localhost:9000/bucket', /names no bucket/],
   ['s3://me:secret@bucket', /must hold no credentials$/],
   ['s3://me:sec/ret@bucket', /is not a valid URL$/],
+  ['s3://bucket?addressing=dns', /unknown addressing style/],
   ['s3://bucket?endpiont=x', /no parameter 'endpiont'/],
   ['s3://bucket?endpoint=localhost:9000', /without https/],
 ])('refuses %j', (text, why) => {
