@@ -7,7 +7,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../client/admin.ts';
 import { BackupClient } from '../client/backups.ts';
 import { checkVolume, DEFAULT_VOLUME, type Target } from '../client/target.ts';
-import { backupListText, backupStatusText } from '../reports/backup-report.ts';
+import { backupListText, backupStatusText, gapLines } from '../reports/backup-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { printable } from '../terminal/width.ts';
@@ -62,7 +62,9 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     });
 
   addBackupOptions(backup.command('verify'))
-    .description('Restore the newest moment of each volume into a temporary file, and have SQLite check it.')
+    .description(
+      'Read every object of each backup, restore its newest state into a temporary file, and have SQLite check it.',
+    )
     .argument('[URL]', URL_HELP)
     .option('--volume <NAME>', 'only this one')
     .action(async (url: string | undefined, flags: VerifyFlags) => {
@@ -120,13 +122,16 @@ async function trialsInCluster(flags: VerifyFlags, context: CliContext): Promise
 async function trialsHere(url: string, flags: VerifyFlags, context: CliContext): Promise<readonly Trial[]> {
   const masters = await mastersOf(flags, context);
   const { archive } = await openArchive(url, masters);
-  return (await archive.survey(flags.volume ?? null)).map(summaryOf).map(({ name, id }) => ({
+  const backups = (await archive.survey(flags.volume ?? null)).map(summaryOf);
+  if (flags.json !== true)
+    for (const gap of backups.flatMap(gapLines)) context.stderr.write(`Note: ${gap}\n`);
+  return backups.map(({ name, id }) => ({
     name,
     id,
     run: () =>
       interruptible((signal) =>
         withProgress(context, name, (onProgress) =>
-          tryRebuild({ url, masters, wish: { name, id, moment: null }, signal, onProgress }),
+          tryRebuild({ url, masters, wish: { name, id, moment: null }, readsAll: true, signal, onProgress }),
         ),
       ),
   }));

@@ -79,11 +79,16 @@ function cells(backup: BackupSummary | null, style: Style): readonly string[] {
   ];
 }
 
-function troubles({ name, gaps, verified }: BackupSummary, style: Style): readonly string[] {
-  const lines = gaps.map(
+export function gapLines({ name, gaps }: BackupSummary): string[] {
+  return gaps.map(
     ({ from, to }) =>
       `${name} has a gap between ${momentText(from.lsn, from.micros)} and ${momentText(to.lsn, to.micros)}`,
   );
+}
+
+function troubles(backup: BackupSummary, style: Style): readonly string[] {
+  const { name, verified } = backup;
+  const lines = gapLines(backup);
   if (verified?.problem != null)
     lines.push(
       `${name} failed its trial restore of ${second(verified.atMicros)}: ${printable(verified.problem)}`,

@@ -17,13 +17,14 @@ import { type BackupLabel, isVerificationDue, type Verification } from './archiv
 import { type BackupSummary, summaryOf } from './archive/summary.ts';
 import type { ArchiveSurvey } from './archive/volume-archive.ts';
 import { tendDropped } from './dropped.ts';
+import { RetentionClock } from './retention-clock.ts';
 import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
 import { Chore } from './upload/chore.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
 import { readFacts } from './upload/volume-facts.ts';
 
-export interface BackupsOptions extends BackupContext {
+export interface BackupsOptions extends Omit<BackupContext, 'retention'> {
   readonly volumes: OpenVolumes;
   readonly holders: HolderAccess;
   readonly isIncluded: (name: string) => boolean;
@@ -40,7 +41,7 @@ interface Seen {
 const UNSEEN: Seen = { label: null, summary: null, isComplete: false, error: null };
 
 export class Backups implements VolumeWatcher, BackupHooks {
-  readonly #options: BackupsOptions;
+  readonly #options: BackupsOptions & BackupContext;
   readonly #held = new Map<string, VolumeBackup>();
   /** Those too whose term has just ended. */
   readonly #unfinished = new Set<VolumeBackup>();
@@ -50,7 +51,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   #isStopped = false;
 
   constructor(options: BackupsOptions) {
-    this.#options = options;
+    this.#options = { ...options, retention: new RetentionClock(options) };
     this.#sweeping = new Chore(options, 'the look at backups of closed volumes', () => this.#sweep());
     this.#sweeping.within(options.limits.retryMs);
     options.volumes.watch(this);
@@ -198,6 +199,8 @@ export class Backups implements VolumeWatcher, BackupHooks {
     }
     if (isSurveyDue) {
       await tendDropped(this.#options, null);
+      // Time counts towards expiry also while no volume is open.
+      await this.#options.retention.horizon();
       this.#surveyedAtMs = nowMs;
     }
     this.#sweeping.within(limits.sweepMs);

@@ -62,7 +62,7 @@ export class BackupDestination {
       ...node,
       archive: this.#keys.masters === null ? unlessStorageEncrypts(this.archive, node.clients) : this.archive,
       limits: this.#limits,
-      tryRestore: (place) => this.#tryRestore(place),
+      tryRestore: (place, readsAll) => this.#tryRestore(place, readsAll),
       isIncluded: (name) => patterns.some((pattern) => matchesVolume(pattern, name)),
     });
   }
@@ -89,9 +89,9 @@ export class BackupDestination {
     await this.#keys.toWrite();
   }
 
-  #tryRestore(place: ArchivePlace): Promise<TrialOutcome> {
+  #tryRestore(place: ArchivePlace, readsAll: boolean): Promise<TrialOutcome> {
     const wish = { name: place.name, id: this.archive.at(place).id, moment: null };
-    const trial = this.#trials.then(() => tryRebuild(this.rebuildOf(wish)));
+    const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(wish), readsAll }));
     this.#trials = trial.catch(() => undefined);
     return trial;
   }

@@ -15,7 +15,7 @@ export async function tendDropped(context: BackupContext, only: string | null): 
 }
 
 async function tendOne(
-  { archive, links, clock, limits, logger }: BackupContext,
+  { archive, links, clock, retention, logger }: BackupContext,
   backup: VolumeArchive,
 ): Promise<void> {
   const survey = await backup.survey().catch((error: unknown) => {
@@ -25,14 +25,16 @@ async function tendOne(
   });
   if (survey?.label?.clusterId !== links.clusterId) return;
   const { label, catalogue } = survey;
-  const nowMicros = clock.now().wallMicros;
+  // Also before a drop is stamped: the reading keeps a stamp from a clock that is behind from looking old.
+  const horizonMicros = await retention.horizon();
   if (label.droppedAtMicros === null) {
     await archive.codec.prepare();
-    await backup.putLabel({ ...label, sequence: label.sequence + 1, droppedAtMicros: nowMicros });
+    const droppedAtMicros = clock.now().wallMicros;
+    await backup.putLabel({ ...label, sequence: label.sequence + 1, droppedAtMicros });
     return;
   }
   const lastMicros = Math.max(label.droppedAtMicros, catalogue.newest?.micros ?? 0);
-  if (nowMicros - lastMicros < limits.keepMs * 1_000) return;
+  if (lastMicros > horizonMicros) return;
   await backup.deleteAll();
   logger.log('info', 'the backup of a dropped volume has expired', {
     name: backup.place.name,

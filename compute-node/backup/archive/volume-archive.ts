@@ -29,6 +29,8 @@ export interface ArchiveSurvey {
   readonly catalogue: Catalogue;
   /** null: there is none yet, or none can be read. */
   readonly label: BackupLabel | null;
+  /** A label newer than `label` is listed and cannot be read. */
+  readonly hasDamagedLabel?: boolean;
 }
 
 interface CopyIndex {
@@ -44,7 +46,8 @@ const KEPT_LABELS = 2;
 /** There were later commits than the newest that can be restored: something is missing. */
 export function isCutOff({ catalogue, label }: ArchiveSurvey): boolean {
   const newestLsn = catalogue.newest?.lsn ?? -1;
-  return (label?.checkedLsn ?? -1) > newestLsn || catalogue.pieces.some(({ to }) => to.lsn > newestLsn);
+  const known = [...catalogue.pieces, ...(label?.damaged ?? []).flatMap((name) => parsePiece(name) ?? [])];
+  return (label?.checkedLsn ?? -1) > newestLsn || known.some(({ to }) => to.lsn > newestLsn);
 }
 
 export class VolumeArchive {
@@ -68,10 +71,10 @@ export class VolumeArchive {
 
   async survey(): Promise<ArchiveSurvey> {
     // In this order, the label tells of no piece that came after the listing.
-    const label = await this.#label();
+    const { label, hasDamagedLabel } = await this.#label();
     const pieces = await this.pieces();
     const catalogue = new Catalogue(pieces.filter(({ name }) => !label?.damaged.includes(name)));
-    return { archive: this, catalogue, label };
+    return { archive: this, catalogue, label, hasDamagedLabel };
   }
 
   async pieces(): Promise<readonly Piece[]> {
@@ -166,15 +169,18 @@ export class VolumeArchive {
     await this.#clear('labels');
   }
 
-  async #label(): Promise<BackupLabel | null> {
+  async #label(): Promise<Pick<ArchiveSurvey, 'label' | 'hasDamagedLabel'>> {
+    let hasDamagedLabel = false;
     for (const name of await this.#labelNames()) {
       try {
-        return await this.#getJson<BackupLabel>('labels', name);
+        return { label: await this.#getJson<BackupLabel>('labels', name), hasDamagedLabel };
       } catch (error) {
         if (!isTidemarkError(error, 'CORRUPT')) throw error;
+        // A label that was replaced since the listing is not damaged.
+        hasDamagedLabel ||= (await this.#labelNames()).includes(name);
       }
     }
-    return null;
+    return { label: null, hasDamagedLabel };
   }
 
   /** The newest first. */

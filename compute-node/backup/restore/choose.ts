@@ -25,7 +25,7 @@ type FixedMoment = Exclude<Moment, { readonly kind: 'ago' }>;
 
 const SEE_LIST = '`tidemark backup list` shows what can be restored.';
 
-/** Rejects NO_BACKUP, SNAPSHOT_NOT_FOUND, IN_FUTURE, BAD_REQUEST. */
+/** Rejects NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, BAD_REQUEST. */
 export async function chooseState(
   archive: Archive,
   wish: RestoreWish,
@@ -54,7 +54,9 @@ export async function chooseState(
 }
 
 function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
-  const sinceMicros = catalogue.spans[0]?.from.micros ?? label?.begunAtMicros ?? 0;
+  // The label still knows when the backup began after its first pieces are gone.
+  const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
+  const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
   return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
 }
 
@@ -72,7 +74,8 @@ function stateIn(
     });
   }
   const end: Bound = { by: 'lsn', value: newest.lsn };
-  if (moment === null) return { survey, bound: end, isPastEnd: false };
+  if (moment === null)
+    return isCutOff(survey) ? cutOff(survey, newest) : { survey, bound: end, isPastEnd: false };
   if (moment.kind === 'time' && moment.micros > newest.micros && !isCutOff(survey)) {
     if (moment.micros <= nowMicros) return { survey, bound: end, isPastEnd: true };
     return new TidemarkError(
@@ -90,6 +93,11 @@ function stateIn(
       nextStep: known ? `It has ${known}.` : 'It has none. Name the moment by its time or its LSN.',
     });
   }
+  if (moment.kind === 'snapshot' && survey.hasDamagedLabel === true) {
+    return new TidemarkError('CORRUPT', `the newest list of snapshots in ${what} is damaged`, {
+      nextStep: `In an older list, '${moment.name}' is lsn:${bound.value}. Restore that LSN if the snapshot was not created again since.`,
+    });
+  }
   if (catalogue.covers(bound)) return { survey, bound, isPastEnd: false };
   const gap = gapsOf(catalogue.spans).find((span) => isWithin(span, bound));
   const oldest = catalogue.spans[0]?.from ?? newest;
@@ -100,6 +108,17 @@ function stateIn(
     : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatMoment(moment)}`, {
         nextStep: `The nearest moments are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
       });
+}
+
+function cutOff({ archive }: ArchiveSurvey, newest: State): TidemarkError {
+  const { name } = archive.place;
+  return new TidemarkError(
+    'CORRUPT',
+    `the backup of '${name}' lacks a piece: the commits after ${stateText(newest)} cannot be restored`,
+    {
+      nextStep: `Restore ${name}@lsn:${newest.lsn}, the nearest point in time, to go without them. If the cluster is running, \`tidemark backup verify\` uploads the piece again.`,
+    },
+  );
 }
 
 function boundOf({ label }: ArchiveSurvey, moment: FixedMoment): Bound | null {

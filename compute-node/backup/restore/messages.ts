@@ -14,6 +14,8 @@ export interface RebuildSetup {
   /** null: a plain file. */
   readonly scratchKey: Uint8Array | null;
   readonly isChecked: boolean;
+  /** Also read the pieces that this state does not need, and report those that are damaged. */
+  readonly readsAll: boolean;
 }
 
 /** `done` and `total` are bytes. */

@@ -24,6 +24,8 @@ export interface RebuildOptions {
   readonly signal: AbortSignal;
   /** Absent: it is. */
   readonly isChecked?: boolean;
+  /** Also read the pieces that this state does not need. */
+  readonly readsAll?: boolean;
   readonly onProgress?: (progress: RestoreProgress) => void;
   readonly onDamaged?: (piece: string | null, why: string) => void;
 }
@@ -99,10 +101,10 @@ async function run(
   path: string,
   scratchKey: Uint8Array | null,
 ): Promise<RebuiltState> {
-  const { url, masters, wish, signal, isChecked = true } = options;
+  const { url, masters, wish, signal, isChecked = true, readsAll = false } = options;
   const masterKeys = masters?.ids.flatMap((id) => masters.get(id)?.bytes ?? []) ?? [];
   const nowMicros = nodeClock.now().wallMicros;
-  const setup: RebuildSetup = { url, masterKeys, wish, nowMicros, path, scratchKey, isChecked };
+  const setup: RebuildSetup = { url, masterKeys, wish, nowMicros, path, scratchKey, isChecked, readsAll };
   avoidWasmInliningBug();
   const worker = new Worker(WORKER_URL, { workerData: setup });
   let interrupt = (): void => {};

@@ -8,8 +8,8 @@ import { checkDatabase } from '../../engine/worker/check-database.ts';
 import { failThread } from '../../engine/worker/fail-thread.ts';
 import { giveWay } from '../../engine/worker/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';
-import { isCutOff } from '../archive/volume-archive.ts';
 import { chooseState, stateText } from './choose.ts';
+import { labelDamage, olderDamage } from './inspect.ts';
 import type { FromRebuild, RebuildSetup, RebuiltState } from './messages.ts';
 import { PageFile } from './page-file.ts';
 import { replay } from './replay.ts';
@@ -31,16 +31,13 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
     notes.push(why);
     tell({ kind: 'damaged', piece, why });
   };
-  if (wish.moment === null && isCutOff(survey))
-    onDamaged(null, 'there were later commits that cannot be restored: the backup lacks a piece');
+  for (const { piece, why } of labelDamage(survey)) onDamaged(piece, why);
+  const route = survey.catalogue.route(bound) ?? [];
+  if (setup.readsAll) for (const { piece, why } of await olderDamage(survey, route)) onDamaged(piece, why);
   const folder = dirname(path);
   // Storage nodes may need the disk that temporary files are on.
   if (scratchKey !== null)
-    requireSpareRoom(
-      await freeSpaceOf(folder)(),
-      survey.catalogue.route(bound)?.[0]?.sizeBytes ?? 0,
-      dirname(folder),
-    );
+    requireSpareRoom(await freeSpaceOf(folder)(), route[0]?.sizeBytes ?? 0, dirname(folder));
   const file = new PageFile(path, scratchKey);
   try {
     const state = await replay(survey, bound, file, {

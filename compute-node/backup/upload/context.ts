@@ -19,8 +19,10 @@ export interface TrialOutcome {
 export interface BackupContext {
   readonly archive: Archive;
   readonly limits: BackupLimits;
-  /** Restores the newest state, and checks it. Rejects when that could not be tried. */
-  readonly tryRestore: (place: ArchivePlace) => Promise<TrialOutcome>;
+  /** What is stamped at or before `horizon()` has expired. */
+  readonly retention: { horizon(): Promise<number> };
+  /** Restores the newest state, and checks it. `readsAll`: and reads every other piece. Rejects when that could not be tried. */
+  readonly tryRestore: (place: ArchivePlace, readsAll: boolean) => Promise<TrialOutcome>;
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly links: StorageLinks;

@@ -42,7 +42,10 @@ export async function copySnapshots(term: BackupTerm): Promise<void> {
 }
 
 export async function copyBaseIfDue(term: BackupTerm): Promise<void> {
-  if (isBaseDue(term.holdings.catalogue, horizonOf(term), term.context.limits)) await copyBase(term);
+  const { clock, limits } = term.context;
+  // The wall clock is good enough here: an early base deletes nothing.
+  const horizonMicros = clock.now().wallMicros - limits.keepMs * 1_000;
+  if (isBaseDue(term.holdings.catalogue, horizonMicros, limits)) await copyBase(term);
 }
 
 export async function mergeLogs(term: BackupTerm): Promise<void> {
@@ -68,7 +71,7 @@ export async function deleteExpired(
 ): Promise<void> {
   const { holdings } = term;
   const snapshots = facts.snapshots.map(({ lsn }) => lsn);
-  const expiry = expiryOf(holdings.catalogue, horizonOf(term), snapshots);
+  const expiry = expiryOf(holdings.catalogue, await term.context.retention.horizon(), snapshots);
   if (expiry === null) return;
   const { base, expired, kept } = expiry;
   const readBase = async (): Promise<void> => {
@@ -84,9 +87,10 @@ export async function deleteExpired(
   );
 }
 
-export async function verify(term: BackupTerm): Promise<void> {
+export async function verify(term: BackupTerm, readsAll: boolean): Promise<void> {
   const { context, holdings, log } = term;
-  const { problem, damaged } = await context.tryRestore(holdings.archive.place).catch((error: unknown) => {
+  const trial = context.tryRestore(holdings.archive.place, readsAll);
+  const { problem, damaged } = await trial.catch((error: unknown) => {
     // What is wrong with this machine will be so in a second, too: the next trial has its time.
     if (!isTidemarkError(error) || error.code === 'UNAVAILABLE' || error.code === 'INTERRUPTED') throw error;
     return { problem: `it could not be tried: ${error.message}`, damaged: null };
@@ -115,8 +119,4 @@ async function isReadable(term: BackupTerm, piece: Piece, read: () => Promise<un
     await term.holdings.distrust([piece.name]);
     return false;
   }
-}
-
-function horizonOf({ context }: BackupTerm): number {
-  return context.clock.now().wallMicros - context.limits.keepMs * 1_000;
 }

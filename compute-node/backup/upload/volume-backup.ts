@@ -190,7 +190,7 @@ export class VolumeBackup {
       this.#isVerificationWanted ||
       isVerificationDue(holdings.label, clock.now().wallMicros, limits.verifyMs)
     ) {
-      await verify(term);
+      await verify(term, this.#isVerificationWanted);
       this.#isVerificationWanted = false;
     }
     this.#tending.within(hasHole(term) ? 0 : limits.roundMs);

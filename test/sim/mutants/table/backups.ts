@@ -158,6 +158,6 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-goes-with-its-volume',
     'A backup outlives its volume by as long as moments are kept.',
     bias({}, { timelines: OPERATORS }),
-    ['compute-node/backup/dropped.ts', 'if (nowMicros - lastMicros < limits.keepMs * 1_000) return;', ''],
+    ['compute-node/backup/dropped.ts', 'if (lastMicros > horizonMicros) return;', ''],
   ),
 ];
