@@ -96,6 +96,8 @@ export type CheckResult =
       readonly patches: Patches;
       /** What will not work here, in sentences. */
       readonly notes: readonly string[];
+      /** The notes about rows that break their table's declaration. They also apply to a restore. */
+      readonly rowWarnings: readonly string[];
     }
   | {
       readonly kind: 'refused';

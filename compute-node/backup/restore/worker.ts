@@ -46,7 +46,7 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
       onDamaged: ({ name }, why) => onDamaged(name, why),
     });
     const sizeBytes = file.finish();
-    if (setup.isChecked && sizeBytes > 0) await check(setup, sizeBytes);
+    if (setup.isChecked && sizeBytes > 0) notes.push(...(await check(setup, sizeBytes)));
     if (isPastEnd) notes.push(`the backup has no commit after ${stateText(state)}`);
     return { id: survey.archive.id, state, sizeBytes, foreignKeys: survey.label?.foreignKeys ?? true, notes };
   } finally {
@@ -54,7 +54,10 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
   }
 }
 
-async function check({ wish, path, scratchKey }: RebuildSetup, sizeBytes: number): Promise<void> {
+async function check(
+  { wish, path, scratchKey }: RebuildSetup,
+  sizeBytes: number,
+): Promise<readonly string[]> {
   tell({ kind: 'progress', progress: { phase: 'checking', done: 0, total: sizeBytes } });
   const result = await checkDatabase({
     kind: 'check',
@@ -65,7 +68,7 @@ async function check({ wish, path, scratchKey }: RebuildSetup, sizeBytes: number
     isThorough: true,
     isPartial: true,
   });
-  if (result.kind === 'fits') return;
+  if (result.kind === 'fits') return result.rowWarnings;
   throw new TidemarkError('CORRUPT', `the database from the backup of '${wish.name}' ${result.why}`, {
     nextStep:
       'The volume itself may have had this fault. Name an earlier moment, or take it as it is with --no-check.',

@@ -120,6 +120,11 @@ export function tellAbsentParts(db: PlainDatabase): readonly string[] {
   return notes;
 }
 
+/** The statement needs a function, collation or module that this SQLite does not have. */
+export function isAbsentPart({ message }: SqlFailure): boolean {
+  return ABSENT.test(message);
+}
+
 function tableNote(db: PlainDatabase, table: string): string | null {
   const name = quoted(table);
   const unread = objection(db, `SELECT * FROM ${name}`);

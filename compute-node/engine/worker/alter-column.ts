@@ -1,16 +1,15 @@
 /**
- * Changes the declaration of a column, as libSQL does: its type, DEFAULT, NOT NULL, CHECK, COLLATE and
- * REFERENCES, for what is written from then on. Rows that are there are neither changed nor checked. Whatever
- * says where rows and indexes lie stays as it is.
+ * Changes the declaration of a column, with libSQL's syntax: its type, DEFAULT, NOT NULL, CHECK, COLLATE and
+ * REFERENCES. Whatever says where rows and indexes lie stays as it is.
  *
  * The table's entry in sqlite_schema is written by hand, so all of it is tried in an empty database first;
- * and it is one change, in a savepoint of its own. Beyond libSQL: a table may have indexes. Where they sort
- * or compare otherwise from then on, they are built anew.
+ * and it is one change, in a savepoint of its own. Unlike in libSQL, existing rows are converted and verified
+ * (column-rows.ts), because SQLite's planner and integrity check rely on the declaration.
  */
 import { SqlFailure, type SqlValue } from '../api.ts';
-import { tokensOf } from '../sql-tokens.ts';
 import { quoted } from '../sql-names.ts';
 import { type ColumnChange, replaceColumn } from './column-change.ts';
+import { ColumnRows } from './column-rows.ts';
 import { setSchemaWritable } from './open-connection.ts';
 import { failure } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
@@ -26,6 +25,8 @@ export interface SchemaEditor {
   readonly database: Pointer;
   readonly isAutocommit: boolean;
   execute(sql: string): void;
+  /** Rolls back the whole transaction; cannot fail. */
+  rollback(): void;
   queryRows(sql: string, args?: readonly SqlValue[]): SqlValue[][];
 }
 
@@ -49,22 +50,46 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
     );
   }
   const sql = replaceColumn(entry.sql, index, change.declaration);
-  const { sortsOtherwise, bareDeclaration } = tryOut(lib, entry, sql, index, change);
+  const { before, after } = tryOut(lib, entry, sql, index, change);
+  const rows = new ColumnRows((query, args) => editor.queryRows(query, args), {
+    schema: entry.schema,
+    table: entry.name,
+    column: String(columns[index]?.[0]),
+    sql,
+    declaration: change.declaration,
+    before,
+    after,
+  });
   editor.execute(`SAVEPOINT ${SAVEPOINT}`);
   try {
-    if (bareDeclaration !== null) fillIn(lib, editor, entry, index, bareDeclaration);
-    writeEntry(lib, editor, entry, sql);
-    // SQLite reads the schema anew, and refuses one that does not hold together.
-    editor.execute(RELOAD);
-    editor.queryRows(`SELECT * FROM ${quoted(entry.schema)}.${quoted(entry.name)} LIMIT 0`);
-    if (sortsOtherwise) editor.execute(`REINDEX ${quoted(entry.schema)}.${quoted(entry.name)}`);
+    withoutEnforcement(lib, editor, (enforced) => {
+      if (before.mayBeLacking && after.initial !== before.initial) {
+        // Rows from before an ADD COLUMN lack the column and are read with its DEFAULT, so that is stored first.
+        writeEntry(lib, editor, entry, replaceColumn(entry.sql, index, before.bareDeclaration));
+        const column = quoted(change.column);
+        editor.queryRows(`UPDATE OR ABORT ${entry.schema}.${quoted(entry.name)} SET ${column} = ${column}`);
+      }
+      writeEntry(lib, editor, entry, sql);
+      rows.convert();
+      if (enforced.checks) rows.verifyChecks();
+      if (enforced.foreignKeys) rows.verifyForeignKeys();
+    });
     editor.execute(`RELEASE ${SAVEPOINT}`);
   } catch (error) {
-    // A full disk or an interrupt has ended the transaction already.
-    if (!editor.isAutocommit) editor.execute(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`);
-    editor.execute(RELOAD);
+    undo(editor);
     throw error;
   }
+}
+
+function undo(editor: SchemaEditor): void {
+  try {
+    // A full disk or an interrupt has ended the transaction already.
+    if (!editor.isAutocommit) editor.execute(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT}`);
+  } catch (error) {
+    if (!(error instanceof SqlFailure)) throw error;
+    editor.rollback();
+  }
+  editor.execute(RELOAD);
 }
 
 function findTable(editor: SchemaEditor, { schema, table }: ColumnChange): Entry {
@@ -99,15 +124,9 @@ function writeEntry(lib: SqliteLibrary, editor: SchemaEditor, { schema, name }: 
   } finally {
     setSchemaWritable(lib, editor.database, false);
   }
-}
-
-interface Trial {
-  /** Values of the column sort or compare otherwise from then on. */
-  readonly sortsOtherwise: boolean;
-  /**
-   * The column as it was, without constraints, where rows that lack it would get another value; else null.
-   */
-  readonly bareDeclaration: string | null;
+  // SQLite reads the schema again, and refuses one that is not consistent.
+  editor.execute(RELOAD);
+  editor.queryRows(`SELECT * FROM ${schema}.${quoted(name)} LIMIT 0`);
 }
 
 /** Throws where `sql` is no table of the same layout. */
@@ -117,7 +136,7 @@ function tryOut(
   sql: string,
   index: number,
   { column, declaration }: ColumnChange,
-): Trial {
+): { readonly before: TableLayout; readonly after: TableLayout } {
   const refuse = (why: string): SqlFailure => refusal(`error in adding ${declaration} to ${name}: ${why}`);
   let after: TableLayout;
   try {
@@ -133,34 +152,28 @@ function tryOut(
   if (after.counts && !present.counts) throw refuse('AUTOINCREMENT cannot be added');
   const sortsOtherwise = after.comparison !== present.comparison;
   if (sortsOtherwise && present.sortsRows) throw refuse(`the rows of ${name} lie in the order of ${column}`);
-  const isReadOtherwise = present.mayBeLacking && after.initial !== present.initial;
-  return { sortsOtherwise, bareDeclaration: isReadOtherwise ? present.bareDeclaration : null };
+  return { before: present, after };
 }
 
-/**
- * Rows from before an ADD COLUMN lack the column, and are read with its DEFAULT: writes it into them, before
- * there is another. No trigger, foreign key or constraint has to do with that.
- */
-function fillIn(lib: SqliteLibrary, editor: SchemaEditor, entry: Entry, index: number, bare: string): void {
-  const { capi } = lib.sqlite3;
-  const set = (setting: number, on: bigint): number =>
-    capi.sqlite3_db_config(editor.database, setting as never, Number(on), 0);
-  const [[foreignKeys], [ignoresChecks]] = [
-    editor.queryRows('PRAGMA foreign_keys')[0] as [bigint],
-    editor.queryRows('PRAGMA ignore_check_constraints')[0] as [bigint],
-  ];
-  writeEntry(lib, editor, entry, replaceColumn(entry.sql, index, bare));
-  editor.execute(`${RELOAD}; PRAGMA ignore_check_constraints = ON`);
-  set(DBCONFIG_ENABLE_TRIGGER, 0n);
-  set(DBCONFIG_ENABLE_FKEY, 0n);
+/** Runs `work` without triggers, foreign key actions and CHECKs, and tells it what the connection enforces. */
+function withoutEnforcement(
+  lib: SqliteLibrary,
+  editor: SchemaEditor,
+  work: (enforced: { readonly checks: boolean; readonly foreignKeys: boolean }) => void,
+): void {
+  const set = (setting: number, on: boolean): number =>
+    lib.sqlite3.capi.sqlite3_db_config(editor.database, setting as never, Number(on), 0);
+  const foreignKeys = editor.queryRows('PRAGMA foreign_keys')[0]?.[0] === 1n;
+  const checks = editor.queryRows('PRAGMA ignore_check_constraints')[0]?.[0] === 0n;
+  editor.execute('PRAGMA ignore_check_constraints = ON');
+  set(DBCONFIG_ENABLE_TRIGGER, false);
+  set(DBCONFIG_ENABLE_FKEY, false);
   try {
-    const [name] = tokensOf(bare);
-    const column = quoted(String(name?.text));
-    editor.execute(`UPDATE ${quoted(entry.schema)}.${quoted(entry.name)} SET ${column} = ${column}`);
+    work({ checks, foreignKeys });
   } finally {
-    set(DBCONFIG_ENABLE_TRIGGER, 1n);
+    set(DBCONFIG_ENABLE_TRIGGER, true);
     set(DBCONFIG_ENABLE_FKEY, foreignKeys);
-    editor.execute(`PRAGMA ignore_check_constraints = ${ignoresChecks}`);
+    editor.execute(`PRAGMA ignore_check_constraints = ${checks ? 'OFF' : 'ON'}`);
   }
 }
 

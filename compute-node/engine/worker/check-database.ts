@@ -9,6 +9,7 @@ import type { Patches } from '../patches.ts';
 import { quoted } from '../sql-names.ts';
 import type { CheckResult, CheckSetup } from '../worker-messages.ts';
 import { absentModules, absentTokenizers, leaveOut, StandIns, tellAbsentParts } from './absent-parts.ts';
+import { checkIntegrity } from './integrity-check.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from './plain-database.ts';
@@ -76,14 +77,15 @@ class Check {
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but neither searched nor written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
-        this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
+        const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
+        notes.push(...rowWarnings);
         if (this.#setup.isReadWhole) notes.push(...tellBrokenKeys(db, standIns));
         const isConverted = convertTo !== null && rebuilt === null;
         const pages = isConverted
           ? this.#convert(db, standIns, convertTo)
           : Number(db.query('PRAGMA page_count')[0]?.[0]);
         const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
-        return { kind: 'fits', pages, patches, notes };
+        return { kind: 'fits', pages, patches, notes, rowWarnings };
       } finally {
         db.close();
       }
@@ -161,25 +163,26 @@ class Check {
     );
   }
 
-  /** `except`: tables that check themselves by what is not here. */
-  #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): void {
-    if (!this.#setup.isReadWhole) return;
-    // A volume may have rows that were written so: that is no damage to its backup.
-    if (this.#setup.isThorough) db.execute('PRAGMA ignore_check_constraints=ON');
+  /** `except`: tables that check themselves by what is not here. Returns warnings about rows. */
+  #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
+    if (!this.#setup.isReadWhole) return [];
     const tables =
       except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
+    const warnings: string[] = [];
     for (const table of tables) {
       if (except.has(String(table))) continue;
-      const what = table === null ? '1' : quoted(String(table));
       const reason = said(() =>
         standIns.during(() => {
           // An index is in the order of the real collation or function, which its stand-in does not know.
           const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
-          return String(db.query(`PRAGMA ${check}(${what})`)[0]?.[0]);
+          const report = checkIntegrity(db, check, table === null ? null : quoted(String(table)));
+          warnings.push(...report.warnings);
+          return report.damage ?? 'ok';
         }),
       );
       if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's check: ${reason}`, RECOVER);
     }
+    return warnings;
   }
 
   /** Returns the number of pages. */

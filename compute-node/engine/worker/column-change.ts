@@ -78,3 +78,29 @@ export function replaceColumn(createSql: string, index: number, declaration: str
   }
   return `${createSql.slice(0, own[0]?.at)}${declaration}${createSql.slice(own.at(-1)?.end)}`;
 }
+
+export interface CheckConstraint {
+  readonly expression: string;
+  /** Every word and quoted name in the expression, in lower case. */
+  readonly names: readonly string[];
+}
+
+/** The CHECK constraints in a CREATE TABLE statement or in a column's declaration. */
+export function checksOf(sql: string): readonly CheckConstraint[] {
+  const tokens = tokensOf(sql);
+  return tokens.flatMap(({ kind, text }, at) => {
+    if (kind !== 'word' || text.toUpperCase() !== 'CHECK') return [];
+    const inside: Token[] = [];
+    let depth = 1;
+    for (const token of tokens.slice(at + 2)) {
+      if (token.kind === 'other' && token.text === '(') depth += 1;
+      if (token.kind === 'other' && token.text === ')') depth -= 1;
+      if (depth === 0) break;
+      inside.push(token);
+    }
+    // The tokenizer reads `a-b` as one word, for the names of volumes.
+    const names = inside.flatMap((token) => (token.kind === 'word' ? token.text.split('-') : [token.text]));
+    const expression = sql.slice(inside[0]?.at, inside.at(-1)?.end);
+    return [{ expression, names: names.map((name) => name.toLowerCase()) }];
+  });
+}

@@ -52,15 +52,19 @@ export class PlainDatabase {
 
   /** All rows of one statement. */
   query(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
+    return [...this.rows(sql, args)];
+  }
+
+  /** The same, one row at a time. */
+  *rows(sql: string, args: readonly SqlValue[] = []): Generator<SqlValue[], void> {
     const statement = this.prepare(sql);
-    const rows: SqlValue[][] = [];
     try {
       statement.bind({ args, namedArgs: [] } satisfies Pick<Statement, 'args' | 'namedArgs'>);
       for (;;) {
         const rc = this.#lib.c.sqlite3_step(statement.pointer);
-        if (rc === DONE) return rows;
+        if (rc === DONE) return;
         if (rc !== ROW) throw this.error();
-        rows.push(statement.row());
+        yield statement.row();
       }
     } finally {
       statement.finalize();

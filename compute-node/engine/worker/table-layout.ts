@@ -7,13 +7,26 @@ import type { SqliteLibrary } from './sqlite-library.ts';
 
 const DBCONFIG_DQS_DDL = 1014;
 
+/** How SQLite converts values that are stored in a column. INTEGER and NUMERIC do it alike. */
+export type Affinity = 'text' | 'numeric' | 'real' | 'none';
+
 export interface TableLayout {
+  readonly hasRowid: boolean;
+  readonly isStrict: boolean;
+  readonly generatedColumns: readonly string[];
+  /** A column that is not generated; outside the primary key, if there is such a column. */
+  readonly ordinaryColumn: string;
   readonly columns: string;
   readonly primaryKey: string;
   readonly unique: string;
   readonly generated: string;
   /** AUTOINCREMENT. */
   readonly counts: boolean;
+  readonly affinity: Affinity;
+  readonly isNotNull: boolean;
+  readonly isGenerated: boolean;
+  /** The column's DEFAULT, for use in a statement. */
+  readonly defaultExpression: string;
   /** Of the column: its type, its collation and what computes it. */
   readonly comparison: string;
   /** The column is part of the key of a table WITHOUT ROWID. */
@@ -44,17 +57,27 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
         origin,
       );
     const columns = trial.query(
-      'SELECT name, hidden, type, pk, dflt_value FROM pragma_table_xinfo(?1) ORDER BY cid',
+      'SELECT name, hidden, type, pk, dflt_value, "notnull" FROM pragma_table_xinfo(?1) ORDER BY cid',
       [table],
     );
-    const [name, hidden, type, place, initial] = columns[index] ?? [];
+    const [name, hidden, type, place, initial, notNull] = columns[index] ?? [];
     const isKey = text(
       `SELECT 1 FROM pragma_index_list(?1) l, pragma_index_info(l.name) i WHERE l.origin <> 'c' AND i.cid = ?2`,
       table,
       index,
     );
     const hasNoRowid = text('SELECT wr FROM pragma_table_list(?1)', table) === '1';
+    const isStrict = text('SELECT strict FROM pragma_table_list(?1)', table) === '1';
+    const ordinary = columns.filter((row) => row[1] === 0n);
     const layout = {
+      hasRowid: !hasNoRowid,
+      isStrict,
+      generatedColumns: columns.filter((row) => row[1] !== 0n).map((row) => String(row[0])),
+      ordinaryColumn: String((ordinary.find((row) => row[3] === 0n) ?? ordinary[0])?.[0]),
+      affinity: affinityOf(String(type), isStrict),
+      isNotNull: notNull !== 0n,
+      isGenerated: hidden !== 0n,
+      defaultExpression: asExpression(String(initial)),
       columns: columns.map((row) => row[0]).join('\t'),
       primaryKey: `${text('SELECT cid, pk FROM pragma_table_xinfo(?1) WHERE pk', table)}\n${keys('pk')}`,
       unique: keys('u'),
@@ -82,5 +105,21 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
  * have.
  */
 function asDefault(expression: string): string {
-  return tokensOf(expression).length === 2 ? expression : `(${expression})`;
+  return tokensOf(expression).length === 2 ? expression : `(${expression}\n)`;
+}
+
+/** After DEFAULT, a bare word or a quoted name is a string; in a statement it would name a column. */
+function asExpression(initial: string): string {
+  const [token, next] = tokensOf(initial);
+  const isKeywordOrNumber = /^(?:null$|true$|false$|current_(?:time|date|timestamp)$|\d)/i.test(initial);
+  const isString = next?.kind === 'end' && token !== undefined && !isKeywordOrNumber;
+  return isString ? `'${token.text.replaceAll("'", "''")}'` : `(${initial}\n)`;
+}
+
+/** See sqlite.org/datatype3.html, "Determination Of Column Affinity". */
+export function affinityOf(type: string, isStrict: boolean): Affinity {
+  if (/INT/i.test(type)) return 'numeric';
+  if (/CHAR|CLOB|TEXT/i.test(type)) return 'text';
+  if (/BLOB|^$/i.test(type) || (isStrict && /^ANY$/i.test(type))) return 'none';
+  return /REAL|FLOA|DOUB/i.test(type) ? 'real' : 'numeric';
 }

@@ -14,7 +14,7 @@ async function withTable(
 }
 
 describe('ALTER COLUMN', () => {
-  it('changes what is written from then on, and no row that is there', async () => {
+  it('applies to existing rows and to later writes', async () => {
     const { h, c } = await withTable(
       'CREATE TABLE t (id INTEGER PRIMARY KEY, a)',
       'INSERT INTO t VALUES (1, NULL)',
@@ -22,7 +22,7 @@ describe('ALTER COLUMN', () => {
     h.ok(c, 'ALTER TABLE `t` ALTER COLUMN "a" TO "a" integer NOT NULL DEFAULT 90 CHECK (a > 5);');
     h.ok(c, 'INSERT INTO t (id) VALUES (2)', "INSERT INTO t VALUES (3, '7')");
     expect(h.rows(c, 'SELECT * FROM t')).toEqual([
-      [1n, null],
+      [1n, 90n],
       [2n, 90n],
       [3n, 7n],
     ]);
@@ -48,7 +48,6 @@ describe('ALTER COLUMN', () => {
     ['', null],
   ])('leaves rows from before the column was added with %s as they are read', async (declaration, value) => {
     const { h, c } = await withTable(
-      'CREATE TABLE p (id PRIMARY KEY)',
       'CREATE TABLE t (id INTEGER PRIMARY KEY, b INT CHECK (b > 0), CHECK (id < 3 AND b > 0))',
       'INSERT INTO t VALUES (1, 1), (2, 1)',
       'PRAGMA ignore_check_constraints = ON',
@@ -59,7 +58,7 @@ describe('ALTER COLUMN', () => {
       "CREATE TRIGGER u AFTER UPDATE ON t BEGIN SELECT raise(ABORT, 'updated'); END",
       'DELETE FROM t WHERE id = 2',
     );
-    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a NOT NULL DEFAULT 9 REFERENCES p (id)');
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a DEFAULT 9');
     expect(h.rows(c, 'SELECT changes()')).toEqual([[1n]]);
     h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a DEFAULT 10');
     expect(h.rows(c, 'SELECT a FROM t')).toEqual([[value], [value]]);
@@ -73,7 +72,8 @@ describe('ALTER COLUMN', () => {
     const { h, c } = await withTable(
       'CREATE TABLE p (id INTEGER PRIMARY KEY)',
       'CREATE TABLE t (a INT, b)',
-      'INSERT INTO t VALUES (1, 1)',
+      'INSERT INTO p VALUES (1)',
+      'INSERT INTO t VALUES (1, 1), (NULL, 1)',
     );
     h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a INT REFERENCES p (id) ON DELETE CASCADE');
     expect(h.rows(c, 'SELECT "table", "from", on_delete FROM pragma_foreign_key_list(\'t\')')).toEqual([
@@ -113,9 +113,7 @@ describe('ALTER COLUMN', () => {
     for (const [i, a] of ['B', 'a', 'b', 'A', '10', '9'].entries())
       h.ok(c, ['INSERT INTO t VALUES (?, ?)', a, BigInt(i)]);
     h.ok(c, `ALTER TABLE t ALTER COLUMN a TO ${declaration}`);
-    // Rows that are there keep what they have.
-    const faults = h.rows(c, 'PRAGMA integrity_check').map(String);
-    expect(faults.filter((fault) => !/^ok$|^TEXT value in t\.a$/.test(fault))).toEqual([]);
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 
   it.each([
@@ -243,5 +241,175 @@ describe('ALTER COLUMN', () => {
       isReadonly: false,
     });
     expect(h.rows(c, SQL_OF_T)).toEqual([['CREATE TABLE t (a)']]);
+  });
+});
+
+describe('ALTER COLUMN over existing rows', () => {
+  const TYPES = ['', 'TEXT', 'INTEGER', 'REAL', 'NUMERIC', 'BLOB', 'VARCHAR(9)'];
+  const VALUES = "(7), (5.0), (2.5), ('007'), ('1e3'), ('tide'), (x'00'), (NULL), (9007199254740993)";
+
+  it.each(['', 'WITHOUT ROWID'])(
+    'converts between all types as a copy of the table would %s',
+    async (option) => {
+      const { h, c } = await withTable();
+      const create = (name: string, type: string): string =>
+        `CREATE TABLE ${name} (id INT PRIMARY KEY, a ${type}, kept AS (typeof(a)) STORED, shown AS (a || '')) ${option}`;
+      for (const from of TYPES) {
+        for (const to of TYPES) {
+          h.ok(
+            c,
+            'BEGIN',
+            create('t', from),
+            create('copy', to),
+            'CREATE INDEX plain ON t (a, kept)',
+            'CREATE INDEX partial ON t (shown) WHERE a > 5',
+            `INSERT INTO t SELECT row_number() OVER (), column1 FROM (VALUES ${VALUES})`,
+            'INSERT INTO copy SELECT id, a FROM t',
+            `ALTER TABLE t ALTER COLUMN a TO a ${to}`,
+          );
+          const rowsOf = (name: string): unknown => h.rows(c, `SELECT * FROM ${name} ORDER BY id`);
+          expect(rowsOf('t'), `${from} to ${to}`).toEqual(rowsOf('copy'));
+          expect(h.rows(c, 'PRAGMA integrity_check'), `${from} to ${to}`).toEqual([['ok']]);
+          h.ok(c, 'ROLLBACK');
+        }
+      }
+    },
+  );
+
+  it.each([
+    ["TEXT NOT NULL DEFAULT ''", ''],
+    ['TEXT NOT NULL DEFAULT 5', '5'],
+    ['NOT NULL DEFAULT -1.5', -1.5],
+    ['NOT NULL DEFAULT id', 'id'],
+    ['NOT NULL DEFAULT "id"', 'id'],
+    ['NOT NULL DEFAULT true', 1n],
+    ['NOT NULL DEFAULT (1 + 2 -- three\n)', 3n],
+    ['DEFAULT 5', null],
+  ])('fills NULLs for %j, and fires no trigger', async (declaration, value) => {
+    const { h, c } = await withTable(
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, a)',
+      'CREATE INDEX missing ON t (id) WHERE a IS NULL',
+      'CREATE INDEX is_missing ON t (a IS NULL)',
+      "INSERT INTO t VALUES (1, NULL), (2, 'x')",
+      "CREATE TRIGGER u AFTER UPDATE ON t BEGIN SELECT raise(ABORT, 'updated'); END",
+    );
+    h.ok(c, `ALTER TABLE t ALTER COLUMN a TO a ${declaration}`);
+    expect(h.rows(c, 'SELECT a FROM t ORDER BY id')).toEqual([[value], ['x']]);
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
+  });
+
+  it('evaluates the DEFAULT for each row of a unique column', async () => {
+    const { h, c } = await withTable(
+      'CREATE TABLE t (a UNIQUE)',
+      'INSERT INTO t VALUES (NULL), (NULL), (1), (NULL)',
+    );
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a UNIQUE NOT NULL DEFAULT (hex(randomblob(16)))');
+    expect(h.rows(c, 'SELECT count(DISTINCT a) FROM t')).toEqual([[4n]]);
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
+  });
+
+  it('recomputes a stored column and its index', async () => {
+    const { h, c } = await withTable(
+      'CREATE TABLE t (a, g AS (a + 1) STORED)',
+      'CREATE INDEX i ON t (g)',
+      'INSERT INTO t VALUES (1), (2)',
+    );
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN g TO g AS (a * 10) STORED');
+    expect(h.rows(c, 'SELECT g FROM t')).toEqual([[10n], [20n]]);
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
+  });
+
+  // The second of three rows is the one that breaks the declaration.
+  it.each([
+    ['(a)', 'NULL', 'a NOT NULL', 'NOTNULL', 't with rowid = 2'],
+    ['(a)', 'NULL', 'a NOT NULL ON CONFLICT IGNORE', 'NOTNULL', 't with rowid = 2'],
+    ['(a)', 'NULL', 'a NOT NULL ON CONFLICT ROLLBACK DEFAULT NULL', 'NOTNULL', 't with rowid = 2'],
+    ['(a, rowid)', 'NULL', 'a NOT NULL', 'NOTNULL', 't with _rowid_ = 2'],
+    ['(a, g AS (a + 1))', 'NULL', 'g AS (a + 1) NOT NULL', 'NOTNULL', 't with rowid = 2'],
+    ['(a)', '0', 'a CHECK (a > 0)', 'CHECK', 't with rowid = 2'],
+    ['(a)', '0', 'a CONSTRAINT c CHECK (a < 9) CHECK (t.a > 0 -- positive\n)', 'CHECK', 't with rowid = 2'],
+    ['(a)', 'NULL', 'a NOT NULL DEFAULT 0 CHECK (a > 0)', 'CHECK', 't with rowid = 2'],
+    ['(a TEXT, CHECK (a-0 < 20 AND a < 5))', '10', 'a INT', 'CHECK', 't with rowid = 2'],
+    ['(a TEXT) STRICT', "'two'", 'a INT', 'DATATYPE', 't with rowid = 2'],
+    ['(a ANY) STRICT', '2.5', 'a INT', 'DATATYPE', 't with rowid = 2'],
+    [
+      '(a TEXT UNIQUE ON CONFLICT REPLACE)',
+      "'01'",
+      'a INT UNIQUE ON CONFLICT REPLACE',
+      'UNIQUE',
+      't with rowid = 2',
+    ],
+    ['(a TEXT UNIQUE)', "'1 '", 'a TEXT UNIQUE COLLATE RTRIM', 'UNIQUE', 't with rowid = '],
+    ['(a)', '2', 'a REFERENCES p (id)', 'FOREIGNKEY', 't with rowid = 2'],
+    ['(a)', '2', 'a REFERENCES p DEFERRABLE INITIALLY DEFERRED', 'FOREIGNKEY', 't with rowid = 2'],
+    ['(a)', '2', 'a REFERENCES absent', 'FOREIGNKEY', 't with rowid = 1'],
+    ['(a, FOREIGN KEY (a) REFERENCES p)', 'NULL', 'a NOT NULL DEFAULT 2', 'FOREIGNKEY', 't with rowid = 2'],
+    [
+      '(a PRIMARY KEY, b AS (a)) WITHOUT ROWID',
+      '2',
+      'a PRIMARY KEY REFERENCES p',
+      'FOREIGNKEY',
+      't with a = 2',
+    ],
+    ['(a PRIMARY KEY, b DEFAULT 1) WITHOUT ROWID', '2', 'b CHECK (a <> 2)', 'CHECK', 't with a = 2'],
+    [
+      '(a, k DEFAULT 0, b, PRIMARY KEY (k, a)) WITHOUT ROWID',
+      '2',
+      'b NOT NULL',
+      'NOTNULL',
+      't with k = 0 and a = 1',
+    ],
+  ])('refuses %s with %s as %j and names the row', async (columns, value, declaration, constraint, row) => {
+    const { h, c } = await withTable(
+      'CREATE TABLE p (id INTEGER PRIMARY KEY)',
+      'INSERT INTO p VALUES (1), (3)',
+      `CREATE TABLE t ${columns}`,
+      `INSERT INTO t (a) VALUES (1), (${value}), (3)`,
+    );
+    const state = (): unknown => [h.rows(c, SQL_OF_T), h.rows(c, 'SELECT * FROM t')];
+    const before = state();
+    for (const isOpen of [false, true]) {
+      if (isOpen) h.ok(c, 'BEGIN');
+      expect(h.errorOf(c, `ALTER TABLE t ALTER COLUMN ${declaration[0]} TO ${declaration}`)).toMatchObject({
+        code: 'SQLITE_CONSTRAINT',
+        extendedCode: `SQLITE_CONSTRAINT_${constraint}`,
+        message: expect.stringContaining(`the row of ${row}`) as string,
+      });
+      if (isOpen) h.ok(c, 'COMMIT');
+      expect(state()).toEqual(before);
+    }
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
+    expect(h.rows(c, 'SELECT * FROM pragma_foreign_keys, pragma_ignore_check_constraints')).toEqual([
+      [1n, 0n],
+    ]);
+  });
+
+  it('refuses a change to a parent key that would orphan a row, unless foreign keys are off', async () => {
+    const { h, c } = await withTable(
+      'CREATE TABLE t (a TEXT COLLATE NOCASE UNIQUE)',
+      'CREATE TABLE child (id INTEGER PRIMARY KEY, a REFERENCES t (a) ON UPDATE SET NULL)',
+      "INSERT INTO t VALUES ('tide')",
+      "INSERT INTO child VALUES (4, 'TIDE')",
+    );
+    const alter = 'ALTER TABLE t ALTER COLUMN a TO a TEXT UNIQUE';
+    expect(h.errorOf(c, alter)?.message).toContain('the row of child with id = 4');
+    h.ok(c, 'PRAGMA foreign_keys = OFF', alter);
+  });
+
+  it("leaves SQLite's own SET NOT NULL to refuse NULLs", async () => {
+    const { h, c } = await withTable('CREATE TABLE t (a)', 'INSERT INTO t VALUES (NULL)');
+    expect(h.errorOf(c, 'ALTER TABLE t ALTER COLUMN a SET NOT NULL')?.code).toBe('SQLITE_CONSTRAINT');
+  });
+
+  it('adds constraints to a table larger than a transaction, and undoes a conversion that is too large', async () => {
+    const h = await CoreHarness.create({ limits: { maxTransactionBytes: 20 * 4096 } });
+    const c = h.connect();
+    h.ok(c, 'CREATE TABLE t (a INT, pad)', 'CREATE INDEX i ON t (a)');
+    for (let i = 1; i <= 60; i += 1) h.ok(c, `INSERT INTO t VALUES (${i}, zeroblob(3000))`);
+    h.ok(c, 'ALTER TABLE t ALTER COLUMN a TO a INT NOT NULL CHECK (a > 0)');
+    expect(h.errorOf(c, 'ALTER TABLE t ALTER COLUMN a TO a TEXT')?.code).toBe('SQLITE_FULL');
+    expect(h.rows(c, 'SELECT DISTINCT typeof(a) FROM t')).toEqual([['integer']]);
+    expect(h.errorOf(c, 'INSERT INTO t VALUES (0, 0)')?.message).toContain('CHECK');
+    expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
 });

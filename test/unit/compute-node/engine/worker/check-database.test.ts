@@ -25,7 +25,7 @@ const KEY = newScratchKey();
 const at = (name: string): string => join(folder, name);
 const converted = (): Uint8Array => decryptSectors(KEY, readFileSync(at('converted')), 0);
 
-async function check(path: string, isPartial = false): Promise<CheckResult> {
+async function check(path: string, isPartial = false, isThorough = false): Promise<CheckResult> {
   const { isOurFormat } = await inspectSqliteFile(path, path);
   const convertTo = isOurFormat ? null : { path: at('converted'), key: KEY };
   return checkDatabase({
@@ -34,6 +34,7 @@ async function check(path: string, isPartial = false): Promise<CheckResult> {
     scratch: null,
     convertTo,
     isReadWhole: true,
+    isThorough,
     isPartial,
   });
 }
@@ -264,6 +265,61 @@ describe('a database that needs what is not here', () => {
       kind: 'refused',
       code: 'UNSUPPORTED',
       why: expect.stringMatching(/'t' in its schema.*SIDEWAYS/),
+    });
+  });
+});
+
+describe('rows from before an ALTER COLUMN that did not convert them', () => {
+  const RELOAD = 'PRAGMA writable_schema = RESET';
+  const MANY = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150)';
+
+  it.each([
+    ['(a INT)', '40210', 'a TEXT', '150 rows (NUMERIC value in t.a)'],
+    ['(a TEXT)', "'7'", 'a INT', '150 rows (TEXT value in t.a)'],
+    ['(a ANY) STRICT', "'x'", 'a INT', '150 rows (non-INT value in t.a)'],
+    ['(a INT UNIQUE)', 'NULL', 'a INT NOT NULL', '150 rows (NULL value in t.a)'],
+    ['(a INT)', 'i', 'a INT CHECK (a > 1)', '1 row (CHECK constraint failed in t)'],
+    ['(a TEXT)', "'{'", 'a TEXT CHECK (a ->> 0)', 'could not be verified: malformed JSON'],
+  ])(
+    'give a warning in an import and a restore: %s with %s as %s',
+    async (columns, value, declaration, warning) => {
+      const rows = `CREATE TABLE t ${columns}; ${MANY} INSERT INTO t SELECT ${value} FROM n`;
+      writeDatabase(at('old'), `${rows}; ${withSchema(/a \w+/.exec(columns)?.[0] ?? '', declaration)}`);
+      const warnings = [expect.stringContaining(warning)];
+      for (const isThorough of [false, true]) {
+        expect(await check(at('old'), false, isThorough)).toMatchObject({
+          notes: warnings,
+          rowWarnings: warnings,
+        });
+      }
+    },
+  );
+
+  it.each([
+    ['INT', 'TEXT'],
+    ['TEXT', 'INT'],
+  ])('give a warning when a later UPDATE has left their index at %s, not %s', async (from, to) => {
+    const rows = `CREATE TABLE t (a ${from}, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 0), (2, 0)`;
+    writeDatabase(at('old'), `${rows}; ${withSchema(from, to)}; ${RELOAD}; UPDATE t SET b = 1`);
+    expect(await check(at('old'), false, true)).toMatchObject({
+      rowWarnings: ['index i has the type from before an ALTER COLUMN for 2 rows: run REINDEX'],
+    });
+  });
+
+  it.each([
+    ['ON u (x)', 'ON u (y)', 'row 1 missing from index i'],
+    ['CREATE INDEX', 'CREATE UNIQUE INDEX', 'non-unique entry in index i'],
+  ])('do not hide damage: %s as %s', async (from, to, damage) => {
+    const filled = (name: string): string =>
+      `CREATE TABLE ${name} (a INT); ${MANY} INSERT INTO ${name} SELECT i FROM n`;
+    writeDatabase(
+      at('old'),
+      `${filled('t')}; CREATE TABLE u (x TEXT, y TEXT); CREATE INDEX i ON u (x); INSERT INTO u VALUES (1, 2), (1, 3);
+       ${filled('v')}; ${withSchema('a INT', 'a TEXT')}; ${withSchema(from, to)}`,
+    );
+    expect(await check(at('old'), false, true)).toMatchObject({
+      code: 'CORRUPT',
+      why: `fails SQLite's check: ${damage}`,
     });
   });
 });
