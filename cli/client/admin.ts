@@ -42,6 +42,7 @@ export interface ClusterReport {
   readonly version: string;
   readonly url: string;
   readonly uptimeMs: number;
+  readonly authWarnings?: readonly string[];
   readonly clusterId: string;
   /** Absent: a release that has no levels. */
   readonly level?: LevelReport;

@@ -10,6 +10,7 @@ import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
+import { AUTH_SETTINGS } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS, backupConfigOf } from '../process/backup-settings.ts';
 import { LOG_SETTINGS, loggerOf } from '../process/log-settings.ts';
 import { serve } from '../process/serve.ts';
@@ -66,18 +67,7 @@ const SETTINGS = {
   },
   ...TLS_SETTINGS,
   ...HTTPS_SETTINGS,
-  authToken: {
-    key: 'authToken',
-    placeholder: 'TOKEN',
-    help: "the administrator's token: clients must show it, or a signed one",
-    parse: text(),
-  },
-  authKeys: {
-    key: 'authKeys',
-    placeholder: 'FILE|URL',
-    help: 'public keys that sign tokens, read again when they change: PEM, or a JSON Web Key Set',
-    parse: text(),
-  },
+  ...AUTH_SETTINGS,
   auditLog: {
     key: 'auditLog',
     placeholder: 'FILE',

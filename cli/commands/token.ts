@@ -33,6 +33,8 @@ interface CreateFlags {
   readonly grant: readonly string[];
   readonly expires: string;
   readonly subject?: string;
+  readonly audience?: string;
+  readonly issuer?: string;
   readonly key?: string;
 }
 
@@ -72,6 +74,11 @@ export function addTokenCommand(program: Command, context: CliContext): void {
     )
     .requiredOption('--expires <DURATION>', 'how long it is good: 15m, 12h, 90d, never')
     .option('--subject <NAME>', 'who it is for: audit logs name it, and a newer token goes on where it ends')
+    .option(
+      '--audience <NAME>',
+      'its "aud" claim, for compute nodes with --auth-audience (TIDEMARK_AUTH_AUDIENCE)',
+    )
+    .option('--issuer <NAME>', 'its "iss" claim, for compute nodes with --auth-issuer (TIDEMARK_AUTH_ISSUER)')
     .option('--key <FILE>', `the private key (TIDEMARK_TOKEN_KEY; default ${DEFAULT_NAME}.key)`)
     .action(async (flags: CreateFlags) => {
       const { volume, role, grant, expires, subject } = flags;
@@ -83,6 +90,10 @@ export function addTokenCommand(program: Command, context: CliContext): void {
         .setProtectedHeader({ alg: algorithmOf(key, path), typ: 'JWT' })
         .setIssuedAt(nowSeconds);
       if (subject !== undefined) claims.setSubject(subject);
+      const audience = flags.audience ?? context.env.TIDEMARK_AUTH_AUDIENCE;
+      const issuer = flags.issuer ?? context.env.TIDEMARK_AUTH_ISSUER;
+      if (audience) claims.setAudience(audience);
+      if (issuer) claims.setIssuer(issuer);
       if (expires !== 'never') claims.setExpirationTime(nowSeconds + lifeSeconds(expires));
       context.stdout.write(`${await claims.sign(key)}\n`);
     });

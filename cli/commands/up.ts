@@ -11,6 +11,7 @@ import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster
 import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
 import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
+import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
@@ -72,6 +73,7 @@ export function addUpCommand(program: Command, context: CliContext): void {
     )
     .option('--backup <URL>', `${BACKUP_SETTINGS.backup.help} (TIDEMARK_BACKUP)`)
     .option('--sql', 'open the SQL shell');
+  addSharedFlags(command, AUTH_SETTINGS);
   addSharedFlags(command, SHARED_SETTINGS);
   addShellOptions(command).action((flags: UpFlags) => up(flags, context));
 }
@@ -99,8 +101,10 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   }
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
   const tls = await openTls(tlsSettings, silentLogger);
-  const warning = plainWarning(flags.host, tls);
-  if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
+  const auth = resolveSharedSettings(AUTH_SETTINGS, flags, context.env);
+  for (const warning of [plainWarning(flags.host, tls), await checkAuthSettings(auth)]) {
+    if (warning !== null) context.stderr.write(`${context.errorStyle.yellow(`Warning: ${warning}`)}\n`);
+  }
   const directory =
     flags.ephemeral === true
       ? mkdtempSync(join(tmpdir(), 'tidemark-'))
@@ -132,6 +136,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
             ...context.env,
             ...encryptionVariables(flags),
             ...tlsVariables(tlsSettings),
+            ...authVariables(auth),
             TIDEMARK_BACKUP: backup,
           },
           onEvent: (event) => reporter.onEvent(event),
@@ -152,7 +157,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
     );
     const target = parseTarget(
       connectUrl(started.url),
-      context.env.TIDEMARK_AUTH_TOKEN ?? null,
+      auth.authToken ?? null,
       tls === null ? undefined : pinnedAgent(tls),
     );
     if (backup !== '')

@@ -16,6 +16,7 @@ export function renderStatus(report: ClusterReport, style: Style): string {
   const parts = [
     `${style.bold('cluster')} ${report.clusterId}   ${health(`${reachable} of ${report.nodes.length} storage nodes reachable`)}${levelText(report, style)}${encryptionText(report, style)}`,
     `${style.bold('compute node')} ${report.computeId}   ${report.url}   version ${report.version}   up ${formatDuration(report.uptimeMs)}`,
+    ...(report.authWarnings ?? []).map((warning) => style.yellow(`Warning: ${warning}`)),
     '',
     ...computeNodes(report, style),
     style.bold('Storage nodes'),

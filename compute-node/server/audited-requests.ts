@@ -52,8 +52,12 @@ function tryReadCall(request: IncomingMessage): AdminCall | null {
   }
 }
 
-async function volumesOf({ need, name }: AdminCall, request: IncomingMessage): Promise<readonly string[]> {
+async function volumesOf(
+  { need, name, search }: AdminCall,
+  request: IncomingMessage,
+): Promise<readonly string[]> {
   if ('volume' in need) return [name];
+  if ('query' in need) return Object.keys(need.query).flatMap((field) => search.getAll(field));
   if (!('body' in need)) return [];
   const body = await knownJson(request)?.catch(() => null);
   const fields = Object.keys({ ...need.body, ...need.optional });

@@ -32,6 +32,7 @@ import { type ClusterMember, loneMember } from './peers/member.ts';
 import { PassingOn, type Watch } from './peers/pass-on.ts';
 import { ANSWERED_BY, checkPeer, claimsToBePeer, CLIENT, PEER_PATH } from '../peers/peer-key.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
+import { normalizeTarget } from './request-target.ts';
 import { parseRoute, type Route, type ServerPage } from './routes.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { refuseSocket, WsServer } from './ws-server.ts';
@@ -214,6 +215,7 @@ class RunningServer implements HttpServer {
 
   async #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
     const { acceptPeer, tls = null } = this.#options;
+    request.url = normalizeTarget(request.url ?? '/');
     const refusal = this.#isClosing ? closing() : transportRefusal(request, tls);
     if (refusal !== null) this.#wsServer.refuse(request, socket, refusal);
     else if (request.url === PEER_PATH && acceptPeer !== undefined) await acceptPeer(request, socket, head);
@@ -256,6 +258,7 @@ class RunningServer implements HttpServer {
   async #handle(request: IncomingMessage, response: ServerResponse, asked: Asked): Promise<void> {
     // The response knows already that it is to have no body.
     if (request.method === 'HEAD') request.method = 'GET';
+    request.url = normalizeTarget(request.url ?? '/');
     const route = parseRouteOf(request, response);
     if (route.kind === 'volume') asked.volume = route.volume;
     // Probes carry no token and learn nothing of the data; many of them speak no TLS.
@@ -273,7 +276,7 @@ class RunningServer implements HttpServer {
     if (route.kind === 'admin') {
       asked.isAdmin = true;
       if (peer === null) this.#context.origins.checkAdminRequest(request);
-      const client = peer ?? (await this.#callerOf(request));
+      const client = peer ?? (await this.#callerOf(request, response));
       asked.client = client;
       const { admin } = this.#options;
       if (admin === null) throw noSuchEndpoint(request.method ?? 'GET', '-/');
@@ -286,7 +289,7 @@ class RunningServer implements HttpServer {
       return admin(request, response, request.headers[CLIENT] === undefined ? passOn : null, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
-    const caller = peer ?? (await this.#clientOf(request));
+    const caller = peer ?? (await this.#clientOf(request, response));
     asked.client = caller;
     return handleVolumeRequest(
       this.#context,
@@ -298,14 +301,21 @@ class RunningServer implements HttpServer {
   }
 
   /** Which versions are spoken is asked without a token. */
-  async #clientOf(request: IncomingMessage): Promise<Caller> {
+  async #clientOf(request: IncomingMessage, response: ServerResponse): Promise<Caller> {
     if (request.method === 'GET') return { ...ANYBODY, from: null, isPassedOn: false };
     this.#context.origins.checkVolumeRequest(request);
-    return this.#callerOf(request);
+    return this.#callerOf(request, response);
   }
 
-  async #callerOf({ headers, socket }: IncomingMessage): Promise<Caller> {
-    const client = await this.#context.auth.checkHeader(headers.authorization);
+  async #callerOf({ headers, socket }: IncomingMessage, response: ServerResponse): Promise<Caller> {
+    const { auth } = this.#context;
+    const client = await auth.checkHeader(headers.authorization);
+    // A cursor, an export or a slow upload could otherwise outlast a stolen key for as long as its client likes.
+    const stopWatching = auth.watchKey(client, () => response.destroy());
+    if (stopWatching !== null) {
+      if (socket.destroyed) stopWatching();
+      else response.once('close', stopWatching);
+    }
     return { ...client, from: socket.remoteAddress ?? null, isPassedOn: false };
   }
 
@@ -341,7 +351,7 @@ class RunningServer implements HttpServer {
       }
       case 'metrics': {
         this.#context.origins.checkVolumeRequest(request);
-        requireCluster(await this.#callerOf(request), ROUTES['GET /metrics'].cluster);
+        requireCluster(await this.#callerOf(request, response), ROUTES['GET /metrics'].cluster);
         replyText(response, 200, this.#options.metrics());
         break;
       }

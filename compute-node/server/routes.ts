@@ -6,6 +6,7 @@
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
 import { SessionError } from '../session/errors.ts';
+import { normalizeTarget } from './request-target.ts';
 
 export const DEFAULT_VOLUME = 'main';
 
@@ -34,12 +35,9 @@ export const LABEL_PATTERN = /^[a-z0-9][a-z0-9-]{0,31}$/;
 
 const PAGES: ReadonlySet<string> = new Set<ServerPage>(['health', 'livez', 'readyz', 'version', 'metrics']);
 
-/**
- * `url`: the request's target; with an origin, as proxies are asked, or `*`, the server itself. Throws
- * BAD_NAME, BAD_REQUEST.
- */
+/** `url` is the request's target. Throws BAD_NAME, BAD_REQUEST. */
 export function parseRoute(url: string): Route {
-  const path = url.replace(/^https?:\/\/[^/?]*|^\*$/i, '').replace(/\?.*$/s, '');
+  const path = normalizeTarget(url).replace(/\?.*$/s, '');
   const segments = path.split('/').filter((segment) => segment !== '');
   const [first, ...rest] = segments;
   if (first === undefined) return { kind: 'volume', volume: DEFAULT_VOLUME, path: '' };

@@ -11,6 +11,7 @@ import {
 } from '../../src/base/limits.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { AuditLog } from './access/audit-log.ts';
+import { type ExpectedClaims, requireKeysForClaims } from './access/expected-claims.ts';
 import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
 import { adminHandler } from './admin/admin.ts';
@@ -34,7 +35,7 @@ import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
 
-export interface ComputeNodeConfig {
+export interface ComputeNodeConfig extends ExpectedClaims {
   readonly computeId: string;
   readonly host: string;
   /** 0: any free one. */
@@ -121,6 +122,7 @@ export function engineLimits(
 export async function startComputeNode(config: ComputeNodeConfig): Promise<RunningComputeNode> {
   const { logger, tls = null } = config;
   warnIfPlain(config);
+  requireKeysForClaims(config);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
   let isReady = false;
@@ -131,7 +133,8 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   };
   const peerServer = new PeerServer();
   const keySource = isSet(config.authKeys) ? await KeySource.open(config.authKeys, logger) : null;
-  const tokens = keySource === null ? null : await Tokens.open(keySource);
+  const tokens = keySource === null ? null : await Tokens.open(keySource, config);
+  for (const warning of tokens?.warnings ?? []) logger.log('warn', warning);
   const sessions = new Sessions(DEFAULT_SESSION_LIMITS, idleTimers);
   const audit = isSet(config.auditLog)
     ? await AuditLog.open({
@@ -154,6 +157,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         version: BUILD_VERSION,
         url: advertiseUrl,
         uptimeMs: Math.round(performance.now() - startedMs),
+        authWarnings: tokens?.warnings ?? [],
       })(request, response, passOn, client),
     member: async () => {
       const { life, secret } = opened().peerDoor;

@@ -7,7 +7,8 @@
  * was broken. What comes while a token is being checked waits for that.
  * 3. The socket is not read while too much is outstanding, or too much lies unread by the client: memory
  * stays bounded.
- * 4. It ends with its client's token, unless that has shown a newer one of the same subject and rights.
+ * 4. It ends with its client's token, unless that has shown a newer one of the same subject and rights,
+ * and when the key that signed that token is removed.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
@@ -88,6 +89,7 @@ export class WsConnection<T extends Part> {
   /** One for all streams: a moment is settled by the first, and the client sees one past. */
   #connect: () => Promise<EngineConnection> = () => Promise.reject(new ProtocolError('no hello came'));
   #expiry: Timer | null = null;
+  #stopWatchingKey: (() => void) | null = null;
   /** What came while a token is being checked; null: none is. */
   #held: Held[] | null = null;
   #isGathering = false;
@@ -200,7 +202,7 @@ export class WsConnection<T extends Part> {
     this.#webSocket.pause();
     try {
       const client = await checking;
-      if (this.#status !== 'closed') this.#greet(client, message);
+      if (this.#status !== 'closed' && this.#status !== 'broken') this.#greet(client, message);
     } catch (error) {
       this.#refuseHello(error);
     }
@@ -226,6 +228,8 @@ export class WsConnection<T extends Part> {
       );
     }
     if (consistency != null || minLsn != null) this.#consistency = parseConsistency(consistency, minLsn);
+    this.#stopWatchingKey?.();
+    this.#stopWatchingKey = this.#context.auth.watchKey(client, (error) => this.#break(error));
     this.#client = client;
     this.#watchExpiry(client);
     this.#status = 'greeted';
@@ -494,6 +498,7 @@ export class WsConnection<T extends Part> {
     this.#status = 'closed';
     this.#helloTimer.cancel();
     this.#expiry?.cancel();
+    this.#stopWatchingKey?.();
     this.#flow.end();
     this.#endStreams();
     this.#options.onClosed();

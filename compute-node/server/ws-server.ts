@@ -15,6 +15,7 @@ import { PROTOBUF_ENCODING } from './hrana/protobuf/encoding.ts';
 import { chooseConsistency, type DefaultConsistencies } from './http-consistency.ts';
 import { JSON_TYPE } from './http-reply.ts';
 import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../peers/peer-key.ts';
+import { queryOf } from './request-target.ts';
 import { NEARBY, parseRoute } from './routes.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from './hrana/version.ts';
@@ -155,7 +156,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
   if (route.kind !== 'volume' || route.path !== '') {
     throw new SessionError('BAD_REQUEST', 'there is no WebSocket here', 'connect to /, or to /VOLUME');
   }
-  const query = new URLSearchParams(url.includes('?') ? url.slice(url.indexOf('?')) : '');
+  const query = queryOf(url);
   const { volume, place = null } = route;
   const consistency = chooseConsistency((name) => query.get(name), { volume, place }, defaults);
   const header = request.headers['sec-websocket-protocol'];

@@ -2,6 +2,7 @@
  * Who may do what: everything that the table in src/access/needs.ts names, asked for with every role, with none,
  * and with tokens that are no good. What is not allowed is refused, and what is allowed is not.
  */
+import { appendFile, rename, writeFile } from 'node:fs/promises';
 import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JWTPayload } from 'jose';
@@ -22,7 +23,7 @@ import {
 import { covers, type Grant, type Role, ROLES } from '../../src/access/roles.ts';
 import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
-import { ed25519, inSeconds, sign, TokenMaker } from '../support/token-maker.ts';
+import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/token-maker.ts';
 
 const ADMINISTRATOR = 'administrators-own';
 /** No volume is called so: what is let in comes to nothing. */
@@ -366,4 +367,58 @@ it('tells a client what it may do', async () => {
     expiresAt: null,
   });
   expect(await me('?volume=main')).toMatchObject({ role: 'read', canWrite: false });
+});
+
+describe('a token for some volumes', () => {
+  const get = async (path: string, token: string) => {
+    const response = await fetch(server.url + path, { headers: bearer(token) });
+    return { status: response.status, text: await response.text() };
+  };
+
+  it.each(['insights', 'pulse'])('gets from /-/%s only the volume whose role was checked', async (route) => {
+    const token = await roleOn('mine', 'read');
+    for (const query of ['volume=main&volume=mine', 'volume=&volume=mine', '%76olume=main&volume=mine'])
+      expect((await get(`/-/${route}?${query}`, token)).status, query).toBe(403);
+    const { status, text } = await get(`/-/${route}?volume=mine&volume=main`, token);
+    expect(status).toBe(200);
+    expect(text).not.toContain('main');
+  });
+
+  it('does not learn the names of clones or parents that it may not read', async () => {
+    await node.ensureVolume('hidden-parent');
+    await run(ADMINISTRATOR, 'CREATE TABLE t(a)', '/hidden-parent/v2/pipeline');
+    const clone = (source: string, name: string) =>
+      node.timelines.clone({ name: source, moment: null }, name);
+    for (const name of ['team-a', 'team-b']) await clone('hidden-parent', name);
+    for (const name of ['hidden-clone', 'team-c']) await clone('team-a', name);
+    const token = await roleOn('team-*', 'branch');
+    const timeline = await get('/-/volumes/team-a/timeline', token);
+    expect(JSON.parse(timeline.text).clones).toMatchObject([{ name: 'team-c' }]);
+    const merge = (as: string) =>
+      postJson(`${server.url}/-/merge`, { from: 'team-a', into: 'team-b', dryRun: true }, bearer(as));
+    const merged = await merge(token);
+    expect(merged.status).toBe(200);
+    expect(JSON.stringify(merged.body) + (await get('/-/tree', token)).text).not.toContain('hidden');
+    expect((await merge(ADMINISTRATOR)).body.base.volume).toMatch(/^hidden-parent$|^team-/);
+  });
+});
+
+it('ends the WebSockets and cursors of a removed key, and no others', async () => {
+  const stolen = ed25519();
+  await appendFile(maker.path, pemOf(stolen));
+  const jwt = await sign(stolen, { id: 'main' });
+  const socket = await RawWs.open(server.wsUrl, ['hrana3'], { jwt });
+  const other = await RawWs.open(server.wsUrl, ['hrana3'], { jwt: await roleOn('main', 'read') });
+  const sql = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT zeroblob(9000) FROM n';
+  const cursor = await fetch(`${server.url}/v3/cursor`, {
+    method: 'POST',
+    headers: bearer(jwt),
+    body: JSON.stringify({ batch: { steps: [{ stmt: { sql } }] } }),
+  });
+  await writeFile(`${maker.path}.new`, pemOf(maker.keys));
+  await rename(`${maker.path}.new`, maker.path);
+  expect(await socket.closed).toMatchObject({ code: 1008, reason: expect.stringContaining('was removed') });
+  await expect(cursor.arrayBuffer()).rejects.toThrow();
+  expect((await other.ask({ type: 'open_stream', stream_id: 1 })).type).toBe('response_ok');
+  other.close();
 });

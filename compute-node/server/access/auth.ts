@@ -12,10 +12,10 @@ import type { Tokens } from './tokens.ts';
 export class Auth {
   readonly #digest: Uint8Array | null;
   readonly #administrator: AccessClient;
-  readonly #tokens: Pick<Tokens, 'check'> | null;
+  readonly #tokens: Pick<Tokens, 'check' | 'watchKey'> | null;
 
   /** `token`: the administrator's; null: there is none. Throws BAD_REQUEST for one that no header can carry. */
-  constructor(token: string | null, tokens: Pick<Tokens, 'check'> | null = null) {
+  constructor(token: string | null, tokens: Pick<Tokens, 'check' | 'watchKey'> | null = null) {
     if (token !== null && !/^[!-~]+$/.test(token)) {
       throw new TidemarkError(
         'BAD_REQUEST',
@@ -38,6 +38,11 @@ export class Auth {
 
   get isRequired(): boolean {
     return this.#digest !== null || this.#tokens !== null;
+  }
+
+  /** See Tokens.watchKey. */
+  watchKey(client: AccessClient, onRemoved: (error: SessionError) => void): (() => void) | null {
+    return this.#tokens?.watchKey(client, onRemoved) ?? null;
   }
 
   /** `header`: the value of Authorization. Throws, or rejects, UNAUTHORIZED. */

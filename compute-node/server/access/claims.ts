@@ -46,6 +46,11 @@ export function hasRights({ p, id, a }: Claims): boolean {
   return p != null || id != null || a != null;
 }
 
+/** These claims name the application that a token was issued for, as those of identity providers do. */
+export function namesApplication({ aud, azp, client_id: clientId }: Claims): boolean {
+  return aud !== undefined || azp !== undefined || clientId !== undefined;
+}
+
 /** null: the claims are not what they should be. */
 export function grantsOf({ p, id, a }: Claims): readonly Grant[] | null {
   if (p != null) return isObject(p) ? scopesOf(p) : null;

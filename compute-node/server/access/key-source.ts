@@ -1,11 +1,12 @@
 /**
  * Where the keys for tokens come from: a file that is read again when it has changed, or an address that publishes
- * a key set. What cannot be used leaves the keys that there were in force, with a warning.
+ * a key set. If it is unreadable or malformed, the previous keys stay in force, with a warning. If it was
+ * emptied, no key does.
  */
 import { readFile, stat } from 'node:fs/promises';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { parseTokenKeys, type TokenKey } from './token-keys.ts';
+import { isKeySetText, NoKeys, parseTokenKeys, type TokenKey } from './token-keys.ts';
 
 /** Files are looked at so often: watching for changes misses some, where folders are mounted or links exchanged. */
 const LOOK_MS = 1_000;
@@ -13,6 +14,13 @@ const FETCH_EVERY_MS = 5 * 60_000;
 /** Somebody shows a token by a key that is not known here: it may be new. */
 const FETCH_AGAIN_AFTER_MS = 10_000;
 const FETCH_TIMEOUT_MS = 5_000;
+
+const ADDRESS = /^https?:\/\//i;
+
+/** Whether `--auth-keys` names a JSON Web Key Set. False for a file that cannot be read. */
+export async function isKeySet(place: string): Promise<boolean> {
+  return ADDRESS.test(place) || isKeySetText(await readFile(place, 'utf8').catch(() => ''));
+}
 
 export class KeySource {
   readonly #place: string;
@@ -24,6 +32,10 @@ export class KeySource {
   #triedAtMs = Number.NEGATIVE_INFINITY;
   #reading: Promise<void> | null = null;
   #timer: NodeJS.Timeout | null = null;
+  #problem: string | null = null;
+  /** When the file was first found without keys; null if it has some. */
+  #emptySinceMs: number | null = null;
+  readonly #listeners: (() => void)[] = [];
 
   /** `place`: a path, or http(s)://. Rejects BAD_REQUEST for a file that has no keys; an address may be silent now. */
   static async open(place: string, logger: Logger): Promise<KeySource> {
@@ -38,7 +50,7 @@ export class KeySource {
   private constructor(place: string, logger: Logger) {
     this.#place = place;
     this.#logger = logger;
-    this.#isFetched = /^https?:\/\//i.test(place);
+    this.#isFetched = ADDRESS.test(place);
   }
 
   get keys(): readonly TokenKey[] {
@@ -48,6 +60,20 @@ export class KeySource {
   /** Another one with other keys. */
   get version(): number {
     return this.#version;
+  }
+
+  get isKeySet(): boolean {
+    return this.#isFetched || this.#keys.some(({ isShared }) => isShared);
+  }
+
+  /** Why the keys in force may be out of date; null if the last read succeeded. */
+  get problem(): string | null {
+    return this.#problem;
+  }
+
+  /** The listener is called right after the keys have changed. */
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
   }
 
   /** None of the keys has signed a token: true when there are others now. */
@@ -67,7 +93,8 @@ export class KeySource {
     this.#reading ??= (this.#isFetched ? this.#fetch() : this.#readFile())
       .catch((error: unknown) => {
         const kept = this.#keys.length === 0 ? 'there are none yet' : 'those from before stay in force';
-        this.#logger.log('warn', `the keys for tokens cannot be read; ${kept}`, { from: this.#place, error });
+        this.#problem = `the keys for tokens cannot be read; ${kept}`;
+        this.#logger.log('warn', this.#problem, { from: this.#place, error });
       })
       .finally(() => {
         this.#reading = null;
@@ -80,7 +107,8 @@ export class KeySource {
     try {
       const { mtimeMs, size, ino } = await stat(this.#place);
       const seen = `${mtimeMs} ${size} ${ino}`;
-      if (seen === this.#seen) return;
+      if (seen === this.#seen && this.#emptySinceMs === null) return;
+      if (seen !== this.#seen) this.#emptySinceMs = null;
       // Told once, whatever comes of it.
       this.#seen = seen;
       text = await readFile(this.#place, 'utf8');
@@ -102,8 +130,8 @@ export class KeySource {
     } catch (cause) {
       throw this.#unusable(`no keys for tokens come from ${this.#place}`, cause);
     }
-    if (text === this.#seen) return;
-    this.#take(text);
+    if (text !== this.#seen) this.#take(text);
+    this.#problem = null;
     this.#seen = text;
   }
 
@@ -111,10 +139,25 @@ export class KeySource {
     try {
       this.#keys = parseTokenKeys(text);
     } catch (error) {
-      throw this.#unusable(`${this.#place} has no keys for tokens: ${(error as Error).message}`, error);
+      // An empty response is more likely a failure of the server than a decision.
+      const isEmptied = error instanceof NoKeys && (this.#isFetched ? isKeySetText(text) : this.#version > 0);
+      if (!isEmptied)
+        throw this.#unusable(`${this.#place} has no keys for tokens: ${(error as Error).message}`, error);
+      if (!isKeySetText(text) && !this.#staysEmpty()) return;
+      this.#keys = [];
     }
+    this.#emptySinceMs = null;
+    this.#problem = null;
     this.#version += 1;
-    this.#logger.log('info', 'keys for tokens', { from: this.#place, keys: this.#keys.length });
+    const { length } = this.#keys;
+    this.#logger.log(length === 0 ? 'warn' : 'info', 'keys for tokens', { from: this.#place, keys: length });
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** A file that is being rewritten in place is empty for a moment, which must not end every connection. */
+  #staysEmpty(): boolean {
+    this.#emptySinceMs ??= performance.now();
+    return performance.now() - this.#emptySinceMs >= LOOK_MS / 2;
   }
 
   #unusable(message: string, cause: unknown): TidemarkError {

@@ -18,3 +18,8 @@ export function requireCluster({ grants }: Grants, needed: Role): void {
   const has = roleAt(grants, EVERY_VOLUME);
   if (!covers(has, needed)) throw noRole(needed, EVERY_VOLUME, has);
 }
+
+/** A response may name a volume only if this is true. */
+export function mayRead({ grants }: Grants, volume: string): boolean {
+  return roleAt(grants, volume) !== null;
+}

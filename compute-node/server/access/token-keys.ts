@@ -21,13 +21,26 @@ export interface TokenKey {
 const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----/g;
 const ED25519_BYTES = 32;
 const MIN_RSA_BITS = 2_048;
+const MAKE_KEYS = '`tidemark token keygen` makes keys; PEM files and JSON Web Key Sets of others do, too.';
 
-/** Throws BAD_REQUEST. */
+/** The text is well-formed, and lists no key that can be used here. */
+export class NoKeys extends TidemarkError {
+  constructor(message: string) {
+    super('BAD_REQUEST', message, { nextStep: MAKE_KEYS });
+  }
+}
+
+export function isKeySetText(text: string): boolean {
+  return /^\s*\{/.test(text);
+}
+
+/** Throws BAD_REQUEST, which may be a NoKeys. */
 export function parseTokenKeys(text: string): readonly TokenKey[] {
+  if (text.split('\n').every((line) => /^\s*(?:#|$)/.test(line))) throw new NoKeys('it is empty');
   if (/PRIVATE KEY-----/.test(text)) throw privateKey();
   const blocks = [...text.matchAll(PEM)];
   if (blocks.length > 0) return blocks.map(([pem]) => usable(publicKey(pem), null, false));
-  if (/^\s*\{/.test(text)) return keySet(text);
+  if (isKeySetText(text)) return keySet(text);
   const raw = Buffer.from(text.trim(), 'base64url');
   if (/^[\w+/=-]+$/.test(text.trim()) && raw.length === ED25519_BYTES) {
     const jwk = { kty: 'OKP', crv: 'Ed25519', x: raw.toString('base64url') };
@@ -54,7 +67,7 @@ function keySet(text: string): readonly TokenKey[] {
       return [];
     }
   });
-  if (found.length === 0) throw bad('none of its keys can be used here');
+  if (found.length === 0) throw new NoKeys('none of its keys can be used here');
   return found;
 }
 
@@ -89,6 +102,6 @@ function privateKey(): TidemarkError {
 function bad(why: string, cause?: unknown): TidemarkError {
   return new TidemarkError('BAD_REQUEST', why, {
     cause,
-    nextStep: '`tidemark token keygen` makes keys; PEM files and JSON Web Key Sets of others do, too.',
+    nextStep: MAKE_KEYS,
   });
 }

@@ -3,7 +3,8 @@ import { createHash } from 'node:crypto';
 import type { JWTPayload } from 'jose';
 import { SessionError } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
-import { grantsOf, hasRights } from './claims.ts';
+import { grantsOf, hasRights, namesApplication } from './claims.ts';
+import { type ExpectedClaims, keySetWarning } from './expected-claims.ts';
 import type { KeySource } from './key-source.ts';
 import type { TokenKey } from './token-keys.ts';
 
@@ -11,23 +12,62 @@ import type { TokenKey } from './token-keys.ts';
 const CLOCK_TOLERANCE_S = 5;
 /** Checked ones, which come again with every request. */
 const MAX_KNOWN = 10_000;
+/** The last time that a Date can hold. */
+const MAX_TIME_MS = 8.64e15;
 
 type Jose = Pick<typeof import('jose'), 'jwtVerify' | 'decodeProtectedHeader' | 'errors'>;
+
+interface KeyWatch {
+  readonly key: TokenKey;
+  readonly onRemoved: () => void;
+}
 
 export class Tokens {
   readonly #source: KeySource;
   readonly #jose: Jose;
   readonly #known = new Map<string, AccessClient>();
+  readonly #expected: ExpectedClaims;
+  readonly #signers = new WeakMap<AccessClient, TokenKey>();
+  readonly #watches = new Set<KeyWatch>();
   #knownVersion = 0;
 
   /** The library is loaded where tokens are used. */
-  static async open(source: KeySource): Promise<Tokens> {
-    return new Tokens(source, await import('jose'));
+  static async open(source: KeySource, expected: ExpectedClaims = {}): Promise<Tokens> {
+    return new Tokens(source, await import('jose'), expected);
   }
 
-  private constructor(source: KeySource, jose: Jose) {
+  private constructor(source: KeySource, jose: Jose, expected: ExpectedClaims) {
     this.#source = source;
     this.#jose = jose;
+    this.#expected = expected;
+    source.onChange(() => {
+      for (const watch of [...this.#watches]) {
+        if (!this.#isInForce(watch.key) && this.#watches.delete(watch)) watch.onRemoved();
+      }
+    });
+  }
+
+  /** What the operator should correct. */
+  get warnings(): readonly string[] {
+    const { isKeySet, problem } = this.#source;
+    return [isKeySet ? keySetWarning(this.#expected) : null, problem].filter((text) => text !== null);
+  }
+
+  /**
+   * Calls `onRemoved` when the key that signed the client's token is removed, and throws UNAUTHORIZED if it is
+   * gone already. Returns a function that stops watching, or null if the client has no signed token.
+   */
+  watchKey(client: AccessClient, onRemoved: (error: SessionError) => void): (() => void) | null {
+    const key = this.#signers.get(client);
+    if (key === undefined) return null;
+    if (!this.#isInForce(key)) throw keyRemoved();
+    const watch: KeyWatch = { key, onRemoved: () => onRemoved(keyRemoved()) };
+    this.#watches.add(watch);
+    return () => this.#watches.delete(watch);
+  }
+
+  #isInForce(signer: TokenKey): boolean {
+    return this.#source.keys.some((known) => known === signer || known.key.equals(signer.key));
   }
 
   /** At once for a token that came before. Throws, or rejects, UNAUTHORIZED. */
@@ -50,7 +90,10 @@ export class Tokens {
     let found = await this.#verify(token);
     if (found === null && (await this.#source.hasNewer())) found = await this.#verify(token);
     if (found === null) throw refused('none of the keys here has signed the token');
-    const client = clientOf(found.payload, found.key, digest);
+    // An issuer, like the publisher of a key set, signs for other applications as well.
+    const isShared = found.key.isShared || Boolean(this.#expected.authIssuer);
+    const client = clientOf(found.payload, isShared, digest);
+    this.#signers.set(client, found.key);
     if (version === this.#knownVersion && version === this.#source.version) {
       if (this.#known.size >= MAX_KNOWN) this.#known.clear();
       this.#known.set(digest, client);
@@ -61,6 +104,7 @@ export class Tokens {
   /** null: no key here has signed it. */
   async #verify(token: string): Promise<{ readonly payload: JWTPayload; readonly key: TokenKey } | null> {
     const { decodeProtectedHeader, jwtVerify, errors } = this.#jose;
+    const { authAudience: audience, authIssuer: issuer } = this.#expected;
     let header: ReturnType<typeof decodeProtectedHeader>;
     try {
       header = decodeProtectedHeader(token);
@@ -74,6 +118,8 @@ export class Tokens {
         const { payload } = await jwtVerify(token, key.key, {
           algorithms: [...key.algorithms],
           clockTolerance: CLOCK_TOLERANCE_S,
+          ...(audience ? { audience } : {}),
+          ...(issuer ? { issuer } : {}),
         });
         return { payload, key };
       } catch (error) {
@@ -81,6 +127,10 @@ export class Tokens {
         if (error instanceof errors.JWTExpired) throw expired(error.payload.exp ?? 0);
         if (error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf') {
           throw refused(`the token is not valid before ${timeText(error.payload.nbf ?? 0)}`);
+        }
+        if (error instanceof errors.JWTClaimValidationFailed && ['aud', 'iss'].includes(error.claim)) {
+          const flag = error.claim === 'aud' ? '--auth-audience' : '--auth-issuer';
+          throw refused(`the token's "${error.claim}" claim is missing, or does not match ${flag}`);
         }
         if (error instanceof errors.JOSEError) throw refused(`the token is wrong: ${error.message}`);
         throw error;
@@ -90,8 +140,15 @@ export class Tokens {
   }
 }
 
-function clientOf(payload: JWTPayload, { isShared }: TokenKey, digest: string): AccessClient {
-  const grants = isShared && !hasRights(payload) ? [] : grantsOf(payload);
+function clientOf(payload: JWTPayload, isShared: boolean, digest: string): AccessClient {
+  if (payload.perm != null) {
+    throw new SessionError(
+      'UNAUTHORIZED',
+      'the token limits rights by table (its "perm" claim), which Tidemark cannot enforce',
+      'use a token without that claim, and keep tables that need different rights in separate volumes',
+    );
+  }
+  const grants = (isShared || namesApplication(payload)) && !hasRights(payload) ? [] : grantsOf(payload);
   if (grants === null) throw refused('the claims "p", "id" and "a" of the token are not as they should be');
   const { sub, exp } = payload;
   // Without a subject nobody can tell whether another token is of the same client.
@@ -100,8 +157,12 @@ function clientOf(payload: JWTPayload, { isShared }: TokenKey, digest: string): 
     subject: subject.digest('base64url'),
     name: sub ?? `token ${digest.slice(0, 8)}`,
     grants,
-    expiresAtMs: exp === undefined ? null : (exp + CLOCK_TOLERANCE_S) * 1_000,
+    expiresAtMs: exp === undefined ? null : Math.min((exp + CLOCK_TOLERANCE_S) * 1_000, MAX_TIME_MS),
   };
+}
+
+function keyRemoved(): SessionError {
+  return refused('the key that signed the token was removed');
 }
 
 function expired(atSeconds: number): SessionError {
@@ -109,7 +170,7 @@ function expired(atSeconds: number): SessionError {
 }
 
 function refused(message: string): SessionError {
-  return new SessionError('UNAUTHORIZED', message, 'get a new one from whoever gives them out');
+  return new SessionError('UNAUTHORIZED', message, 'get a new token from its issuer');
 }
 
 function timeText(seconds: number): string {

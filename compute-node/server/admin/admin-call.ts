@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { type AdminRoute, adminRoute, type Need } from '../../../src/access/needs.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { normalizeTarget, queryOf } from '../request-target.ts';
 
 export interface AdminCall {
   /** As it came. */
@@ -14,22 +15,25 @@ export interface AdminCall {
   readonly name: string;
   /** The second name in the path. */
   readonly part: string;
+  /** Each parameter has one value, so the role check and the route read the same one. */
   readonly search: URLSearchParams;
 }
 
 /** Throws BAD_REQUEST, for what is not among the routes (src/access/needs.ts) as well. */
 export function readCall(request: IncomingMessage): AdminCall {
-  const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost');
+  const target = normalizeTarget(request.url ?? '/');
+  const pathname = target.replace(/\?.*$/s, '');
   const words = pathname.split('/').slice(2).map(decoded);
   const kinds = words.map((word, at) => (at % 2 === 1 && word !== '' ? 'NAME' : word));
   const known = adminRoute(`${request.method} ${kinds.filter((word) => word !== '').join('/')}`);
-  if (known === null) {
+  // An encoded slash or a literal NAME must not pass for a route's own words.
+  if (known === null || words.some((word, at) => at % 2 === 0 && /\/|^NAME$/.test(word))) {
     throw new TidemarkError('BAD_REQUEST', `there is no ${request.method} ${pathname} here`, {
       nextStep: 'See `tidemark --help` for what can be administered.',
     });
   }
   const { route, entry: need } = known;
-  return { path: pathname, route, need, name: words[1] ?? '', part: words[3] ?? '', search: searchParams };
+  return { path: pathname, route, need, name: words[1] ?? '', part: words[3] ?? '', search: queryOf(target) };
 }
 
 function decoded(segment: string): string {

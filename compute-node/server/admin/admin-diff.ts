@@ -4,6 +4,8 @@
  * of SQLite's sessions.
  */
 import type { ServerResponse } from 'node:http';
+import type { AccessClient } from '../access/caller.ts';
+import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { bad, countField, sendLines, textField } from './admin-http.ts';
 import { ChangesetWriter } from '../../volumes/diff/changeset.ts';
@@ -23,6 +25,7 @@ import type { ConflictPolicy } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
+const HIDDEN_VOLUME = '(another volume)';
 const POLICIES: readonly ConflictPolicy[] = ['abort', 'ours', 'theirs'];
 
 export interface ToldConflict extends Omit<MergeOutcome['conflicts'][number], 'key' | 'ours' | 'theirs'> {
@@ -89,7 +92,11 @@ async function tellChangeset(node: ComputeNode, wish: DiffWish, response: Server
   response.end(bytes);
 }
 
-export async function mergeVolumes(node: ComputeNode, body: JsonObject): Promise<ToldMerge> {
+export async function mergeVolumes(
+  node: ComputeNode,
+  body: JsonObject,
+  client: AccessClient,
+): Promise<ToldMerge> {
   const wanted = body.policy ?? 'abort';
   const policy = POLICIES.find((known) => known === wanted);
   if (policy === undefined) throw bad(`policy must be one of ${POLICIES.join(', ')}`);
@@ -102,6 +109,8 @@ export async function mergeVolumes(node: ComputeNode, body: JsonObject): Promise
   });
   return {
     ...outcome,
+    // Two clones have their base in a third volume, which the client may have no role on.
+    base: mayRead(client, outcome.base.volume) ? outcome.base : { ...outcome.base, volume: HIDDEN_VOLUME },
     numbers: outcome.numbers.map(toldNumber),
     conflicts: outcome.conflicts.map((conflict) => ({
       ...conflict,

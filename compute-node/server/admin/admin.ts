@@ -44,7 +44,6 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
-import { roleAt } from '../../../src/access/roles.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type AdminExchange, atHolder, type PassOn } from './admin-at-holder.ts';
 import {
@@ -61,6 +60,7 @@ import { readCall } from './admin-call.ts';
 import { requireRoles, rightsOf } from './admin-access.ts';
 import { bringRowsBack, mergeVolumes, tellDiff } from './admin-diff.ts';
 import { type AccessClient, ANYBODY } from '../access/caller.ts';
+import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { exportDatabase, importDatabase } from './admin-files.ts';
 import { readCommits, readMoment } from './admin-history.ts';
@@ -87,6 +87,8 @@ export interface Identity {
   readonly version: string;
   readonly url: string;
   readonly uptimeMs: number;
+  /** About this compute node's settings for tokens. */
+  readonly authWarnings?: readonly string[];
 }
 
 /** What it throws is the server's to answer. */
@@ -149,7 +151,7 @@ async function answer(
       );
     case 'GET volumes':
       return sendJson(response, 200, {
-        volumes: (await node.volumes()).filter((volume) => roleAt(client.grants, volume.name) !== null),
+        volumes: (await node.volumes()).filter((volume) => mayRead(client, volume.name)),
       });
     case 'POST volumes':
       return sendJson(response, 201, await createVolume(node, await readJson(request)));
@@ -161,11 +163,14 @@ async function answer(
       return sendJson(response, 200, await readMembers(node, name));
     case 'POST volumes/NAME/members':
       return sendJson(response, 200, await changeMembers(node, name, await readJson(request)));
-    case 'GET volumes/NAME/timeline':
+    case 'GET volumes/NAME/timeline': {
+      const timeline = await node.timelines.timeline(name);
       return sendJson(response, 200, {
-        ...(await node.timelines.timeline(name)),
+        ...timeline,
+        clones: timeline.clones.filter((clone) => mayRead(client, clone.name)),
         backups: await backedUpTimes(node, name),
       });
+    }
     case 'GET volumes/NAME/commits':
       return sendJson(response, 200, await readCommits(node, name, search));
     case 'GET volumes/NAME/moment':
@@ -185,7 +190,9 @@ async function answer(
       return tellDiff(node, await readJson(request), response);
     case 'POST merge': {
       const body = await readJson(request);
-      return atHolder(exchange, body, async () => sendJson(response, 200, await mergeVolumes(node, body)));
+      return atHolder(exchange, body, async () =>
+        sendJson(response, 200, await mergeVolumes(node, body, client)),
+      );
     }
     case 'POST restore-rows': {
       const body = await readJson(request);

@@ -26,7 +26,7 @@ export class Console {
   }
 
   #sendFile(request: IncomingMessage, response: ServerResponse): boolean {
-    const path = (request.url ?? '').replace(/^https?:\/\/[^/?]*/i, '').replace(/\?.*$/s, '');
+    const path = (request.url ?? '').replace(/\?.*$/s, '');
     if (path === '/-') {
       redirect(response, '/-/');
       return true;

@@ -14,6 +14,7 @@ import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 import { canSendTrailers } from '../http-response.ts';
+import { normalizeTarget } from '../request-target.ts';
 import { watchOutcome } from './answer-outcome.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;
@@ -113,7 +114,7 @@ export class PassingOn {
   /** null: the client is gone. `isAgain`: the other node may have had the request before. */
   #ask(passed: PassedOn, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
     const { to, client, body, request, response } = passed;
-    const url = new URL(targetOf(request), to.url);
+    const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
     // What cannot be sent again has a connection that was never idle.
     const agents = body === null ? this.#usedOnce : this.#keptAlive;
     const headers: Record<string, string> = { ...peerHeaders(secret, to.life), [CLIENT]: tellClient(client) };
@@ -172,9 +173,4 @@ function sendOn(request: IncomingMessage, asked: ClientRequest): void {
   pipeline(request, asked)
     .catch((error: Error) => asked.destroy(error))
     .finally(() => request.setTimeout(0));
-}
-
-/** Proxies are asked with an origin. */
-export function targetOf({ url = '/' }: IncomingMessage): string {
-  return url.replace(/^https?:\/\/[^/?]*/i, '').replace(/^\/*/, '/');
 }

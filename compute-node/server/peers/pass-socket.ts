@@ -2,7 +2,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
-import { CONNECT_TIMEOUT_MS, NodeGone, targetOf } from './pass-on.ts';
+import { CONNECT_TIMEOUT_MS, NodeGone } from './pass-on.ts';
+import { normalizeTarget } from '../request-target.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
@@ -16,7 +17,7 @@ export function passSocket(
   socket: Duplex,
   head: Buffer,
 ): Promise<void> {
-  const url = new URL(targetOf(request), to.url);
+  const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
   const headers: Record<string, string> = {
     ...peerHeaders(secret, to.life),
     [CLIENT_ADDRESS]: request.socket.remoteAddress ?? '',

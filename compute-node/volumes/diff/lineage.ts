@@ -57,15 +57,11 @@ export class Lineage {
       readRetention(registers, named),
     ]);
     if (retention.dropped) {
-      throw new TidemarkError(
-        'VOLUME_DROPPED',
-        `volume '${named.name}', which both descend from, was dropped`,
-        {
-          nextStep: 'Their common past cannot be opened any more.',
-        },
-      );
+      throw new TidemarkError('VOLUME_DROPPED', 'the volume that both descend from was dropped', {
+        nextStep: 'Their common past cannot be opened any more.',
+      });
     }
-    if (!isKept(manifest.runs, retention, point)) throw gone(named, point);
+    if (!isKept(manifest.runs, retention, point)) throw gone(point);
     const run = runById(manifest.runs, point.run);
     const requiredScls = manifest.pgs.map(({ pg }) => {
       const tail = run === null ? null : closingTail(run, pg);
@@ -115,8 +111,9 @@ export class Lineage {
   }
 }
 
-function gone(named: NamedVolume, { lsn }: ReadPoint): TidemarkError {
-  return new TidemarkError('GONE', `LSN ${lsn} of volume '${named.name}' is not kept any more`, {
+/** The volume is not named: it may be a parent that the client has no role on. */
+function gone({ lsn }: ReadPoint): TidemarkError {
+  return new TidemarkError('GONE', `LSN ${lsn}, where the two volumes diverged, is not kept any more`, {
     nextStep: 'See with `tidemark volumes` how far back each volume reaches.',
   });
 }

@@ -121,6 +121,7 @@ describe('keys', () => {
       keys,
       version: 1,
       hasNewer: async () => false,
+      onChange: () => undefined,
     } as unknown as KeySource);
     for (const [i, alg] of ['EdDSA', 'ES256', 'RS256'].entries()) {
       const token = await sign(pairs[i]!, { id: 'main' }, { alg, kid: 'whatever' });
@@ -194,3 +195,63 @@ describe('keys', () => {
     server.close();
   });
 });
+
+describe('a token for another application', () => {
+  const expected = { authAudience: 'tidemark', authIssuer: 'https://login.example/' };
+  const good = { aud: 'tidemark', iss: 'https://login.example/', a: 'ro' };
+
+  it('is refused by its audience or issuer', async () => {
+    const source = await KeySource.open(maker.path, silentLogger);
+    const tokens = await Tokens.open(source, expected);
+    const check = async (payload: JWTPayload) => tokens.check(await sign(maker.keys, payload));
+    for (const aud of ['tidemark', ['shop', 'tidemark']])
+      expect((await check({ ...good, aud })).grants).toEqual([{ volumes: '*', role: 'read' }]);
+    for (const aud of ['shop', 'Tidemark', 'tidemark-2', ['shop'], []])
+      await expect(check({ ...good, aud })).rejects.toThrow('--auth-audience');
+    await expect(check({ iss: good.iss, a: 'ro' })).rejects.toThrow('--auth-audience');
+    await expect(check({ ...good, iss: 'https://login.example' })).rejects.toThrow('--auth-issuer');
+    await expect(check({ aud: good.aud, a: 'ro' })).rejects.toThrow('--auth-issuer');
+    expect((await check({ aud: good.aud, iss: good.iss })).grants).toEqual([]);
+    source.close();
+  });
+
+  it('grants only what it states, also if the key is in PEM', async () => {
+    const grantsBy = async (payload: JWTPayload) =>
+      (await maker.tokens.check(await sign(maker.keys, payload))).grants;
+    for (const claim of ['aud', 'azp', 'client_id']) expect(await grantsBy({ [claim]: 'shop' })).toEqual([]);
+    expect(await grantsBy({ aud: 'shop', id: 'app' })).toEqual([{ volumes: 'app', role: 'schema' }]);
+    expect(await grantsBy({ sub: 'ann' })).toEqual([{ volumes: '*', role: 'schema' }]);
+  });
+
+  it('is warned of where a key set is trusted without both settings', async () => {
+    const path = `${maker.path}.json`;
+    await writeFile(path, JSON.stringify({ keys: [maker.keys.publicKey.export({ format: 'jwk' })] }));
+    const source = await KeySource.open(path, silentLogger);
+    const warningsWith = async (claims: object) => (await Tokens.open(source, claims)).warnings.join();
+    expect(await warningsWith({})).toContain('Set --auth-audience and --auth-issuer');
+    expect(await warningsWith({ authAudience: 'tidemark' })).toContain('Set --auth-issuer');
+    expect(await warningsWith(expected)).toBe('');
+    expect(maker.tokens.warnings).toEqual([]);
+    source.close();
+  });
+});
+
+it('refuses a token with rights by table', async () => {
+  const perm = [{ t: ['notice'], a: ['data_read'] }];
+  expect(await refusal(await sign(maker.keys, { a: 'rw', id: 'main', perm }))).toContain('"perm"');
+});
+
+it.each(['{"keys": []}', '{"keys": [{"kty": "oct", "k": "x"}]}', '', '# none left\n'])(
+  'drops all keys when their file becomes %j',
+  async (text) => {
+    const own = await TokenMaker.start();
+    const token = await own.token([]);
+    const client = await own.tokens.check(token);
+    const removed = new Promise((resolve) => own.tokens.watchKey(client, resolve));
+    await writeFile(own.path, text);
+    expect(await removed).toMatchObject({ code: 'UNAUTHORIZED' });
+    await expect(own.tokens.check(token)).rejects.toThrow('none of the keys');
+    expect(() => own.tokens.watchKey(client, () => undefined)).toThrow('was removed');
+    await own.close();
+  },
+);

@@ -20,3 +20,11 @@ it('refuses what is in no line of the table of routes', () => {
   for (const url of ['/-/volumes/a/window/b/c', '/-/peer', '/-/constructor'])
     expect(() => callOf('GET', url), url).toThrow(/^there is no GET /);
 });
+
+it('reads one value of each parameter, and one spelling of each path', () => {
+  expect([...callOf('GET', '/-/pulse?volume=a&volume=b').search]).toEqual([['volume', 'a']]);
+  for (const url of ['//-/status', 'http://[/-/status', '/-/x/../status', '/-/status#x'])
+    expect(callOf('GET', url).route, url).toBe('GET status');
+  for (const url of ['//-/x/status', '/-/volumes%2FNAME%2Fwindow', '/-/volumes//NAME/'])
+    expect(() => callOf('GET', url), url).toThrow(/^there is no GET /);
+});
