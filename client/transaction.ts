@@ -62,9 +62,15 @@ export class StreamTransaction implements Transaction {
     this.#requireOpen('execute statements');
     try {
       this.#isClean = false;
-      if (!this.#hasBegun) await this.#run([]);
-      const { lsn } = await this.#stream.runScript(wellFormed(sql), this.#options.consistency());
-      this.#options.onSeen(lsn);
+      const script = wellFormed(sql);
+      // Both are queued now, so that a later commit() cannot come between them.
+      const [begun, ran] = await Promise.allSettled([
+        this.#hasBegun ? null : this.#run([]),
+        this.#stream.runScriptInTransaction(script, this.#options.consistency()),
+      ]);
+      if (begun.status === 'rejected') throw begun.reason;
+      if (ran.status === 'rejected') throw ran.reason;
+      this.#options.onSeen(ran.value.lsn);
     } catch (error) {
       throw toClientError(error);
     }

@@ -38,7 +38,7 @@ export async function takeStream(
       return null;
     }
     const taken = httpStreams.take(volume, claim);
-    // The baton came with the last answer, so that answer was read.
+    // The baton came with the last response, so the client has received that response.
     taken.stream.acknowledge();
     return taken;
   }

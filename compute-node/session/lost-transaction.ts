@@ -1,61 +1,65 @@
 /**
- * What a stream may do after its transaction was ended behind the client's back (idle too long, or its engine
- * deposed).
+ * What a stream may run after the server has rolled back its transaction (it was idle for too long, or its
+ * engine ended).
  *
- * The client may have more statements of that transaction under way, and would have them run outside of it,
- * each on its own. So every request is refused with the reason until the client has ended its transaction
- * too, or is known to have read the refusal:
+ * The client may have queued more statements of that transaction, and each would commit on its own. Nothing
+ * tells them apart from new work, not even a baton: client libraries send the next queued request as soon as
+ * the previous response arrives. So writes are refused until the client ends the transaction.
  *
- *   untold ──refusal──▶ told ──the client's next request follows from the refusal (HTTP)──▶ acknowledged
- *
- * 1. ROLLBACK succeeds: what it asks for has happened. COMMIT fails. Both end the state.
- * 2. BEGIN ends it once the client was told: nobody begins a transaction inside of one.
- * 3. Acknowledged, every other request ends it too, and is run.
+ * 1. ROLLBACK succeeds and COMMIT fails. Both end the transaction. A ROLLBACK directly after that COMMIT
+ *    succeeds too, so that it does not hide the COMMIT's error.
+ * 2. BEGIN ends it once the loss was reported. SAVEPOINT does not: ORMs use it for nested transactions.
+ * 3. Reads run once the client has received the error.
  */
 import { SessionError, type SessionErrorCode } from './errors.ts';
-import type { TransactionWord } from './transaction-word.ts';
+import { isOneStatement, onlyReads, type RequestText, transactionWord } from './transaction-word.ts';
 
 export type LostVerdict = 'run' | 'pretend' | 'refuse';
 
 export class LostTransaction {
   readonly #code: SessionErrorCode;
   readonly #reason: string;
-  #status: 'untold' | 'told' | 'acknowledged' | 'over';
+  #status: 'unreported' | 'reported' | 'received' | 'commit-refused' | 'over' = 'unreported';
 
-  constructor(code: SessionErrorCode, reason: string, told: boolean) {
+  constructor(code: SessionErrorCode, reason: string) {
     this.#code = code;
     this.#reason = reason;
-    this.#status = told ? 'told' : 'untold';
+  }
+
+  /** The client has not ended the transaction yet. */
+  get isOpen(): boolean {
+    return this.#status !== 'commit-refused' && this.#status !== 'over';
   }
 
   get isOver(): boolean {
     return this.#status === 'over';
   }
 
+  /** The client has received every earlier response. */
   acknowledge(): void {
-    if (this.#status === 'told') this.#status = 'acknowledged';
+    if (this.#status === 'reported') this.#status = 'received';
   }
 
-  /** `word` is of the first statement; `isAlone`: there is no other in the request. */
-  judge(word: TransactionWord, isAlone: boolean): LostVerdict {
+  judge(request: RequestText): LostVerdict {
     const status = this.#status;
-    if (word === 'rollback' && isAlone) {
+    const word = transactionWord(typeof request === 'string' ? request : (request[0]?.statement.sql ?? ''));
+    if (word === 'rollback' && isOneStatement(request)) {
       this.#status = 'over';
       return 'pretend';
     }
-    if (word === 'commit' && isAlone) {
-      this.#status = 'over';
-      return 'refuse';
-    }
-    if (status === 'acknowledged' || (status === 'told' && word === 'begin')) {
+    if (status === 'commit-refused' || (status !== 'unreported' && word === 'begin')) {
       this.#status = 'over';
       return 'run';
     }
-    this.#status = 'told';
+    if (status === 'received' && onlyReads(request)) return 'run';
+    if (word === 'commit' && isOneStatement(request)) this.#status = 'commit-refused';
+    else if (status === 'unreported') this.#status = 'reported';
     return 'refuse';
   }
 
-  error(): SessionError {
+  /** The error for a request that is refused, or that failed when the transaction was lost. */
+  report(): SessionError {
+    if (this.#status === 'unreported') this.#status = 'reported';
     return new SessionError(
       this.#code,
       this.#reason,

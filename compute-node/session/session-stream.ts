@@ -9,8 +9,9 @@
  * 3. After `close()` nothing runs any more: what was running is interrupted and rolled back, what was waiting
  *    is refused.
  * 4. A connection whose engine has ended is dropped; the next request gets one of the volume's next engine.
+ *    Its open transaction is lost as in invariant 2. If it had temporary tables or settings, one request fails.
  */
-import { type ErrorCode, isTidemarkError } from '../../src/base/errors.ts';
+import { type ErrorCode, isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import {
   type EngineConnection,
@@ -18,16 +19,17 @@ import {
   type ProgramEvent,
   type ProgramResult,
   type RunOptions,
+  SqlFailure,
   type StatementDescription,
   type Step,
 } from '../engine/api.ts';
 import { type Consistency, STRONG } from './consistency.ts';
-import { SessionError } from './errors.ts';
+import { reportError, SessionError, type SessionErrorCode } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
 import { LostTransaction } from './lost-transaction.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { IdleTimers } from './idle-timers.ts';
-import { type TransactionWord, transactionWord } from './transaction-word.ts';
+import { leavesTransactionOpen, type RequestText } from './transaction-word.ts';
 
 export interface SessionStreamOptions {
   readonly connect: () => Promise<EngineConnection>;
@@ -62,6 +64,8 @@ export class SessionStream {
   #isBusy = false;
   #waiting: WaitingTask[] = [];
   #lost: LostTransaction | null = null;
+  /** Reports that temporary tables or settings are gone; null: nothing is left to report. */
+  #lostState: SessionError | null = null;
   #idleTimer: Timer | null = null;
   #seenLsn: Lsn = NO_LSN;
   #closed: Promise<void> | null = null;
@@ -117,28 +121,34 @@ export class SessionStream {
 
   /** Runs a script of several statements and discards its rows. Rejects with the first error (SqlFailure). */
   runScript(sql: string, consistency: Consistency, signal?: AbortSignal): Promise<ProgramResult> {
+    return this.#inOrder(() => this.#runScript(sql, consistency, signal));
+  }
+
+  /** As `runScript`, for a caller that has queued a BEGIN: if that fails, the script does not run. */
+  runScriptInTransaction(sql: string, consistency: Consistency): Promise<ProgramResult> {
     return this.#inOrder(async () => {
-      if (this.#lost !== null && this.#judge(transactionWord(sql), isOneStatement(sql)) === 'pretend') {
-        return this.#pretended();
-      }
-      const connection = await this.#connected();
-      const result = await this.#watched(connection, sql, () =>
-        connection.runScript(sql, runOptions(consistency, signal)),
-      );
-      this.#noteResult(result);
-      return result;
+      if (this.#isInTransaction) return this.#runScript(sql, consistency, undefined);
+      throw new SessionError('TRANSACTION_LOST', 'the transaction is not open', 'begin it again');
     });
   }
 
   describe(sql: string): Promise<StatementDescription> {
     return this.#inOrder(async () => {
-      const connection = await this.#connected();
-      return this.#watched(connection, sql, () => connection.describe(sql));
+      const wasInTransaction = this.#connection?.isAutocommit === false;
+      try {
+        return await (await this.#connected()).describe(sql);
+      } catch (error) {
+        throw await this.#afterFailure(error, [], wasInTransaction);
+      }
     });
   }
 
+  /**
+   * False until the client has ended a lost transaction. libSQL's native client closes a stream that reports
+   * autocommit, and would send the rest of the transaction on a new one.
+   */
   isAutocommit(): Promise<boolean> {
-    return this.#inOrder(async () => this.#connection?.isAutocommit ?? true);
+    return this.#inOrder(async () => !this.#isInTransaction);
   }
 
   /**
@@ -164,7 +174,7 @@ export class SessionStream {
     this.#connection?.interrupt();
   }
 
-  /** The client is known to have read every earlier answer. */
+  /** The client has received every earlier response. */
   acknowledge(): void {
     this.#lost?.acknowledge();
   }
@@ -260,61 +270,92 @@ export class SessionStream {
       await wait;
       if (!this.#isOpen) throw streamClosed();
     }
-    if (this.#lost !== null) {
-      const first = steps[0]?.statement.sql ?? '';
-      if (this.#judge(transactionWord(first), steps.length === 1) === 'pretend') {
-        await pretendStep(onEvent);
-        return this.#pretended();
-      }
-    }
-    const connection = this.#connection ?? (await this.#connected());
-    const result = await this.#watched(connection, steps, () =>
+    const result = await this.#guarded(steps, (connection) =>
       connection.run(steps, { onEvent, ...runOptions(consistency, signal) }),
     );
-    this.#noteResult(result);
-    return result;
+    if (result === null) await pretendStep(onEvent);
+    return result ?? this.#pretended();
   }
 
-  #noteResult(result: ProgramResult): void {
-    if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
+  async #runScript(
+    sql: string,
+    consistency: Consistency,
+    signal: AbortSignal | undefined,
+  ): Promise<ProgramResult> {
+    const result = await this.#guarded(sql, (connection) =>
+      connection.runScript(sql, runOptions(consistency, signal)),
+    );
+    return result ?? this.#pretended();
   }
 
-  /** Drops the connection when `call` shows that its engine has ended (invariant 4). */
-  async #watched<T>(
-    connection: EngineConnection,
-    what: string | readonly Step[],
-    call: () => Promise<T>,
-  ): Promise<T> {
-    const wasAutocommit = connection.isAutocommit;
+  /** Every batch and script passes through here. null: it is the ROLLBACK of a lost transaction. */
+  async #guarded(
+    request: RequestText,
+    call: (connection: EngineConnection) => Promise<ProgramResult>,
+  ): Promise<ProgramResult | null> {
+    if (this.#judge(request) === 'pretend') return null;
+    const wasInTransaction = this.#connection?.isAutocommit === false;
     try {
-      return await call();
+      this.#reportLostState();
+      const result = await call(this.#connection ?? (await this.#connected()));
+      if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
+      return result;
     } catch (error) {
-      if (!this.#isOpen && !isTidemarkError(error, 'OUTCOME_UNKNOWN')) throw streamClosed();
-      if (hasEngineEnded(error)) {
-        this.#connection = null;
-        // One that came to its COMMIT is over for its client, whatever became of it.
-        const isOver = isTidemarkError(error, 'OUTCOME_UNKNOWN') && !endsInTransaction(what);
-        if (!isOver && (!wasAutocommit || mayBegin(what))) {
-          this.#lost = new LostTransaction(
-            'TRANSACTION_LOST',
-            'the transaction ended when this compute node gave up the volume',
-            true,
-          );
-        }
-        await connection.close();
-      }
-      throw error;
+      throw await this.#afterFailure(error, request, wasInTransaction);
     }
   }
 
-  // Transactions that ended behind the client's back.
+  /** Records what a failed request has cost the stream (invariant 4), and returns the error for the client. */
+  async #afterFailure(error: unknown, request: RequestText, wasInTransaction: boolean): Promise<unknown> {
+    if (!this.#isOpen) return isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error : streamClosed();
+    if (error instanceof SqlFailure) return error;
+    const ended = engineEnd(error);
+    if (ended !== null) await this.#dropConnection(ended.code, ended.message);
+    if (this.#connection?.isAutocommit === false) return error;
+    // This includes a BEGIN that never ran: the client may have queued statements behind it.
+    if (leavesTransactionOpen(request, wasInTransaction)) {
+      const reason = `the transaction was rolled back: ${reportError(error).message}`;
+      this.#lost = new LostTransaction('TRANSACTION_LOST', reason);
+      this.#lost.report();
+    } else if (error === ended) {
+      this.#reportLostState();
+    }
+    return error;
+  }
 
-  #judge(word: TransactionWord, isAlone: boolean): 'run' | 'pretend' {
+  async #dropConnection(code: SessionErrorCode, cause: string): Promise<void> {
+    const connection = this.#connection;
+    if (connection === null) return;
+    this.#connection = null;
+    if (connection.hasState) {
+      this.#lostState = new SessionError(
+        code,
+        `the temporary tables and PRAGMA settings of this connection are gone: ${cause}`,
+        'create and set them again, then repeat the request',
+      );
+    }
+    await connection.close().catch(() => undefined);
+  }
+
+  #reportLostState(): void {
+    const error = this.#lostState;
+    this.#lostState = null;
+    if (error !== null) throw error;
+  }
+
+  // Transactions that the server has rolled back.
+
+  /** As the client sees it. */
+  get #isInTransaction(): boolean {
+    return this.#lost?.isOpen === true || this.#connection?.isAutocommit === false;
+  }
+
+  #judge(request: RequestText): 'run' | 'pretend' {
     const lost = this.#lost;
     if (lost === null) return 'run';
-    const verdict = lost.judge(word, isAlone);
+    const verdict = lost.judge(request);
     if (lost.isOver) this.#lost = null;
-    if (verdict === 'refuse') throw lost.error();
+    if (verdict === 'refuse') throw lost.report();
     return verdict;
   }
 
@@ -339,7 +380,6 @@ export class SessionStream {
     this.#lost = new LostTransaction(
       'TRANSACTION_TIMEOUT',
       `the write transaction was rolled back: nothing happened in it for ${limitMs} ms, and others waited to write`,
-      false,
     );
     let failed = false;
     try {
@@ -354,8 +394,7 @@ export class SessionStream {
     }
     // A connection that cannot roll back gives the lock back by closing; the next request opens another.
     if ((failed || !connection.isAutocommit) && this.#connection === connection) {
-      this.#connection = null;
-      await connection.close().catch(() => undefined);
+      await this.#dropConnection('UNAVAILABLE', 'it was closed to roll back its transaction');
     }
   }
 }
@@ -392,30 +431,10 @@ const ENGINE_ENDED: ReadonlySet<ErrorCode> = new Set([
   'VOLUME_DROPPED',
 ]);
 
-/** Also where it hides behind a commit whose outcome is therefore unknown. */
-function hasEngineEnded(error: unknown): boolean {
+/** Why the engine ended, even if that left a commit's outcome unknown; null: the error has another cause. */
+function engineEnd(error: unknown): TidemarkError | null {
   const cause = isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error.cause : error;
-  return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code);
-}
-
-/** The last that a request says about transactions is that one begins. */
-function endsInTransaction(what: string | readonly Step[]): boolean {
-  if (typeof what === 'string') {
-    const last = [...what.matchAll(/\b(begin|savepoint|commit|end|release|rollback)\b/gi)].at(-1)?.[1];
-    return last !== undefined && /begin|savepoint/i.test(last);
-  }
-  const words = what.map((step) => transactionWord(step.statement.sql)).filter((word) => word !== 'other');
-  return words.at(-1) === 'begin';
-}
-
-/** Could the failed request have begun a transaction? Asked only when its engine has ended. */
-function mayBegin(what: string | readonly Step[]): boolean {
-  if (typeof what === 'string') return /\b(begin|savepoint)\b/i.test(what);
-  return what.some((step) => transactionWord(step.statement.sql) === 'begin');
-}
-
-function isOneStatement(sql: string): boolean {
-  return !/;\s*\S/.test(sql);
+  return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code) ? cause : null;
 }
 
 async function pretendStep(onEvent: (event: ProgramEvent) => void | Promise<void>): Promise<void> {

@@ -1,11 +1,18 @@
 /**
- * What a statement is about, seen from its first words alone. Which ones begin or end a transaction is used
- * only to decide what a stream whose transaction was rolled back behind the client's back may still run;
- * SQLite decides everything else.
+ * What a request does to its transaction, judged by its text. The session needs this only when SQLite cannot
+ * answer, because the transaction or the engine is gone. In doubt, the transaction counts as open.
  */
+import type { Step } from '../engine/api.ts';
+import { tokensOf } from '../engine/sql-tokens.ts';
 import { firstWords } from '../engine/sql-words.ts';
+import { looksLikeRead } from '../engine/worker/sql-text.ts';
 
-export type TransactionWord = 'begin' | 'commit' | 'rollback' | 'other';
+/** The steps of a batch, or a script. */
+export type RequestText = readonly Step[] | string;
+
+export type TransactionWord = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
+
+const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 
 /** Statement texts hold one statement: what follows the first is not looked at. */
 export function transactionWord(sql: string): TransactionWord {
@@ -14,7 +21,7 @@ export function transactionWord(sql: string): TransactionWord {
     case 'BEGIN':
       return 'begin';
     case 'SAVEPOINT':
-      return 'begin';
+      return 'savepoint';
     case 'COMMIT':
     case 'END':
       return 'commit';
@@ -24,4 +31,50 @@ export function transactionWord(sql: string): TransactionWord {
     default:
       return 'other';
   }
+}
+
+export function isOneStatement(request: RequestText): boolean {
+  return statementsOf(request).length === 1;
+}
+
+export function onlyReads(request: RequestText): boolean {
+  return statementsOf(request).every(
+    (sql) => looksLikeRead(sql) && (firstWords(sql, 1)[0] !== 'WITH' || !WRITES.test(sql)),
+  );
+}
+
+/** True if the client expects an open transaction after the request. */
+export function leavesTransactionOpen(request: RequestText, wasOpen: boolean): boolean {
+  let isOpen = wasOpen;
+  for (const [i, sql] of statementsOf(request).entries()) {
+    const word = transactionWord(sql);
+    // A conditional ROLLBACK is the error path: the client may expect to continue.
+    const isConditional = typeof request !== 'string' && request[i]?.condition != null;
+    if (word === 'begin' || word === 'savepoint') isOpen = true;
+    else if (word === 'commit' || (word === 'rollback' && !isConditional)) isOpen = false;
+  }
+  return isOpen;
+}
+
+/** The text of each statement. A CREATE TRIGGER is one statement, including the semicolons in its body. */
+export function statementsOf(request: RequestText): readonly string[] {
+  if (typeof request !== 'string') return request.map(({ statement }) => statement.sql);
+  const statements: string[] = [];
+  let from: number | null = null;
+  let isInTrigger = false;
+  const tokens = tokensOf(request);
+  for (const [i, { kind, at }] of tokens.entries()) {
+    if (kind !== 'semicolon' && kind !== 'end') {
+      if (from !== null) continue;
+      from = at;
+      const head = tokens.slice(i, i + 3).map(({ text }) => text);
+      isInTrigger = /^CREATE (?:TEMP |TEMPORARY )?TRIGGER\b/i.test(head.join(' '));
+    } else if (from !== null) {
+      const endsBody = tokens[i - 2]?.kind === 'semicolon' && tokens[i - 1]?.text.toUpperCase() === 'END';
+      if (isInTrigger && kind !== 'end' && !endsBody) continue;
+      statements.push(request.slice(from, at));
+      from = null;
+    }
+  }
+  return statements;
 }

@@ -281,7 +281,7 @@ describe('streams that nobody goes on with', () => {
     const toldAgain = await ask([execute('insert into t values (5)')], again.body.baton);
     expect(toldAgain.body.results[0].error.code).toBe('TRANSACTION_TIMEOUT');
     const last = await ask([execute('insert into t values (6)')], toldAgain.body.baton);
-    expect(last.body.results[0].type).toBe('ok');
+    expect(last.body.results[0].error.code).toBe('TRANSACTION_TIMEOUT');
     await timers.pass(600_000);
     expect(await ask([], last.body.baton)).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
     await own.close();

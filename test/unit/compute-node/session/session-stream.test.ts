@@ -4,6 +4,7 @@ import { STRONG } from '../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import type { SessionStream } from '../../../../compute-node/session/session-stream.ts';
 import { Sessions } from '../../../../compute-node/session/sessions.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
 import { MemoryEngine } from '../../../support/memory-engine.ts';
 
@@ -235,14 +236,33 @@ describe('an idle write transaction', () => {
     expect(await run(stream, 'select a from t')).toEqual([3n]);
   });
 
-  it('lets everything run once the client is known to have read of it', async () => {
+  it('lets reads run once the client has received the error, but no write', async () => {
     const stream = await begun();
     await expire();
     stream.acknowledge();
-    await expect(run(stream, 'insert into t values (2)')).rejects.toEqual(code('TRANSACTION_TIMEOUT'));
-    stream.acknowledge();
-    await run(stream, 'insert into t values (3)');
-    expect(await run(stream, 'select a from t')).toEqual([3n]);
+    await expect(run(stream, 'select 1')).rejects.toEqual(code('TRANSACTION_TIMEOUT'));
+    for (const sql of [
+      'insert into t values (3)',
+      'savepoint nested',
+      'with n as (select 1) delete from t',
+    ]) {
+      stream.acknowledge();
+      await expect(run(stream, sql)).rejects.toEqual(code('TRANSACTION_TIMEOUT'));
+      expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
+    }
+    await expect(stream.runScript('select 1; delete from t', STRONG)).rejects.toEqual(
+      code('TRANSACTION_TIMEOUT'),
+    );
+  });
+
+  it('counts as open until the client ends it, and a ROLLBACK after the refused COMMIT succeeds', async () => {
+    const stream = await begun();
+    await expire();
+    expect(await stream.isAutocommit()).toBe(false);
+    await expect(run(stream, 'commit')).rejects.toEqual(code('TRANSACTION_TIMEOUT'));
+    expect(await stream.isAutocommit()).toBe(true);
+    await run(stream, 'rollback');
+    await expect(run(stream, 'rollback')).rejects.toThrow('no transaction');
   });
 
   it('does not concern a transaction that only reads', async () => {
@@ -285,5 +305,31 @@ describe('an engine that ends', () => {
     expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
     await stream.close();
     await next.close();
+  });
+});
+
+describe('a BEGIN that does not run', () => {
+  it('takes the statements queued behind it along', async () => {
+    let connects = 0;
+    const stream = sessions.open(async () => {
+      connects += 1;
+      if (connects === 1) throw new TidemarkError('NO_QUORUM', 'three storage nodes are down');
+      return engine.connect({ readonly: false });
+    });
+    const sent = ['begin', 'insert into t values (1)', 'commit'].map((sql) => run(stream, sql));
+    expect(await Promise.allSettled(sent)).toMatchObject(
+      ['NO_QUORUM', 'TRANSACTION_LOST', 'TRANSACTION_LOST'].map((expected) => ({ reason: code(expected) })),
+    );
+    expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
+  });
+
+  it('keeps a script of the transaction from running', async () => {
+    const stream = open();
+    const sent = [
+      run(stream, 'begin nonsense'),
+      stream.runScriptInTransaction('insert into t values (1)', STRONG),
+    ];
+    expect((await Promise.allSettled(sent))[1]).toMatchObject({ reason: code('TRANSACTION_LOST') });
+    expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
   });
 });

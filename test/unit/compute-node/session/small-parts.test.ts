@@ -4,7 +4,7 @@ import { parseConsistency, STRONG } from '../../../../compute-node/session/consi
 import { isExpected, reportError, SessionError } from '../../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../compute-node/session/stored-sql.ts';
-import { transactionWord } from '../../../../compute-node/session/transaction-word.ts';
+import { leavesTransactionOpen, transactionWord } from '../../../../compute-node/session/transaction-word.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
 describe('transactionWord', () => {
@@ -12,7 +12,7 @@ describe('transactionWord', () => {
     ['BEGIN', 'begin'],
     ['begin immediate', 'begin'],
     [' -- hello\n /* there */ Begin;', 'begin'],
-    ['savepoint a', 'begin'],
+    ['savepoint a', 'savepoint'],
     ['COMMIT', 'commit'],
     ['end transaction', 'commit'],
     ['ROLLBACK', 'rollback'],
@@ -34,6 +34,25 @@ describe('transactionWord', () => {
     const start = performance.now();
     expect(transactionWord(sql)).toBe('rollback');
     expect(performance.now() - start).toBeLessThan(500);
+  });
+});
+
+describe('leavesTransactionOpen', () => {
+  it.each([
+    ['UPDATE t SET a = CASE WHEN a THEN 1 END', true, true],
+    ["INSERT INTO t VALUES ('; commit;') -- ; rollback", true, true],
+    [
+      'CREATE TEMP TRIGGER g AFTER INSERT ON t BEGIN SELECT CASE 1 WHEN 1 THEN 1 END; END; SELECT 1',
+      true,
+      true,
+    ],
+    ['CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END; END', true, false],
+    ['CREATE TRIGGER g AFTER INSERT ON t BEGIN SELECT 1; END', false, false],
+    ['RELEASE nested; ROLLBACK TO outer', true, true],
+    ['BEGIN; DELETE FROM t; COMMIT', false, false],
+    ['COMMIT; SAVEPOINT a', true, true],
+  ])('%j, open before: %j, after: %j', (script, wasOpen, isOpen) => {
+    expect(leavesTransactionOpen(script, wasOpen)).toBe(isOpen);
   });
 });
 

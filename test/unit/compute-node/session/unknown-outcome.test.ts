@@ -33,6 +33,7 @@ async function twoRequests(
   const sessions = new Sessions(DEFAULT_SESSION_LIMITS, new ManualTimers());
   let connects = 0;
   const stream = sessions.open(async () => (connects++ === 0 ? first : connectionThat(works)));
+  await stream.open();
   const ask = (...statements: readonly string[]) =>
     stream.run({ steps: statements.map((sql) => stepOf(sql)), consistency: STRONG, onEvent: () => {} }).then(
       () => 'done',
@@ -56,6 +57,11 @@ describe('a stream whose commit has an unknown outcome', () => {
       'TRANSACTION_LOST',
       1,
     ]);
+  });
+
+  it('runs nothing outside a transaction whose RELEASE had an unknown outcome', async () => {
+    const one = connectionThat(unknownAfter('DEPOSED'), false);
+    expect(await twoRequests(one, ['RELEASE nested'])).toEqual(['OUTCOME_UNKNOWN', 'TRANSACTION_LOST', 1]);
   });
 
   it('says so although the stream was closed meanwhile', async () => {
