@@ -58,10 +58,10 @@ export class LostTransaction {
   }
 
   /** The error for a request that is refused, or that failed when the transaction was lost. */
-  report(): SessionError {
+  report(code = this.#code): SessionError {
     if (this.#status === 'unreported') this.#status = 'reported';
     return new SessionError(
-      this.#code,
+      code,
       this.#reason,
       'nothing of the transaction was kept; send ROLLBACK, then begin it again',
     );

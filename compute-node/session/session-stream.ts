@@ -301,25 +301,39 @@ export class SessionStream {
       if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
       return result;
     } catch (error) {
-      throw await this.#afterFailure(error, request, wasInTransaction);
+      const failure = await this.#afterFailure(error, request, wasInTransaction);
+      if (failure === null) return null;
+      throw failure;
     }
   }
 
-  /** Records what a failed request has cost the stream (invariant 4), and returns the error for the client. */
+  /**
+   * Records what a failed request has cost the stream (invariant 4), and returns the error for the client.
+   * null: the request was a ROLLBACK, and the failure has done its work.
+   */
   async #afterFailure(error: unknown, request: RequestText, wasInTransaction: boolean): Promise<unknown> {
     if (!this.#isOpen) return isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error : streamClosed();
     if (error instanceof SqlFailure) return error;
     const ended = engineEnd(error);
     if (ended !== null) await this.#dropConnection(ended.code, ended.message);
     if (this.#connection?.isAutocommit === false) return error;
+    const lost = new LostTransaction(
+      'TRANSACTION_LOST',
+      `the transaction was rolled back: ${reportError(error).message}`,
+    );
+    if (wasInTransaction && ended !== null && error === ended) {
+      if (lost.judge(request) === 'pretend') return null;
+      this.#lost = lost;
+      // These two codes say more than TRANSACTION_LOST does.
+      const isSpecific = ended.code === 'BACKTRACKED' || ended.code === 'VOLUME_DROPPED';
+      return lost.report(isSpecific ? ended.code : undefined);
+    }
     // This includes a BEGIN that never ran: the client may have queued statements behind it.
     if (leavesTransactionOpen(request, wasInTransaction)) {
-      const reason = `the transaction was rolled back: ${reportError(error).message}`;
-      this.#lost = new LostTransaction('TRANSACTION_LOST', reason);
-      this.#lost.report();
-    } else if (error === ended) {
-      this.#reportLostState();
+      this.#lost = lost;
+      lost.report();
     }
+    if (error === ended) this.#reportLostState();
     return error;
   }
 

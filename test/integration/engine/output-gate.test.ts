@@ -288,7 +288,7 @@ describe('the end of the term', () => {
     await stream.open();
     const insert = () =>
       stream.run({ steps: [stepOf('INSERT INTO t VALUES (1)')], onEvent: () => {}, consistency: STRONG });
-    await expect(insert()).rejects.toMatchObject({ code: 'DEPOSED' });
+    await expect(insert()).rejects.toMatchObject({ code: 'TRANSACTION_LOST' });
     // Not on its own, on the next engine.
     await expect(insert()).rejects.toMatchObject({ code: 'TRANSACTION_LOST' });
     await outside.close();

@@ -298,7 +298,7 @@ describe('an engine that ends', () => {
       run(stream, 'commit'),
     ]);
     expect(results.map((result) => (result as PromiseRejectedResult).reason.code)).toEqual([
-      'DEPOSED',
+      'TRANSACTION_LOST',
       'TRANSACTION_LOST',
       'TRANSACTION_LOST',
     ]);
