@@ -76,9 +76,12 @@ export class VolumePlaces {
     this.#successors = successors;
   }
 
-  /** Who has, or is to have, a volume that is not open here; null: that is not known. */
+  /**
+   * The target of a planned failover that is under way; null: there is none. Cached primaries are not shared:
+   * two nodes with outdated entries would send requests to each other forever.
+   */
   nextHolder(name: string): Peer | null {
-    return this.#options.handOvers.underWay(name)?.next ?? this.#holders.get(name) ?? null;
+    return this.#options.handOvers.underWay(name)?.next ?? null;
   }
 
   /** Between two attempts to find a volume's holder. */

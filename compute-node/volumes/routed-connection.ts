@@ -253,7 +253,8 @@ export class RoutedConnection implements EngineConnection {
           throw error;
         }
         if (attempt > 1) await this.#places.rest();
-        this.#leaveHolder(connection, error instanceof NotBegun ? error.next : null);
+        // Older releases send outdated hints. After one hint, the storage nodes are asked for the primary.
+        this.#leaveHolder(connection, attempt === 1 && error instanceof NotBegun ? error.next : null);
       }
     }
   }

@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ProgramResult, RunOptions, Step } from '../../../../compute-node/engine/api.ts';
 import { outcomeUnknown } from '../../../../compute-node/engine/outcome.ts';
+import type { Peer } from '../../../../compute-node/peers/messages.ts';
 import { NotBegun } from '../../../../compute-node/peers/remote-connection.ts';
 import type { FollowedVolume } from '../../../../compute-node/volumes/followed-volumes.ts';
 import type { HolderConnection, VolumePlaces } from '../../../../compute-node/volumes/places.ts';
@@ -185,5 +186,32 @@ describe('a connection to a volume that changes hands', () => {
     volume.lag = 1;
     const { lsn } = await routed.run(steps('SELECT 1'), { consistency: 'snapshot', onEvent: NOBODY });
     expect(lsn).toBe(1);
+  });
+});
+
+describe('hints about the next primary', () => {
+  it('are followed once, so that two outdated nodes cannot send a request in circles', async () => {
+    const volume = new Volume([]);
+    const outdated = { computeId: 'compute-2~1', url: 'http://two' };
+    let hint: Peer | null = outdated;
+    let refusals = 0;
+    const refusing = {
+      isAutocommit: true,
+      close: async () => undefined,
+      run: async () => {
+        refusals += 1;
+        throw refusals > 10 ? new Error('the request goes in circles') : new NotBegun(GONE, outdated);
+      },
+    } as unknown as HolderConnection['connection'];
+    const places = {
+      connect: async () => (hint === null ? volume.connect() : { connection: refusing, isHere: false }),
+      hasMoved: (_name: string, next: Peer | null) => {
+        hint = next;
+      },
+      rest: async () => undefined,
+    };
+    const routed = await RoutedConnection.open(places as unknown as VolumePlaces, new ManualClock(), 'app');
+    await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NOBODY });
+    expect([refusals, volume.written]).toEqual([2, ['INSERT 1']]);
   });
 });
