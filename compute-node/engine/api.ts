@@ -115,6 +115,11 @@ export interface RunOptions {
   readonly minLsn?: Lsn;
   /** Eases `strong` at a follower: it may go by what it has asked the holder so long ago. */
   readonly maxStalenessMs?: number;
+  /**
+   * Called before the batch runs on a replacement for the client's SQLite connection. May throw to refuse
+   * the batch.
+   */
+  readonly onReconnect?: () => void;
 }
 
 export interface StatementDescription {

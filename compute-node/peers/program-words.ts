@@ -60,11 +60,6 @@ function isEnd({ statement }: Step): boolean {
   return ONLY_ENDS.test(statement.sql);
 }
 
-/** It asks for what the connection's last writes have left behind. */
-export function asksOwnState(sql: string): boolean {
-  return OWN_STATE.test(sql);
-}
-
 /** `wasAutocommit`: no transaction was open when it began. */
 export function mayCommit(program: ProgramText, wasAutocommit: boolean): boolean {
   if (program.kind === 'describe') return false;

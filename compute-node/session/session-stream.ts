@@ -30,6 +30,7 @@ import { LostTransaction } from './lost-transaction.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { leavesTransactionOpen, type RequestText } from './transaction-word.ts';
+import { WriteCounts } from './write-counts.ts';
 
 export interface SessionStreamOptions {
   readonly connect: () => Promise<EngineConnection>;
@@ -66,6 +67,7 @@ export class SessionStream {
   #lost: LostTransaction | null = null;
   /** Reports that temporary tables or settings are gone; null: nothing is left to report. */
   #lostState: SessionError | null = null;
+  #counts = new WriteCounts();
   #idleTimer: Timer | null = null;
   #seenLsn: Lsn = NO_LSN;
   #closed: Promise<void> | null = null;
@@ -166,6 +168,7 @@ export class SessionStream {
 
   /** Outside of a transaction: another user has it from now on. */
   renew(): void {
+    this.#counts = new WriteCounts();
     this.#connection?.renew();
   }
 
@@ -270,8 +273,13 @@ export class SessionStream {
       await wait;
       if (!this.#isOpen) throw streamClosed();
     }
-    const result = await this.#guarded(steps, (connection) =>
-      connection.run(steps, { onEvent, ...runOptions(consistency, signal) }),
+    const sqlOf = (step: number): string => steps[step]?.statement.sql ?? '';
+    const noting = (event: ProgramEvent): void | Promise<void> => {
+      this.#counts.noteEvent(event, sqlOf);
+      return onEvent(event);
+    };
+    const result = await this.#guarded(steps, (connection, onReconnect) =>
+      connection.run(steps, { onEvent: noting, onReconnect, ...runOptions(consistency, signal) }),
     );
     if (result === null) await pretendStep(onEvent);
     return result ?? this.#pretended();
@@ -282,22 +290,33 @@ export class SessionStream {
     consistency: Consistency,
     signal: AbortSignal | undefined,
   ): Promise<ProgramResult> {
-    const result = await this.#guarded(sql, (connection) =>
-      connection.runScript(sql, runOptions(consistency, signal)),
-    );
+    const result = await this.#guarded(sql, async (connection, onReconnect) => {
+      let hasSucceeded = false;
+      try {
+        const ran = await connection.runScript(sql, { onReconnect, ...runOptions(consistency, signal) });
+        hasSucceeded = true;
+        return ran;
+      } finally {
+        this.#counts.noteScript(sql, hasSucceeded);
+      }
+    });
     return result ?? this.#pretended();
   }
 
   /** Every batch and script passes through here. null: it is the ROLLBACK of a lost transaction. */
   async #guarded(
     request: RequestText,
-    call: (connection: EngineConnection) => Promise<ProgramResult>,
+    call: (connection: EngineConnection, onReconnect: () => void) => Promise<ProgramResult>,
   ): Promise<ProgramResult | null> {
     if (this.#judge(request) === 'pretend') return null;
     const wasInTransaction = this.#connection?.isAutocommit === false;
     try {
       this.#reportLostState();
-      const result = await call(this.#connection ?? (await this.#connected()));
+      this.#counts.check(request);
+      const result = await call(this.#connection ?? (await this.#connected()), () => {
+        this.#counts.connectionChanged();
+        this.#counts.check(request);
+      });
       if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
       return result;
     } catch (error) {
@@ -341,6 +360,7 @@ export class SessionStream {
     const connection = this.#connection;
     if (connection === null) return;
     this.#connection = null;
+    this.#counts.connectionChanged();
     if (connection.hasState) {
       this.#lostState = new SessionError(
         code,

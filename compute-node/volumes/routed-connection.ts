@@ -19,7 +19,7 @@ import type {
   StatementDescription,
   Step,
 } from '../engine/api.ts';
-import { asksOwnState, isPlainRead, isReadBatch, isReadProgram } from '../peers/program-words.ts';
+import { isReadBatch, isReadProgram } from '../peers/program-words.ts';
 import type { Peer } from '../peers/messages.ts';
 import { NotBegun } from '../peers/remote-connection.ts';
 import type { FollowedVolume } from './followed-volumes.ts';
@@ -67,8 +67,8 @@ export class RoutedConnection implements EngineConnection {
   readonly #role: Role;
   #holder: HolderConnection | null;
   #reading: { readonly volume: FollowedVolume; readonly connection: EngineConnection } | null = null;
-  /** It was begun anew since the client has written. */
-  #hasLostCounts = false;
+  /** The connection to the primary was replaced, and the session does not know yet. */
+  #isReplaced = false;
   #seenLsn: Lsn = NO_LSN;
   #isClosed = false;
 
@@ -121,7 +121,6 @@ export class RoutedConnection implements EngineConnection {
 
   run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
     const isBound = this.#isBound;
-    if (this.#hasLostCounts && this.#misses(steps)) return Promise.reject(lostCounts());
     const mayBeHere = this.#holder?.isHere ?? !this.#isNearby;
     if (isBound || mayBeHere) return this.#runAtHolder(steps, options, isBound);
     return isReadProgram(steps)
@@ -131,8 +130,10 @@ export class RoutedConnection implements EngineConnection {
 
   runScript(sql: string, options: Consistency): Promise<ProgramResult> {
     const isBound = this.#isBound;
-    const call = async (connection: EngineConnection): Promise<ProgramResult> =>
-      this.#noteSeen(await connection.runScript(sql, options));
+    const call = async (connection: EngineConnection): Promise<ProgramResult> => {
+      this.#reportReplacement(options);
+      return this.#noteSeen(await connection.runScript(sql, options));
+    };
     return this.#atHolder(call, { isBound, isRead: () => false, signal: options.signal });
   }
 
@@ -142,7 +143,7 @@ export class RoutedConnection implements EngineConnection {
   }
 
   renew(): void {
-    this.#hasLostCounts = false;
+    this.#isReplaced = false;
     this.#seenLsn = NO_LSN;
     this.#holder?.connection.renew();
     this.#reading?.connection.renew();
@@ -227,8 +228,10 @@ export class RoutedConnection implements EngineConnection {
   #runAtHolder(steps: readonly Step[], options: RunOptions, isBound: boolean): Promise<ProgramResult> {
     const output = new GivenOut(options.onEvent);
     const given = { ...options, onEvent: output.onEvent };
-    const call = async (connection: EngineConnection): Promise<ProgramResult> =>
-      this.#noteSeen(await connection.run(steps, given));
+    const call = async (connection: EngineConnection): Promise<ProgramResult> => {
+      this.#reportReplacement(options);
+      return this.#noteSeen(await connection.run(steps, given));
+    };
     return this.#atHolder(call, {
       isBound,
       isRead: () => isReadProgram(steps),
@@ -273,17 +276,14 @@ export class RoutedConnection implements EngineConnection {
     if (this.#holder?.connection !== connection) return;
     if (!this.#holder.isHere) this.#places.hasMoved(this.#name, next);
     this.#holder = null;
-    this.#hasLostCounts = this.#seenLsn > NO_LSN;
+    this.#isReplaced = true;
     void connection.close();
   }
 
-  /** They ask for what the client has done, and the new connection has not. */
-  #misses(steps: readonly Step[]): boolean {
-    const asks = steps.findIndex(({ statement }) => asksOwnState(statement.sql));
-    const writes = steps.findIndex(({ statement }) => !isPlainRead(statement.sql));
-    if (writes < 0 || (asks >= 0 && asks < writes)) return asks >= 0;
-    this.#hasLostCounts = false;
-    return false;
+  #reportReplacement({ onReconnect }: Consistency): void {
+    if (!this.#isReplaced) return;
+    this.#isReplaced = false;
+    onReconnect?.();
   }
 }
 
@@ -292,12 +292,4 @@ function mayBeginAnew(error: unknown, program: RoutedProgram, { hasEnded }: Engi
   if (program.isBound || program.output?.hasGiven === true) return false;
   if (error instanceof NotBegun || isTidemarkError(error, 'DEPOSED')) return true;
   return hasEnded && isTidemarkError(error, 'UNAVAILABLE') && program.isRead();
-}
-
-function lostCounts(): TidemarkError {
-  return new TidemarkError(
-    'UNAVAILABLE',
-    'the volume has changed hands since the last write of this connection, which knows its counts no more',
-    { nextStep: 'Take them from the result of the write itself.' },
-  );
 }

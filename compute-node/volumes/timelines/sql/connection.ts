@@ -8,7 +8,8 @@
  * 2. When a piece fails as a whole after another has run, the outcome is unknown: the other may have
  *    committed.
  * 3. After a backtrack or a drop of its own volume the connection behind is given up: the next statement gets
- *    one of what the volume is now.
+ *    one of what the volume is now. A connection with temporary tables or settings is kept, so that its next
+ *    statement reports their loss.
  */
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
@@ -44,6 +45,8 @@ export class TimelineConnection implements EngineConnection {
   readonly #connect: () => Promise<EngineConnection>;
   readonly #context: StatementContext;
   #inner: EngineConnection | null;
+  /** The inner connection was closed, and the session does not know yet. */
+  #isReplaced = false;
   #isClosed = false;
 
   /** Connects at once, so that whoever cannot be connected learns it now. */
@@ -99,15 +102,15 @@ export class TimelineConnection implements EngineConnection {
 
   run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
     const isPlain = steps.every(({ statement }) => timelineStatementKind(statement.sql) === null);
-    if (isPlain && this.#inner !== null) return this.#inner.run(steps, options);
+    if (isPlain && this.#inner !== null && !this.#isReplaced) return this.#inner.run(steps, options);
     return isPlain
-      ? this.#connected().then((inner) => inner.run(steps, options))
+      ? this.#connected(options).then((inner) => inner.run(steps, options))
       : this.#runInPieces(steps, options);
   }
 
   async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
     const parts = splitScript(sql);
-    if (parts === null) return (await this.#connected()).runScript(sql, options);
+    if (parts === null) return (await this.#connected(options)).runScript(sql, options);
     let lsn: Lsn = NO_LSN;
     for (const [i, part] of parts.entries()) {
       try {
@@ -178,7 +181,7 @@ export class TimelineConnection implements EngineConnection {
       condition: condition === null ? null : rebase(condition, from, outcomes),
     }));
     const came: StepOutcome[] = piece.map(() => 'skipped');
-    const inner = await this.#connected();
+    const inner = await this.#connected(options);
     const result = await inner.run(piece, {
       ...options,
       onEvent: (event) => {
@@ -228,7 +231,8 @@ export class TimelineConnection implements EngineConnection {
 
   async #runPart(part: ScriptPart, options: Omit<RunOptions, 'onEvent'>): Promise<Lsn> {
     try {
-      if (part.kind === 'sql') return (await (await this.#connected()).runScript(part.text, options)).lsn;
+      if (part.kind === 'sql')
+        return (await (await this.#connected(options)).runScript(part.text, options)).lsn;
       await this.#perform({ sql: part.text, args: [], namedArgs: [], wantRows: false });
       return NO_LSN;
     } catch (error) {
@@ -247,7 +251,7 @@ export class TimelineConnection implements EngineConnection {
     }
     try {
       const rows = await runTimelineStatement(parsed, this.#context);
-      if (endsVolumeAsItWas(parsed, this.#context)) await this.#giveUp();
+      if (endsVolumeAsItWas(parsed, this.#context) && !this.hasState) await this.#giveUp();
       return { columns: timelineColumns(parsed.kind), rows };
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
@@ -255,7 +259,12 @@ export class TimelineConnection implements EngineConnection {
     }
   }
 
-  async #connected(): Promise<EngineConnection> {
+  /** `options` null: the caller runs no statement. */
+  async #connected(options: Omit<RunOptions, 'onEvent'> | null = null): Promise<EngineConnection> {
+    if (options !== null && this.#isReplaced) {
+      this.#isReplaced = false;
+      options.onReconnect?.();
+    }
     if (this.#inner !== null) return this.#inner;
     const inner = await this.#connect();
     if (this.#isClosed) {
@@ -269,6 +278,7 @@ export class TimelineConnection implements EngineConnection {
   async #giveUp(): Promise<void> {
     const inner = this.#inner;
     this.#inner = null;
+    this.#isReplaced = true;
     await inner?.close();
   }
 }
