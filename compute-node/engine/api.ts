@@ -146,8 +146,8 @@ export interface EngineConnection {
   runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult>;
   describe(sql: string): Promise<StatementDescription>;
   /**
-   * Last known: true outside a transaction. Of one whose engine has ended: whether a transaction ended with
-   * it.
+   * Last known: true outside a transaction. A transaction that was rolled back without the client asking, or
+   * that ended with its engine, counts as open until the client ends it.
    */
   readonly isAutocommit: boolean;
   /** Its engine has ended: nothing can be run on it any more. */

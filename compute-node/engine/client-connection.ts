@@ -59,6 +59,8 @@ export class ClientConnection implements MergeConnection {
   #sending: Promise<unknown> = Promise.resolve();
   #waits = 0;
   #isAutocommit = true;
+  /** The worker has rolled the transaction back, and refuses statements until the client ends it. */
+  #isLost = false;
   #holdsWriterLock = false;
   #hasState = false;
   #closing: Promise<void> | null = null;
@@ -71,7 +73,7 @@ export class ClientConnection implements MergeConnection {
   }
 
   get isAutocommit(): boolean {
-    return this.#isAutocommit;
+    return this.#isAutocommit && !this.#isLost;
   }
 
   get hasEnded(): boolean {
@@ -97,13 +99,13 @@ export class ClientConnection implements MergeConnection {
 
   async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
     const { lsn } = await this.#run({ kind: 'steps', steps }, options, options.onEvent);
-    return { lsn, isAutocommit: this.#isAutocommit };
+    return { lsn, isAutocommit: this.isAutocommit };
   }
 
   async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
     const { lsn, done } = await this.#run({ kind: 'script', sql }, options, null);
     if (done.error !== null) throw new SqlFailure(done.error);
-    return { lsn, isAutocommit: this.#isAutocommit };
+    return { lsn, isAutocommit: this.isAutocommit };
   }
 
   async describe(sql: string): Promise<StatementDescription> {
@@ -155,6 +157,7 @@ export class ClientConnection implements MergeConnection {
 
   onTransactionLost(): void {
     this.#isAutocommit = true;
+    this.#isLost = true;
     this.#holdsWriterLock = false;
   }
 
@@ -212,10 +215,11 @@ export class ClientConnection implements MergeConnection {
       },
       cancel: () => this.#cancel(id),
       onDone: (done) => {
-        const { isAutocommit, holdsWriterLock, hasState = false } = done;
+        const { isAutocommit, holdsWriterLock, hasState = false, isLost = false } = done;
         use?.end(done);
         this.#hasState = hasState;
         this.#isAutocommit = isAutocommit;
+        this.#isLost = isLost;
         this.#holdsWriterLock = holdsWriterLock;
       },
     });

@@ -197,6 +197,8 @@ export interface ProgramDone {
   readonly holdsWriterLock: boolean;
   /** Temporary tables, or settings of its own. Absent: none. */
   readonly hasState?: boolean;
+  /** The transaction was rolled back, and the client has not ended it yet. Absent: no. */
+  readonly isLost?: boolean;
   /** A script's, a description's or a changeset's error. */
   readonly error: SqlError | null;
   readonly description: StatementDescription | null;

@@ -62,6 +62,8 @@ export class Connection implements HandleUser {
   /** When it is rolled back, whatever it is doing. */
   transactionDeadlineMs: number | null = null;
   isReadonlyTransaction = false;
+  /** Who opened the transaction; see library-transactions.ts. */
+  openedBy: 'sql' | 'lone-begin' | 'library' = 'sql';
   /** Why the client's transaction is gone although the client did not end it. */
   lost: SqlFailure | null = null;
   /** Of the running statement. */
@@ -178,6 +180,7 @@ export class Connection implements HandleUser {
       this.transactionSinceMs = null;
       this.transactionDeadlineMs = null;
       this.isReadonlyTransaction = false;
+      this.openedBy = 'sql';
       this.#env.openTransactions.delete(this);
     } else if (this.transactionSinceMs === null) {
       this.transactionSinceMs = nowMs;

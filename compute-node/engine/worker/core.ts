@@ -358,6 +358,7 @@ export class EngineCore {
         isAutocommit: connection.isAutocommit,
         holdsWriterLock: connection.holdsWriterLock(),
         hasState: connection.hasState,
+        ...(connection.lost === null ? null : { isLost: true }),
         error: null,
         description: null,
         changeset: null,

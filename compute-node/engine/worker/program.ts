@@ -12,6 +12,8 @@
  *    it was posted here. The program waits for its end, and keeps its connection, transaction and place.
  * 5. In the middle of another program's statement SQLite is free for what is small and of a known size: to
  *    begin and end a transaction, and to give a read to another thread. Everything else waits.
+ * 6. When a failure rolls back the whole transaction, statements are refused until the client ends it. The
+ *    exception is a rollback that the SQL asked for, unless a client library manages the transaction.
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -27,13 +29,14 @@ import type {
 import type { OffloadedRead, ProgramSource, ReadOutcome } from '../worker-messages.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import { type Connection, OUTLASTED, type ReadSource } from './connection.ts';
+import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
 import { type OffloadEnvironment, type Offloading, offload } from './offloading.ts';
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sql-errors.ts';
 import type { SqlHandle } from './sql-handle.ts';
-import { isTransactionWord, kindOf, looksLikeRead } from './sql-text.ts';
+import { isTransactionWord, kindOf, looksLikeRead, type StatementKind } from './sql-text.ts';
 import type { PreparedStatement } from './statement.ts';
 import { Turns, type TurnsEnvironment } from './turns.ts';
 import { UseMeter } from './use-meter.ts';
@@ -87,6 +90,8 @@ export class Program {
     let description: StatementDescription | null = null;
     let changeset: ChangesetOutcome | null = null;
     const source = this.#source;
+    if (this.#connection.openedBy === 'lone-begin')
+      this.#connection.openedBy = source.kind === 'script' ? 'library' : 'sql';
     try {
       if (source.kind !== 'steps') yield* this.#turns.untilFree();
       switch (source.kind) {
@@ -111,12 +116,16 @@ export class Program {
     } catch (thrown) {
       error = asSqlFailure(thrown);
       this.output.touch();
+      // Preparing a statement reads the schema, and a failed read can roll back the transaction.
+      this.#connection.lost ??= this.#rollbackBy('other', error);
+      this.#afterStatement();
     }
     const { shownLsn, seenLsn } = this.#connection;
     const done = {
       isAutocommit: this.#connection.isAutocommit,
       holdsWriterLock: this.#connection.holdsWriterLock(),
       hasState: this.#connection.hasState,
+      ...(this.#connection.lost === null ? null : { isLost: true }),
       error: error?.error ?? null,
       ...(source.kind === 'script' && this.#meter !== null ? { use: this.#meter.use } : null),
       description,
@@ -126,27 +135,49 @@ export class Program {
   }
 
   *#steps(steps: readonly Step[]): Work {
+    const connection = this.#connection;
     const outcomes: StepOutcome[] = [];
+    let hasBegun = false;
+    // In the batch that began the transaction, the steps' own conditions decide what runs after its rollback.
+    let lostAfterBatch: SqlFailure | null = null;
     for (let i = 0; i < steps.length; i += 1) {
-      const step = steps[i] as Step;
+      const { statement, condition } = steps[i] as Step;
       yield* this.#postFullPiece();
-      const { condition } = step;
-      if (condition !== null && !holds(condition, outcomes, () => this.#connection.isAutocommit)) {
+      if (condition !== null && !holds(condition, outcomes, () => this.#isAutocommitFor(statement.sql))) {
         this.output.event({ kind: 'step-skipped', step: i });
         outcomes.push('skipped');
         continue;
       }
+      const wasAutocommit = connection.isAutocommit;
+      if (lostAfterBatch !== null && kindOf(statement.sql) === 'rollback') lostAfterBatch = null;
       try {
-        outcomes.push((yield* this.#step(i, step.statement)) ? 'ok' : 'error');
+        outcomes.push((yield* this.#step(i, statement)) ? 'ok' : 'error');
+        if (wasAutocommit && !connection.isAutocommit) {
+          hasBegun = true;
+          lostAfterBatch = null;
+          if (beginsForLibrary(steps, i)) connection.openedBy = 'library';
+          else if (isLoneBegin(steps)) connection.openedBy = 'lone-begin';
+        }
       } catch (thrown) {
         this.#tellError(i, thrown);
         outcomes.push('error');
+        const failed = asSqlFailure(thrown);
+        const lost = this.#rollbackBy(kindOf(statement.sql), failed);
+        if (!hasBegun || !isAskedFor(failed)) connection.lost ??= lost;
+        else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
       } finally {
         this.#afterStatement();
       }
       const isLast = i === steps.length - 1;
       if (!isLast && this.#turns.isSliceOver) yield* this.#turns.letOthersRun();
     }
+    connection.lost ??= lostAfterBatch;
+  }
+
+  /** A ROLLBACK that is conditional on an open transaction also ends a lost one. */
+  #isAutocommitFor(sql: string): boolean {
+    const { isAutocommit, lost } = this.#connection;
+    return isAutocommit && (lost === null || kindOf(sql) !== 'rollback');
   }
 
   #tellError(step: number, thrown: unknown): void {
@@ -294,9 +325,14 @@ export class Program {
         return;
       }
       try {
+        // The transaction's time may have run out after the previous statement.
+        if (self.#connection.lost !== null) throw self.#connection.lost;
         self.#refuseStopped('');
         statement.bind(NO_ARGUMENTS);
         yield* self.#execute(handle, statement, { wantRows: false, mayLeave: false, begin: () => {} });
+      } catch (thrown) {
+        self.#connection.lost ??= self.#rollbackBy(statement.kind, asSqlFailure(thrown));
+        throw thrown;
       } finally {
         self.output.touch();
         // Before the locks are looked at: a statement that is not reset holds its own.
@@ -400,7 +436,6 @@ export class Program {
     } catch (thrown) {
       // It has written before its first row: only reset, SQLite would keep that.
       if (mayWrite && isBetweenRows) handle.abort(statement);
-      if (!isAutocommit && handle.isAutocommit) this.#noteRolledBack(statement, asSqlFailure(thrown));
       throw thrown;
     } finally {
       if (kind === 'vacuum') handle.setVacuuming(false);
@@ -412,14 +447,17 @@ export class Program {
   }
 
   /**
-   * SQLite has rolled back all of the transaction with a statement of it (interrupted, too large, out of
-   * memory), which its client may not expect. Where a constraint says `ON CONFLICT ROLLBACK`, it does.
+   * Invariant 6, for a statement that has just failed: the error for the statements that follow, or null if
+   * they may run. Must be called before `#afterStatement`, which forgets the transaction.
    */
-  #noteRolledBack({ kind }: PreparedStatement, { error }: SqlFailure): void {
-    if (kind === 'commit' || error.code === 'SQLITE_CONSTRAINT') return;
-    this.#connection.lost = failure(
-      error.code === 'TRANSACTION_TIMEOUT' ? error.code : 'TRANSACTION_LOST',
-      `the transaction was rolled back when a statement of it failed (${error.message}); nothing of it was kept: send ROLLBACK, then begin it again`,
+  #rollbackBy(kind: StatementKind, failed: SqlFailure): SqlFailure | null {
+    const { transactionSinceMs, isAutocommit, openedBy } = this.#connection;
+    if (transactionSinceMs === null || !isAutocommit || kind === 'commit') return null;
+    if (isAskedFor(failed) && openedBy !== 'library') return null;
+    const { code, message } = failed.error;
+    return failure(
+      code === 'TRANSACTION_TIMEOUT' ? code : 'TRANSACTION_LOST',
+      `the transaction was rolled back when a statement of it failed (${message}); nothing of it was kept: send ROLLBACK, then begin it again`,
     );
   }
 
@@ -460,6 +498,11 @@ export class Program {
     if (kind === 'commit') this.#connection.lost = null;
     throw lost;
   }
+}
+
+/** A constraint rolls back the transaction only by `RAISE(ROLLBACK)`, `OR ROLLBACK` or `ON CONFLICT ROLLBACK`. */
+function isAskedFor({ error }: SqlFailure): boolean {
+  return error.code === 'SQLITE_CONSTRAINT';
 }
 
 const NOTHING_DONE = {

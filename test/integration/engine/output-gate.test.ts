@@ -413,7 +413,8 @@ describe('connections', () => {
     const a = await connect();
     await rows(a, 'CREATE TABLE t (x)');
     await start(a, ['BEGIN IMMEDIATE', 'INSERT INTO t VALUES (1)']).finished;
-    await until(() => a.isAutocommit && !a.holdsWriterLock);
+    await until(() => !a.holdsWriterLock);
+    expect(a.isAutocommit).toBe(false);
     const late = start(a, 'COMMIT');
     await late.finished;
     expect(late.events).toMatchObject([{ kind: 'step-error', error: { code: 'TRANSACTION_TIMEOUT' } }]);

@@ -1,0 +1,29 @@
+/**
+ * Recognizes transactions that a client library manages. Such a library sends every statement on the
+ * assumption that the transaction is still open, so after `RAISE(ROLLBACK)` or `OR ROLLBACK` the statements
+ * that follow must be refused. After a plain BEGIN they run in autocommit mode, as in SQLite.
+ */
+import type { Step } from '../api.ts';
+import { kindOf } from './sql-text.ts';
+
+/** What libSQL's clients send on its own when a transaction starts with `executeMultiple`. */
+const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED']);
+
+/** The step is a BEGIN, and the next step is conditional. */
+export function beginsForLibrary(steps: readonly Step[], index: number): boolean {
+  return steps[index + 1]?.condition != null && kindOf(steps[index]?.statement.sql ?? '') === 'begin';
+}
+
+/** The batch is a library's BEGIN if a script comes next. */
+export function isLoneBegin(steps: readonly Step[]): boolean {
+  const statement = steps.length === 1 ? steps[0]?.statement : undefined;
+  return statement !== undefined && !statement.wantRows && LONE_BEGINS.has(statement.sql);
+}
+
+/** A later step of the batch ends the transaction, so no other request belongs to it. */
+export function endsLater(steps: readonly Step[], index: number): boolean {
+  return steps.slice(index + 1).some(({ statement, condition }) => {
+    const kind = kindOf(statement.sql);
+    return kind === 'commit' || (kind === 'rollback' && condition === null);
+  });
+}
