@@ -17,7 +17,8 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: { matchLabels: { app: tidemark-storage } }
+          # An expression, because kustomize adds the zone to matchLabels, and all six pods must keep apart.
+          labelSelector: { matchExpressions: [{ key: app, operator: In, values: [tidemark-storage] }] }
       securityContext: { runAsUser: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch }
       containers:
         - name: storage-node
