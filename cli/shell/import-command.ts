@@ -9,6 +9,7 @@ import type { Shell } from './shell.ts';
 import { type ImportResult, importRows } from './import/load.ts';
 import { IMPORT_USAGE, type ImportWords, parseImport } from './import/options.ts';
 import { type Choice, ImportQuestion } from './import/question.ts';
+import { printable, printableLine } from '../terminal/width.ts';
 
 export async function runImport(shell: Shell, args: readonly string[]): Promise<void> {
   let words = parseImport(args, shell.settings.encoding);
@@ -31,8 +32,8 @@ export async function runImport(shell: Shell, args: readonly string[]): Promise<
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   const made = result.isNewTable ? ` (new table)` : '';
   const rows = result.rowCount === 1 ? '1 row' : `${result.rowCount} rows`;
-  await shell.note(`${rows} into ${words.table}${made} in ${seconds} s\n`);
-  for (const note of result.notes) await shell.options.writeError(`  ${note}\n`);
+  await shell.note(`${rows} into ${printableLine(words.table)}${made} in ${seconds} s\n`);
+  for (const note of result.notes) await shell.options.writeError(`  ${printableLine(note)}\n`);
 }
 
 async function importOnce(shell: Shell, { path, table, options }: ImportWords): Promise<ImportResult> {
@@ -50,6 +51,7 @@ async function importOnce(shell: Shell, { path, table, options }: ImportWords): 
       table,
       options,
       separator: shell.settings.fileSeparator,
+      canAsk: shell.ask !== null,
       signal: shell.signal,
       onProgress: (phase, done, total) => bars?.[phase].update(done, total),
     });
@@ -60,8 +62,8 @@ async function importOnce(shell: Shell, { path, table, options }: ImportWords): 
 }
 
 async function askWhich(shell: Shell, what: string, choices: readonly Choice[]): Promise<Choice | null> {
-  const list = choices.map(({ label }, i) => `  ${i + 1}  ${label}\n`).join('');
-  await shell.options.writeError(`${what}\n${list}`);
+  const list = choices.map(({ label }, i) => `  ${i + 1}  ${printableLine(label)}\n`).join('');
+  await shell.options.writeError(`${printable(what)}\n${list}`);
   const range = choices.length === 1 ? '1' : `1–${choices.length}`;
   const answer = await shell.ask?.(`Which is it? [${range}, or nothing to stop] `);
   return choices[Number(answer) - 1] ?? null;

@@ -82,7 +82,14 @@ describe('an import that is stopped', () => {
 describe('an import by parts', () => {
   const rows = Array.from({ length: 5_500 }, (_, i) => ({ line: i + 2, names: null, values: [String(i)] }));
   const path = resolve(folder, 'large.csv');
-  const from = { name: 'n', index: 0, seen: new Map(), first: null };
+  const from = {
+    name: 'n',
+    index: 0,
+    seen: new Map(),
+    first: null,
+    firstNonNumber: null,
+    hasLargeInteger: false,
+  };
 
   const loaderOf = (again: 'resume' | null, resumed: { rowCount: number; digest: string } | null): Loader =>
     new Loader({

@@ -27,6 +27,8 @@ export interface ImportRequest {
   readonly options: ImportOptions;
   /** Of the shell: looked for before others. */
   readonly separator: string | null;
+  /** A person can answer questions that a script only gets a warning about. */
+  readonly canAsk: boolean;
   readonly signal: AbortSignal;
   readonly onProgress: (phase: 'check' | 'load', done: number, total: number) => void;
 }
@@ -64,7 +66,7 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
     request.onProgress('check', done, sizeBytes);
   };
   const survey = await surveyFile({ path, layout, options, onProgress });
-  const plan = planImport({ path, table, existing, layout, survey, options });
+  const plan = planImport({ path, table, existing, layout, survey, options, canAsk: request.canAsk });
   const record = new ImportRecord(table, resolve(path));
   const recorded = await record.find(client);
   // A table that was dropped meanwhile holds nothing of it.
@@ -92,7 +94,7 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   return {
     rowCount: survey.rowCount - (resumed?.rowCount ?? 0),
     isNewTable: existing.length === 0,
-    notes: [...layoutNotes(layout), ...plan.notes, ...emptyRowsNote(survey)],
+    notes: [...layoutNotes(layout), ...plan.notes, ...survey.notes, ...emptyRowsNote(survey)],
   };
 }
 

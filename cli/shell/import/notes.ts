@@ -2,36 +2,66 @@
  * What an import tells beside its result: where a value keeps a column from being what it may have been meant
  * to be.
  */
+import { numberIn } from './numbers.ts';
+import type { ImportOptions } from './options.ts';
 import type { TableColumn } from './schema.ts';
 import type { FileColumn, Seen } from './survey.ts';
 
 /** Beside so many numbers, a text is an exception. */
 const NUMBERS_PER_TEXT = 3;
 
+const AS_TEXT = 'so it compares and sorts as text';
+/** An amount with a currency or a percent sign. */
+const WITH_SIGN = /^-?[$€£¥]\s?-?\d[\d.,]*$|^-?\d[\d.,]*\s?[$€£¥%]$/;
+
 /** Of a new column that is TEXT. */
-export function textNote({ seen }: FileColumn, name: string): string[] {
+export function textNote(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): string[] {
+  if (numbers === false) return [];
+  const { seen, firstNonNumber } = column;
+  const what = `${name} is TEXT, ${AS_TEXT}`;
+  const likely = likelyNumber(column);
+  if (likely !== undefined)
+    return [`${what}: ${quoted(likely)} stays as it is written; --numbers makes numbers`];
   const text = seen.get('text');
   const comma = seen.get('comma');
-  if (text !== undefined) {
-    return isException(text, numbersIn(seen)) ? [`${name} is TEXT, because of ${quoted(text)}`] : [];
+  if (text !== undefined && WITH_SIGN.test(text.value))
+    return [`${what}: ${quoted(text)} has a sign that is no part of a number; remove it from the file`];
+  if (text !== undefined && isException(text, numbersIn(seen)))
+    return [`${what}, because of ${quoted(text)}`];
+  if (comma !== undefined && decimal === null && text === undefined) {
+    const grouped =
+      numberIn(comma.value, '.') === null ? '' : ' (or --numbers --decimal . if it separates thousands)';
+    return [`${what}: ${quoted(comma)} has a decimal comma; --decimal , makes numbers${grouped}`];
   }
-  if (comma !== undefined)
-    return [`${name} is TEXT: ${quoted(comma)} has a decimal comma; --decimal , makes numbers`];
-  // Others, 007 and 1e5 among them, are rarely meant as numbers.
+  // Columns of words, and 007 without --numbers, are rarely meant as numbers.
+  const isMeant =
+    text === undefined
+      ? numbers === true || decimalIn(seen) !== undefined
+      : numberIn(text.value, null) !== null;
+  return isMeant && firstNonNumber !== null ? [`${what}, because of ${quoted(firstNonNumber)}`] : [];
+}
+
+/** A value that shows why a column is TEXT although it seems to hold amounts, and `--numbers` would convert it. */
+export function likelyNumber({ seen, firstNonNumber }: FileColumn): Seen | undefined {
+  if (firstNonNumber !== null) return undefined;
+  return decimalIn(seen) ?? seen.get('text') ?? seen.get('grouped') ?? seen.get('comma');
+}
+
+/** Whole numbers such as +491701234567 and 1e5 are more often identifiers than amounts. */
+function decimalIn(seen: FileColumn['seen']): Seen | undefined {
   const like = seen.get('number-like');
-  const changing = like !== undefined && /^-?\d+\.\d*0$/.test(like.value) ? like : seen.get('whole-real');
-  if (changing === undefined || (like !== undefined && like !== changing)) return [];
-  return [
-    `${name} is TEXT, so that ${quoted(changing)} stays as it is written; for numbers make the table first`,
-  ];
+  return like !== undefined && (like.value.includes('.') || seen.has('real')) ? like : seen.get('whole-real');
 }
 
 /** Of a column that is there, and declared to hold numbers. */
 export function strangerNote({ seen }: FileColumn, { name, type }: TableColumn): string[] {
   const text = seen.get('text') ?? seen.get('comma');
   if (text === undefined) return [];
-  const count = text.count === 1 ? '1 value is' : `${text.count} values are`;
-  return [`${name} is ${type}, but ${count} none and stay text, first ${quoted(text)}`];
+  const values =
+    text.count === 1
+      ? '1 value is not a number and was stored as text:'
+      : `${text.count} values are not numbers and were stored as text; the first is`;
+  return [`${name} is ${type}, but ${values} ${quoted(text)}`];
 }
 
 function isException(text: Seen, numbers: number): boolean {
@@ -42,7 +72,7 @@ function numbersIn(seen: FileColumn['seen']): number {
   return [...seen].reduce((sum, [kind, { count }]) => (kind === 'text' ? sum : sum + count), 0);
 }
 
-function quoted({ value, line }: Seen): string {
+export function quoted({ value, line }: Seen): string {
   const text = value.length <= 30 ? value : `${value.slice(0, 29)}…`;
   return `"${text}" (line ${line})`;
 }

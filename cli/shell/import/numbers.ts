@@ -47,3 +47,37 @@ function fitsInteger(value: bigint): boolean {
 export function withPoint(text: string): number {
   return Number(text.replaceAll('.', '').replace(',', '.'));
 }
+
+const PLAIN_NUMBER = /^([+-]?)(0|[1-9]\d*)?(?:\.(\d*))?(e[+-]?\d+)?$/i;
+const COMMA_GROUPS = /^[+-]?[1-9]\d{0,2}(?:,\d{3})+(\.\d+)?$/;
+/** A REAL keeps this many significant digits of any decimal number. */
+export const REAL_DIGITS = 15;
+
+/**
+ * The value of a text under `--numbers`, which may change how a number is written (12.50, +5, 1e5, 1,234.50) but
+ * never its value. null: it is no number, has leading zeros as a postcode does, or would be rounded.
+ */
+export function numberIn(written: string, decimal: ',' | '.' | null): bigint | number | null {
+  const text = withoutGroups(written.trim(), decimal);
+  const match = text === null ? null : PLAIN_NUMBER.exec(text);
+  if (text === null || match === null) return null;
+  const [, , whole = '', fraction, exponent] = match;
+  if (whole === '' && !fraction) return null;
+  if (fraction === undefined && exponent === undefined)
+    return fitsInteger(BigInt(text)) ? BigInt(text) : null;
+  const value = Number(text);
+  const digits = `${whole}${fraction ?? ''}`.replace(/^0+|0+$/g, '');
+  const isInRange = Number.isFinite(value) && (value !== 0 || digits === '');
+  return isInRange && (digits.length <= REAL_DIGITS || realText(value) === text) ? value : null;
+}
+
+/** With a decimal point and no thousands separators. null: it contradicts `decimal`. */
+function withoutGroups(text: string, decimal: ',' | '.' | null): string | null {
+  if (decimal === ',') {
+    if (WITH_COMMA.test(text) || GROUPED.test(text)) return text.replaceAll('.', '').replace(',', '.');
+    return text.includes('.') ? null : text;
+  }
+  // 1,234 alone could have a decimal comma.
+  const groups = COMMA_GROUPS.exec(text);
+  return groups !== null && (decimal === '.' || groups[1] !== undefined) ? text.replaceAll(',', '') : text;
+}

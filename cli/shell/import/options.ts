@@ -22,12 +22,14 @@ export interface ImportOptions {
   readonly encoding: Encoding | null;
   /** How numbers are written: 12,50 is a number only where somebody has said so. */
   readonly decimal: ',' | '.' | null;
+  /** Whether 12.50 in a new table is a number, although it comes back as 12.5. Null: text, with a warning. */
+  readonly numbers: boolean | null;
   /** Of a file whose import was stopped: go on behind the rows that are in, or load all of them again. */
   readonly again: 'resume' | 'restart' | null;
 }
 
 export const IMPORT_USAGE =
-  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--decimal ,|.] [--encoding NAME] [--resume|--restart]';
+  '.import FILE TABLE [--csv|--tsv|--json] [--separator TEXT] [--header|--no-header] [--skip LINES] [--skip-unknown] [--numbers|--no-numbers] [--decimal ,|.] [--encoding NAME] [--resume|--restart]';
 
 const KNOWN = {
   csv: 'alone',
@@ -36,6 +38,8 @@ const KNOWN = {
   header: 'alone',
   'no-header': 'alone',
   'skip-unknown': 'alone',
+  numbers: 'alone',
+  'no-numbers': 'alone',
   resume: 'alone',
   restart: 'alone',
   separator: 'with-value',
@@ -72,6 +76,7 @@ export function parseImport(args: readonly string[], encoding: Encoding | null):
       skipUnknown: options.has('skip-unknown'),
       encoding: named === undefined ? encoding : encodingNamed(named),
       decimal: decimal ?? null,
+      numbers: options.has('numbers') ? true : options.has('no-numbers') ? false : null,
       again: options.has('resume') ? 'resume' : options.has('restart') ? 'restart' : null,
     },
   };
@@ -87,6 +92,7 @@ export function optionsText(options: Partial<ImportOptions>): string {
   if (options.skipUnknown === true) words.push('--skip-unknown');
   if (options.encoding != null) words.push(`--encoding ${options.encoding.name}`);
   if (options.decimal != null) words.push(`--decimal ${options.decimal}`);
+  if (options.numbers != null) words.push(options.numbers ? '--numbers' : '--no-numbers');
   if (options.again != null) words.push(`--${options.again}`);
   return words.join(' ');
 }

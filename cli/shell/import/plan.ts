@@ -6,10 +6,10 @@ import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoteName, realText } from '../../client/values.ts';
 import type { Layout } from './layout.ts';
-import { type Kind, kindOf, withPoint } from './numbers.ts';
-import { strangerNote, textNote } from './notes.ts';
+import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
+import { likelyNumber, quoted, strangerNote, textNote } from './notes.ts';
 import type { ImportOptions } from './options.ts';
-import { ImportQuestion } from './question.ts';
+import { type Choice, ImportQuestion } from './question.ts';
 import type { TableColumn } from './schema.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
@@ -36,33 +36,59 @@ export interface PlanRequest {
   readonly layout: Layout;
   readonly survey: Survey;
   readonly options: ImportOptions;
+  readonly canAsk: boolean;
 }
 
 export function planImport(request: PlanRequest): Plan {
   return request.existing.length === 0 ? newTable(request) : existingTable(request);
 }
 
-function newTable({ table, layout, survey, options }: PlanRequest): Plan {
+function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan {
   const isJson = layout.kind === 'json';
   const typed = survey.columns.map((from, i) => ({
     from,
     name: from.name === null || from.name === '' ? `column${i + 1}` : from.name,
-    type: isJson ? jsonType(from) : textType(from, options.decimal),
+    type: isJson ? jsonType(from) : textType(from, options),
   }));
+  const texts = isJson ? [] : typed.filter(({ type }) => type === 'TEXT');
+  if (canAsk) for (const { from, name } of texts) askAboutNumbers(from, name, options);
   const lines = typed.map(({ name, type }) => `  ${quoteName(name)}${type === '' ? '' : ` ${type}`}`);
   return {
     columns: typed.map(({ from, name, type }) => ({
       from,
       name,
-      convert:
-        isJson || type === 'TEXT' ? null : options.decimal === ',' && type === 'REAL' ? withPoint : numberOf,
+      convert: isJson || type === 'TEXT' ? null : converterOf(type, options),
     })),
     create: `CREATE TABLE ${quoteName(table)} (\n${lines.join(',\n')}\n)`,
-    notes: isJson
-      ? []
-      : typed.flatMap(({ from, name, type }) => (type === 'TEXT' ? textNote(from, name) : [])),
+    notes: texts.flatMap(({ from, name }) => textNote(from, name, options)),
   };
 }
+
+function converterOf(type: string, { numbers, decimal }: ImportOptions): (text: string) => SqlValue {
+  if (numbers === true) return (text) => numberIn(text, decimal) ?? text;
+  return decimal === ',' && type === 'REAL' ? withPoint : numberOf;
+}
+
+/** 12.50 may be a price and 1.10 a version: only the person who imports knows. */
+function askAboutNumbers(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): void {
+  if (numbers === false) return;
+  const asText = {
+    label: 'text, as it is written; it compares and sorts as text',
+    options: { numbers: false },
+  };
+  const comma = decimal === null && !column.seen.has('text') ? column.seen.get('comma') : undefined;
+  const example = comma ?? (numbers === null ? likelyNumber(column) : undefined);
+  if (example === undefined) return;
+  const choices: Choice[] = [];
+  for (const mark of comma === undefined ? [decimal] : ([',', '.'] as const)) {
+    const value = numberIn(example.value, mark);
+    if (value !== null)
+      choices.push({ label: `numbers, such as ${value}`, options: { numbers: true, decimal: mark } });
+  }
+  if (choices.length > 0)
+    throw new ImportQuestion(`${name} has values like ${quoted(example)}`, [...choices, asText]);
+}
+
 function existingTable(request: PlanRequest): Plan {
   const { layout, survey, options } = request;
   const isNamed = layout.kind === 'json' || layout.hasNames;
@@ -81,7 +107,7 @@ function existingTable(request: PlanRequest): Plan {
     const isNumeric = affinity !== 'TEXT' && affinity !== 'BLOB';
     if (isNumeric) {
       refuseDecimalComma(from, to, options);
-      notes.push(...strangerNote(from, to));
+      if (options.numbers !== true || from.firstNonNumber !== null) notes.push(...strangerNote(from, to));
     }
     return {
       from,
@@ -179,7 +205,9 @@ function affinityOf(type: string): Affinity {
  * SQLite itself makes numbers of texts in numeric columns, but rounds some of the longest otherwise than they
  * were. `Inf` is what the shell's csv mode writes for what SQLite has no text for.
  */
-function exactNumber(text: string, affinity: Affinity, { decimal }: ImportOptions): SqlValue {
+function exactNumber(text: string, affinity: Affinity, { decimal, numbers }: ImportOptions): SqlValue {
+  const number = numbers === true ? numberIn(text, decimal) : null;
+  if (number !== null) return number;
   if (decimal === ',' && /^(?:comma|grouped)$/.test(kindOf(text, decimal))) return withPoint(text);
   if (affinity === 'REAL' && /^-?Inf$/.test(text))
     return text === 'Inf' ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
@@ -196,7 +224,16 @@ function jsonType({ seen }: FileColumn): string {
   return has('number-like') ? '' : 'REAL';
 }
 
-function textType({ seen }: FileColumn, decimal: ImportOptions['decimal']): string {
+function textType(column: FileColumn, options: ImportOptions): string {
+  const type = exactType(column, options.decimal);
+  const isNumbers = options.numbers === true && column.seen.size > 0 && column.firstNonNumber === null;
+  if (type !== 'TEXT' || !isNumbers) return type;
+  // REAL, so that 3.00 / 2 is 1.5; but a REAL column would round a large integer.
+  return column.hasLargeInteger ? 'NUMERIC' : 'REAL';
+}
+
+/** The type from which every value comes back as it was written. */
+function exactType({ seen }: FileColumn, decimal: ImportOptions['decimal']): string {
   const has = (kind: Kind): boolean => seen.has(kind);
   if (seen.size === 0 || has('text') || has('number-like')) return 'TEXT';
   if (has('comma')) return decimal === ',' ? 'REAL' : 'TEXT';

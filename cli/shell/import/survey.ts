@@ -6,7 +6,8 @@ import { createHash } from 'node:crypto';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Layout } from './layout.ts';
-import { type Kind, kindOf } from './numbers.ts';
+import { type Kind, kindOf, numberIn, REAL_DIGITS } from './numbers.ts';
+import { OddRows } from './odd-rows.ts';
 import type { ImportOptions } from './options.ts';
 import { type FileRow, readRows } from './records.ts';
 
@@ -25,6 +26,10 @@ export interface FileColumn {
   readonly seen: ReadonlyMap<Kind, Seen>;
   /** The value of the first row is of this kind. */
   readonly first: Kind | null;
+  /** The first value that is no number even with `--numbers`. */
+  readonly firstNonNumber: Seen | null;
+  /** An integer that a REAL may not hold exactly. */
+  readonly hasLargeInteger: boolean;
 }
 
 export interface Survey {
@@ -33,6 +38,8 @@ export interface Survey {
   readonly rowCount: number;
   /** Rows at the end in which no field has a value. */
   readonly emptyAtEnd: number;
+  /** Warnings about rows that seem to be no data. */
+  readonly notes: readonly string[];
   /** Tells this file from others. */
   readonly digest: string;
 }
@@ -40,6 +47,8 @@ export interface Survey {
 interface Column extends FileColumn {
   readonly seen: Map<Kind, { count: number; readonly line: number; readonly value: string }>;
   first: Kind | null;
+  firstNonNumber: Seen | null;
+  hasLargeInteger: boolean;
 }
 
 export interface SurveyOptions {
@@ -52,6 +61,7 @@ export interface SurveyOptions {
 export async function surveyFile({ path, layout, options, onProgress }: SurveyOptions): Promise<Survey> {
   const columns = new ColumnList(options.decimal);
   const digest = createHash('sha256');
+  const oddRows = new OddRows();
   let rowCount = 0;
   let emptyAtEnd = 0;
   let isFirst = true;
@@ -65,6 +75,7 @@ export async function surveyFile({ path, layout, options, onProgress }: SurveyOp
       }
       if (row.names === null && row.values.length !== columns.count) throw ragged(row, columns.count, path);
       const isEmpty = columns.add(row);
+      if (!isEmpty && row.names === null) oddRows.add(row);
       rowCount++;
       emptyAtEnd = isEmpty ? emptyAtEnd + 1 : 0;
     }
@@ -73,7 +84,14 @@ export async function surveyFile({ path, layout, options, onProgress }: SurveyOp
   if (columns.count === 0) {
     throw new TidemarkError('BAD_REQUEST', `${path} holds no rows`, { nextStep: 'Nothing was changed.' });
   }
-  return { columns: columns.filled(), rowCount, emptyAtEnd, digest: digest.digest('hex') };
+  const filled = columns.filled();
+  return {
+    columns: filled,
+    rowCount,
+    emptyAtEnd,
+    notes: oddRows.notes(filled),
+    digest: digest.digest('hex'),
+  };
 }
 
 class ColumnList {
@@ -115,6 +133,11 @@ class ColumnList {
       isEmpty = false;
       const kind = row.names === null ? kindOf(value as string, this.#decimal) : kindOfValue(value);
       if (this.#rows === 0) column.first = kind;
+      const isPlain = kind === 'integer' || kind === 'real' || typeof value !== 'string';
+      if (!isPlain && column.firstNonNumber === null && numberIn(value, this.#decimal) === null)
+        column.firstNonNumber = { count: 1, line: row.line, value };
+      if (typeof value === 'string' && value.length > REAL_DIGITS && column.firstNonNumber === null)
+        column.hasLargeInteger ||= typeof numberIn(value, this.#decimal) === 'bigint';
       const seen = column.seen.get(kind);
       if (seen === undefined) column.seen.set(kind, { count: 1, line: row.line, value: String(value) });
       else seen.count++;
@@ -131,7 +154,14 @@ class ColumnList {
   }
 
   #new(name: string | null): Column {
-    const column: Column = { name, index: this.#columns.length, seen: new Map(), first: null };
+    const column: Column = {
+      name,
+      index: this.#columns.length,
+      seen: new Map(),
+      first: null,
+      firstNonNumber: null,
+      hasLargeInteger: false,
+    };
     if (name !== null) this.#byName.set(name, column);
     this.#columns.push(column);
     return column;

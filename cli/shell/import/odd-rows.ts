@@ -1,0 +1,74 @@
+/** Rows that spreadsheets put around their data: units below the header, totals at the end. */
+import type { FileRow } from './records.ts';
+import type { FileColumn } from './survey.ts';
+
+const TOTAL =
+  /^\s*(?:(?:grand |sub-?)?totals?|totale|totaal|sum|summe|suma|somme|gesamt(?:summe)?|итого|合计|合計)\s*:?\s*$/i;
+const BEGINS_AS_NUMBER = /^[\s+\-.$€£¥]*\d/;
+/** With fewer rows, one value is too easily the sum of the others. */
+const MIN_SUMMED_ROWS = 3;
+
+/** Watches the rows of a file of separated values. They are imported all the same; this only warns. */
+export class OddRows {
+  #first: FileRow | null = null;
+  #last: FileRow | null = null;
+  /** Of each column, over the rows before the last. */
+  readonly #sums: number[] = [];
+  readonly #counts: number[] = [];
+  #rowsBefore = 0;
+
+  /** `row` has at least one value. */
+  add(row: FileRow): void {
+    this.#first ??= row;
+    if (this.#last !== null) {
+      this.#rowsBefore += 1;
+      for (const [i, value] of this.#last.values.entries()) {
+        if (value === null) continue;
+        this.#sums[i] = (this.#sums[i] ?? 0) + amountOf(value as string);
+        this.#counts[i] = (this.#counts[i] ?? 0) + 1;
+      }
+    }
+    this.#last = row;
+  }
+
+  notes(columns: readonly FileColumn[]): string[] {
+    if (this.#first === null || this.#last === null || this.#rowsBefore === 0) return [];
+    const notes: string[] = [];
+    if (isUnitsRow(this.#first, columns)) {
+      notes.push(
+        `line ${this.#first.line} looks like a row of units, and was imported as data: remove it from the file and import again to get numeric columns`,
+      );
+    }
+    if (this.#isTotalRow(this.#last)) {
+      notes.push(
+        `line ${this.#last.line} looks like a total, and was imported as data: delete that row, or sums will count it too`,
+      );
+    }
+    return notes;
+  }
+
+  #isTotalRow({ values }: FileRow): boolean {
+    const texts = values.filter((value) => typeof value === 'string');
+    if (texts.some((text) => TOTAL.test(text))) return texts.some((text) => /\d/.test(text));
+    // Without a label: a sum, beside a gap in a column that has no other.
+    const hasGap = values.some((value, i) => value === null && this.#counts[i] === this.#rowsBefore);
+    const hasSum = values.some((value, i) => {
+      const sum = this.#sums[i] ?? 0;
+      return typeof value === 'string' && sum !== 0 && Math.abs(amountOf(value) / sum - 1) < 1e-9;
+    });
+    return hasGap && hasSum && this.#rowsBefore >= MIN_SUMMED_ROWS;
+  }
+}
+
+/** It holds no number, and some column has nothing but numbers below it. */
+function isUnitsRow({ values, line }: FileRow, columns: readonly FileColumn[]): boolean {
+  const hasOnlyText = values.every((value) => value === null || !BEGINS_AS_NUMBER.test(value as string));
+  const isAboveNumbers = ({ seen }: FileColumn): boolean =>
+    seen.size > 1 && seen.get('text')?.count === 1 && seen.get('text')?.line === line;
+  return hasOnlyText && columns.some(isAboveNumbers);
+}
+
+/** NaN for a text. */
+function amountOf(text: string): number {
+  return text.charCodeAt(0) > 0x39 ? Number.NaN : Number(text.replace(',', '.'));
+}
