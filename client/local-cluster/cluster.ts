@@ -259,7 +259,7 @@ export class LocalCluster {
     const suffix = index === 0 ? '' : `-${index + 1}`;
     const args = [
       'compute-node',
-      `--compute-id=local${suffix}`,
+      `--compute-id=compute${suffix}`,
       `--host=${this.options.host}`,
       `--port=${port}`,
       `--nodes=${formatNodeList(this.nodes)}`,

@@ -33,7 +33,9 @@ export class PlannedFailovers {
     const { volumes, computeNodes, handOvers } = this.#options;
     await volumes.get(name);
     const others = await computeNodes.others();
-    const wanted = others.filter(({ life }) => to === null || life === to || nameOfLife(life) === to);
+    const called = (id: string | null) =>
+      others.filter(({ life }) => id === null || life === id || nameOfLife(life) === id);
+    const wanted = to === null || called(to).length > 0 ? called(to) : called(currentNameOf(to));
     let failure: unknown = null;
     for (const { life, url } of wanted) {
       try {
@@ -69,4 +71,9 @@ export class PlannedFailovers {
       }
     }
   }
+}
+
+/** `tidemark up` names its compute nodes compute, compute-2, …; earlier releases named them local, local-2, …. */
+function currentNameOf(id: string): string {
+  return id.replace(/^local(?=$|-\d+$)|^compute-1$/, 'compute');
 }
