@@ -10,6 +10,7 @@ import type { CliContext } from './terminal/context.ts';
 import { EXIT_FAILURE, EXIT_OK, EXIT_USAGE, errorBody, errorText } from './terminal/exit.ts';
 import { styleFor } from './terminal/style.ts';
 import { checkArguments } from './text/arguments.ts';
+import { printable, printableJson } from './terminal/width.ts';
 
 interface CommandModule {
   readonly names: readonly string[];
@@ -63,6 +64,7 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['health'], load: async () => (await import('./commands/health.ts')).addHealthCommand },
 ];
 
+let mustFinish = false;
 const context: CliContext = {
   stdin: process.stdin,
   stdout: process.stdout,
@@ -74,12 +76,16 @@ const context: CliContext = {
   setExitCode: (code) => {
     process.exitCode = code;
   },
+  finishWithoutReader: () => {
+    mustFinish = true;
+  },
 };
 
 const program = new Command('tidemark')
   .description('A distributed SQL database: SQLite over a log-structured quorum store.')
   .version(BUILD_VERSION)
   .showHelpAfterError('(see --help)')
+  .configureOutput({ outputError: (text, write) => write(printable(text)) })
   .exitOverride();
 
 const [, , word] = process.argv;
@@ -87,11 +93,11 @@ const wanted = COMMANDS.filter(({ names }) => names.some((name) => name === word
 for (const { load } of wanted.length > 0 ? wanted : COMMANDS) (await load())(program, context);
 overrideExits(program);
 
-// A reader that has seen enough (`| head`) is no failure.
+// A reader that has seen enough (`| head`) is no failure, but it neither hides one nor cuts important work short.
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (error.code === 'EPIPE') process.exit(EXIT_OK);
-    throw error;
+    if (error.code !== 'EPIPE') throw error;
+    if (!mustFinish) process.exit();
   });
 }
 
@@ -108,7 +114,7 @@ function report(error: unknown): number {
   // Commander has said it already.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE;
   if (process.argv.includes('--json')) {
-    process.stderr.write(`${JSON.stringify({ error: errorBody(error) })}\n`);
+    process.stderr.write(`${printableJson({ error: errorBody(error) })}\n`);
   } else {
     process.stderr.write(errorText(error, context.errorStyle));
   }

@@ -252,6 +252,7 @@ async function start(
     journal: disk,
     processNodes: config.processNodes,
     masterKey: () => keeping?.masterKey ?? '',
+    isKeyUnused: () => keeping?.masterKey === '',
     timers: nodeTimers,
     onShortage: config.onShortage,
   });

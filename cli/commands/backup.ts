@@ -10,7 +10,7 @@ import { checkVolume, DEFAULT_VOLUME, type Target } from '../client/target.ts';
 import { backupListText, backupStatusText, gapLines } from '../reports/backup-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
-import { printable } from '../terminal/width.ts';
+import { printable, printableJson } from '../terminal/width.ts';
 import {
   addBackupOptions,
   type BackupFlags,
@@ -69,6 +69,7 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     .option('--volume <NAME>', 'only this one')
     .action(async (url: string | undefined, flags: VerifyFlags) => {
       if (flags.volume !== undefined) checkVolume(flags.volume);
+      context.finishWithoutReader();
       const trials = await (url === undefined
         ? trialsInCluster(flags, context)
         : trialsHere(url, flags, context));
@@ -106,14 +107,16 @@ export async function firstBackupText(target: Target, { errorStyle }: CliContext
 /** Each volume's holder notes the outcome, and mends what it finds. */
 async function trialsInCluster(flags: VerifyFlags, context: CliContext): Promise<readonly Trial[]> {
   const client = clientOf(flags, context);
-  const { volumes } = await client.status();
+  const statuses = new Map((await client.status()).volumes.map((status) => [status.name, status]));
+  // The status leaves out closed volumes when the compute node cannot list them.
+  const volumes = await new AdminClient(targetOf(flags, context)).volumes();
   return volumes
-    .filter(({ name, state }) => state !== 'excluded' && name === (flags.volume ?? name))
-    .map(({ name, backup }) => ({
+    .filter(({ name }) => statuses.get(name)?.state !== 'excluded' && name === (flags.volume ?? name))
+    .map(({ name }) => ({
       name,
       run: () =>
         withProgress(context, name, (onProgress) => {
-          onProgress({ phase: 'checking', done: 0, total: backup?.sizeBytes ?? 0 });
+          onProgress({ phase: 'checking', done: 0, total: statuses.get(name)?.backup?.sizeBytes ?? 0 });
           return client.verify(name);
         }),
     }));
@@ -142,5 +145,5 @@ function clientOf(flags: BackupFlags, context: CliContext): BackupClient {
 }
 
 function json(value: object): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
+  return `${printableJson(value, 2)}\n`;
 }

@@ -3,9 +3,12 @@ import { spawn } from 'node:child_process';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../client/admin.ts';
+import { refusalFromHttp } from '../client/hrana-socket.ts';
 import { DEFAULT_VOLUME, type Target } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+
+const NOT_FOUND = 404;
 
 interface ConsoleFlags extends TargetFlags {
   readonly open?: boolean;
@@ -21,7 +24,8 @@ export function addConsoleCommand(program: Command, context: CliContext): void {
     .option('--no-open', 'only say its address')
     .action(async (url: string | undefined, flags: ConsoleFlags) => {
       const target = targetOf(flags, context, url);
-      const { ok } = await new AdminClient(target).answers('/-/');
+      const { ok, status, body } = await new AdminClient(target).answers('/-/');
+      if (!ok && status !== NOT_FOUND) throw refusalFromHttp(status, body, target.httpOrigin);
       if (!ok) {
         throw new TidemarkError('UNSUPPORTED', `the compute node at ${target.httpOrigin} has no console`, {
           nextStep: 'Start one of this release, or build it with `npm ci && npm run build`.',

@@ -1,5 +1,5 @@
 /** `tidemark diff`: what two moments differ in, as text, JSON, or a changeset for SQLite. */
-import { writeFile } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
@@ -8,7 +8,9 @@ import { checkVolume } from '../client/target.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { DiffText } from '../reports/differences-report.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printable, printableJson } from '../terminal/width.ts';
 
 interface DiffFlags extends TargetFlags {
   readonly table?: string;
@@ -47,7 +49,7 @@ async function show(
   const write = paced(context.stdout);
   const text = new DiffText(context.style);
   for await (const event of client.diff(compared)) {
-    if (isJson) await write(`${JSON.stringify(event)}\n`);
+    if (isJson) await write(`${printableJson(event)}\n`);
     else await write(event.kind === 'end' ? text.end() : text.linesOf(event));
   }
 }
@@ -60,25 +62,20 @@ async function save(
   context: CliContext,
 ): Promise<void> {
   const { bytes, rows, leftOut, schemaChanges } = await client.changeset(compared);
-  try {
-    await writeFile(file, bytes, { flag: force === true ? 'w' : 'wx' });
-  } catch (cause) {
-    const exists = (cause as NodeJS.ErrnoException).code === 'EEXIST';
-    throw new TidemarkError(
-      'IO_ERROR',
-      exists ? `${file} exists` : `cannot write ${file}: ${(cause as Error).message}`,
-      {
-        cause,
-        nextStep: exists ? 'Name another file, or add --force.' : 'Name a place that may be written to.',
-      },
-    );
-  }
+  if (force !== true && existsSync(file))
+    throw new TidemarkError('IO_ERROR', `${file} exists`, { nextStep: 'Name another file, or add --force.' });
+  await writeWhole(file, (handle) => handle.writeFile(bytes)).catch((cause: Error) => {
+    throw new TidemarkError('IO_ERROR', `cannot write ${file}: ${cause.message}`, {
+      cause,
+      nextStep: 'Name a place that may be written to.',
+    });
+  });
   if (json === true) {
     const summary = { ...compared, file, bytes: bytes.length, rows, leftOut, schemaChanges };
-    context.stdout.write(`${JSON.stringify(summary)}\n`);
+    context.stdout.write(`${printableJson(summary)}\n`);
     return;
   }
-  context.stdout.write(`${rows} changed rows into ${file} (${formatBytes(bytes.length)})\n`);
+  context.stdout.write(`${rows} changed rows into ${printable(file)} (${formatBytes(bytes.length)})\n`);
   if (leftOut > 0) context.stdout.write(`${leftOut} rows left out: no changeset can tell them apart\n`);
   if (schemaChanges > 0)
     context.stdout.write(`${schemaChanges} changes of the schema are not in it: see tidemark diff\n`);

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printable } from '../terminal/width.ts';
 
 const DEFAULT_VOLUME = 'main';
 
@@ -27,7 +28,7 @@ export function addFailoverCommand(program: Command, context: CliContext): void 
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(moved)}\n`
-          : `${moved.name} is at compute node ${moved.to} now (${moved.url}).\n`,
+          : printable(`${moved.name} is at compute node ${moved.to} now (${moved.url}).\n`),
       );
     });
 }

@@ -8,6 +8,7 @@ import { checkVolume } from '../client/target.ts';
 import { insightsText } from '../reports/insights-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableJson } from '../terminal/width.ts';
 
 interface InsightsFlags extends TargetFlags {
   readonly last: string;
@@ -36,7 +37,7 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
       const client = new AdminClient(targetOf(flags, context));
       const report = (await client.json('GET', `/-/insights?${query}`)) as InsightsReport;
       context.stdout.write(
-        flags.json === true ? `${JSON.stringify(report)}\n` : insightsText(report, limit, context.style),
+        flags.json === true ? `${printableJson(report)}\n` : insightsText(report, limit, context.style),
       );
     });
 }

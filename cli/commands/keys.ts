@@ -1,11 +1,14 @@
 /** `tidemark keys`: master keys of encryption at rest, in a file of theirs. */
-import { readFile, rename, stat, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { type MasterKeys, newKeyText, parseMasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { AdminClient, type NodeReport } from '../client/admin.ts';
+import { AdminClient, type ClusterReport, type NodeReport } from '../client/admin.ts';
 import { BackupClient } from '../client/backups.ts';
 import type { CliContext } from '../terminal/context.ts';
+import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 /** For its owner alone. */
@@ -47,7 +50,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     .action(async (file: string) => {
       const { text } = await readKeys(file);
       const fresh = `${newKeyText()}\n`;
-      await replace(file, `${fresh}${text}`);
+      await replace(file, text, `${fresh}${text}`);
       const { id } = parseMasterKeys(fresh, file).newest;
       say(
         `Master key ${id} is the newest in ${file}; those before it are still there.\n` +
@@ -66,23 +69,40 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     const { keys: known, text } = await readKeys(file);
     const { id } = known.newest;
     const admin = new AdminClient(targetOf(flags, context));
-    const { nodes, backup } = await admin.status();
+    const report = await admin.status();
+    const { nodes, backup } = report;
+    refuseUnlessAllAnswer(nodes);
+    refuseUnrelatedCluster(report, known, file);
     refuseWhileNeeded(nodes, id);
     if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
-    await replace(file, `${lineOfNewest(text)}\n`);
+    await replace(file, text, `${lineOfNewest(text)}\n`);
     say(
-      `${file} has master key ${id} alone.\nCopies of disks or of a backup that were taken before it came still need an old one.\n`,
+      `${file} has master key ${id} alone.\n` +
+        'Copies of disks or of a backup from before the rotation, and backups that this cluster does not write to, still need an old key.\n',
     );
   });
 }
 
-function refuseWhileNeeded(nodes: readonly NodeReport[], newest: string): void {
+function refuseUnlessAllAnswer(nodes: readonly NodeReport[]): void {
   const unheard = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
   if (unheard.length > 0) {
     throw new TidemarkError('UNAVAILABLE', `which master key ${unheard.join(', ')} needs is not known`, {
       nextStep: 'Start these storage nodes, or remove them from the cluster, and try again.',
     });
   }
+}
+
+/** A cluster that uses none of the keys says nothing about which of them are still needed. */
+function refuseUnrelatedCluster({ url, nodes, backup }: ClusterReport, keys: MasterKeys, file: string): void {
+  const used = [...nodes.map(({ status }) => status?.masterKey), backup?.masterKey];
+  if (keys.ids.some((id) => used.includes(id))) return;
+  throw new TidemarkError('WRONG_CLUSTER', `the cluster at ${url} uses no master key of ${file}`, {
+    nextStep:
+      'No key was removed. Start the cluster that is encrypted with this file, and name it with --url.',
+  });
+}
+
+function refuseWhileNeeded(nodes: readonly NodeReport[], newest: string): void {
   const behind = nodes.filter(({ status }) => ![newest, '', undefined].includes(status?.masterKey));
   if (behind.length === 0) return;
   throw new TidemarkError(
@@ -113,9 +133,12 @@ function lineOfNewest(text: string): string {
 
 async function writeNew(file: string, text: string): Promise<void> {
   try {
-    await writeFile(file, text, { flag: 'wx', mode: KEY_MODE });
+    await makeDirectory(dirname(file));
+    await writeFile(file, text, { flag: 'wx', mode: KEY_MODE, flush: true });
+    await sync(dirname(file));
   } catch (cause) {
-    const isThere = (cause as NodeJS.ErrnoException).code === 'EEXIST';
+    const { code, syscall } = cause as NodeJS.ErrnoException;
+    const isThere = code === 'EEXIST' && syscall === 'open';
     throw new TidemarkError(
       'IO_ERROR',
       isThere ? `${file} is there already` : `${file} cannot be written: ${(cause as Error).message}`,
@@ -127,10 +150,14 @@ async function writeNew(file: string, text: string): Promise<void> {
   }
 }
 
-/** At every moment whole: nodes may be reading it. */
-async function replace(file: string, text: string): Promise<void> {
-  const { mode } = await stat(file);
-  const fresh = `${file}.new`;
-  await writeFile(fresh, text, { mode: mode & 0o777, flush: true });
-  await rename(fresh, file);
+/** Atomic and durable: nodes may be reading the file, and wrap their data keys with what they find. */
+function replace(file: string, before: string, text: string): Promise<void> {
+  return writeWhole(file, async (handle) => {
+    await handle.writeFile(text);
+    // A key that was added in the meantime may be in use already.
+    if ((await readKeys(file)).text === before) return;
+    throw new TidemarkError('IN_USE', `${file} was changed while this command ran`, {
+      nextStep: 'The command left the file as it is. Run it again.',
+    });
+  });
 }

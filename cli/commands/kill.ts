@@ -4,6 +4,7 @@ import { AdminClient } from '../client/admin.ts';
 import { killedText } from '../reports/statements-report.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableJson } from '../terminal/width.ts';
 
 export function addKillCommand(program: Command, context: CliContext): void {
   addTargetOptions(
@@ -15,6 +16,6 @@ export function addKillCommand(program: Command, context: CliContext): void {
     .option('--json', 'as JSON')
     .action(async (id: string, flags: TargetFlags & { readonly json?: boolean }) => {
       const killed = await new AdminClient(targetOf(flags, context)).killStatement(id);
-      context.stdout.write(flags.json === true ? `${JSON.stringify(killed)}\n` : killedText(killed));
+      context.stdout.write(flags.json === true ? `${printableJson(killed)}\n` : killedText(killed));
     });
 }

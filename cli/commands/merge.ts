@@ -11,6 +11,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { mergeText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableJson } from '../terminal/width.ts';
 
 interface MergeFlags extends TargetFlags {
   readonly base?: string;
@@ -48,7 +49,7 @@ export function addMergeCommand(program: Command, context: CliContext): void {
       });
       context.stdout.write(
         flags.json === true
-          ? `${JSON.stringify(merged)}\n`
+          ? `${printableJson(merged)}\n`
           : mergeText(merged, from, into, isDryRun, context.style),
       );
       if (merged.unsettled > 0) context.setExitCode(EXIT_FAILURE);

@@ -10,6 +10,7 @@ import { tableText } from '../reports/status-report.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableFields } from '../terminal/width.ts';
 
 interface NodeFlags extends TargetFlags {
   readonly json?: boolean;
@@ -29,7 +30,9 @@ export function addNodeCommand(program: Command, context: CliContext): void {
   sub('list', 'List the storage nodes.').action(async (flags: NodeFlags) => {
     const nodes = await new AdminClient(targetOf(flags, context)).nodes();
     context.stdout.write(
-      flags.json === true ? `${JSON.stringify({ nodes }, null, 2)}\n` : nodesText(nodes, context.style),
+      flags.json === true
+        ? `${JSON.stringify({ nodes }, null, 2)}\n`
+        : nodesText(printableFields(nodes), context.style),
     );
   });
 
@@ -69,6 +72,7 @@ async function changeNode(
   flags: NodeFlags,
   context: CliContext,
 ): Promise<void> {
+  context.finishWithoutReader();
   const isJson = flags.json === true;
   let shown = '';
   const onProgress = (progress: OperationProgress): void => {
@@ -81,7 +85,7 @@ async function changeNode(
     shown = text;
   };
   const end = await new AdminClient(targetOf(flags, context)).changeNode(nodeId, how, body, onProgress);
-  context.stdout.write(isJson ? `${JSON.stringify(end)}\n` : endText(end));
+  context.stdout.write(isJson ? `${JSON.stringify(end)}\n` : endText(printableFields(end)));
 }
 
 function progressText(nodeId: string, progress: OperationProgress): string {

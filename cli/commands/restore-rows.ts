@@ -7,6 +7,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { restoreText } from '../reports/differences-report.ts';
 import { EXIT_FAILURE } from '../terminal/exit.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableJson } from '../terminal/width.ts';
 
 interface RestoreFlags extends TargetFlags {
   readonly overwrite?: boolean;
@@ -36,9 +37,7 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
         dryRun: isDryRun,
       });
       context.stdout.write(
-        flags.json === true
-          ? `${JSON.stringify(restored)}\n`
-          : restoreText(restored, isDryRun, context.style),
+        flags.json === true ? `${printableJson(restored)}\n` : restoreText(restored, isDryRun, context.style),
       );
       if (restored.different > restored.overwritten) context.setExitCode(EXIT_FAILURE);
     });

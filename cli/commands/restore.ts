@@ -20,7 +20,7 @@ import { BackupClient } from '../client/backups.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { formatDuration } from '../terminal/progress.ts';
-import { printable } from '../terminal/width.ts';
+import { printable, printableJson } from '../terminal/width.ts';
 import {
   addBackupOptions,
   type BackupFlags,
@@ -81,12 +81,12 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
       if (flags.json === true) {
         const from = { name: wish.name, id, ...state };
         context.stdout.write(
-          `${JSON.stringify({ volume, file, from, bytes: sizeBytes, notes, elapsedMs })}\n`,
+          `${printableJson({ volume, file, from, bytes: sizeBytes, notes, elapsedMs })}\n`,
         );
         return;
       }
       context.stdout.write(
-        `Restored ${wish.name} at ${stateText(state)} into ${file ?? `volume ${volume}`}: ` +
+        `Restored ${wish.name} at ${stateText(state)} into ${printable(file ?? `volume ${volume}`)}: ` +
           `${formatBytes(sizeBytes)} in ${formatDuration(elapsedMs)}\n`,
       );
       for (const note of notes) context.stderr.write(`Note: ${printable(note)}\n`);

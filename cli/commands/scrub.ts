@@ -12,6 +12,7 @@ import { tableText } from '../reports/status-report.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableFields } from '../terminal/width.ts';
 
 interface ScrubFlags extends TargetFlags {
   readonly json?: boolean;
@@ -29,6 +30,7 @@ export function addScrubCommand(program: Command, context: CliContext): void {
     .option('--json', 'as JSON, one object per line')
     .action(async (volume: string | undefined, flags: ScrubFlags) => {
       if (volume !== undefined) checkVolume(volume);
+      context.finishWithoutReader();
       const isJson = flags.json === true;
       let shown = '';
       const onProgress = (progress: ScrubProgress): void => {
@@ -45,7 +47,9 @@ export function addScrubCommand(program: Command, context: CliContext): void {
         ...(flags.node === undefined ? {} : { node: flags.node }),
       };
       const end = await new AdminClient(targetOf(flags, context)).scrub(wishes, onProgress);
-      context.stdout.write(isJson ? `${JSON.stringify(end)}\n` : endText(end.nodes, context.style));
+      context.stdout.write(
+        isJson ? `${JSON.stringify(end)}\n` : endText(printableFields(end.nodes), context.style),
+      );
       if (!end.nodes.every(isWhole)) context.setExitCode(EXIT_FAILURE);
     });
 }

@@ -18,6 +18,10 @@ interface SqlFlags extends TargetFlags, ShellFlags {
   readonly execute: readonly string[];
 }
 
+/** Words of scripts that change something. It may match a script that does not, such as in a string. */
+const MAY_WRITE =
+  /\b(?:insert|update|delete|replace\s+into|create|drop|alter|backtrack|vacuum|analyze|reindex)\b|^\s*\.(?:im|r|dump.*>)/im;
+
 export function addSqlCommand(program: Command, context: CliContext): void {
   const command = program
     .command('sql')
@@ -60,14 +64,26 @@ export async function runShellScript(
     // It may wait for more of its script.
     context.stdin.destroy();
   };
+  let mayWrite = false;
+  const look = (text: string): void => {
+    mayWrite ||= MAY_WRITE.test(text);
+    if (mayWrite) context.finishWithoutReader();
+  };
+  if (Array.isArray(script)) script.forEach(look);
+  async function* watched(): AsyncGenerator<string> {
+    for await (const text of script) {
+      look(text);
+      yield text;
+    }
+  }
   process.on('SIGINT', onInterrupt);
   void stopped?.then(() => {
     if (!isInterrupted) onInterrupt();
   });
   try {
-    await shell.runScript(script, name);
+    const isComplete = await shell.runScript(watched(), name);
+    if (isComplete && mayWrite && !shell.isQuitting && !shell.client.isAutocommit) throw leftOpen();
   } catch (error) {
-    // What the script comes from could not be read on.
     await shell.failWith(error, null);
   } finally {
     process.removeListener('SIGINT', onInterrupt);
@@ -75,6 +91,13 @@ export async function runShellScript(
   }
   if (isInterrupted) context.setExitCode(EXIT_INTERRUPTED);
   else if (shell.hasFailed) context.setExitCode(EXIT_FAILURE);
+}
+
+/** A script that was cut short, such as half a dump, must not look as if it had been loaded. */
+function leftOpen(): TidemarkError {
+  return new TidemarkError('BAD_REQUEST', 'the script ended inside a transaction, which is rolled back', {
+    nextStep: 'Check that the script is complete, and end the transaction with COMMIT or ROLLBACK.',
+  });
 }
 
 /** Resolves when the person left. `stopped`: leaves by itself. */
@@ -131,6 +154,7 @@ async function openShell(
     style: context.style,
     errorStyle: context.errorStyle,
     isInteractive,
+    isTerminal: context.stdout.isTTY === true,
     settings,
     progress: context.stderr.isTTY === true ? context.stderr : null,
   });

@@ -1,11 +1,13 @@
 /** `tidemark status`: the cluster as a compute node sees it. */
 import type { Command } from 'commander';
-import { AdminClient } from '../client/admin.ts';
+import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
+import { AdminClient, type ClusterReport } from '../client/admin.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupStatusText } from '../reports/backup-report.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableJson } from '../terminal/width.ts';
 
 export function addStatusCommand(program: Command, context: CliContext): void {
   addTargetOptions(
@@ -13,16 +15,38 @@ export function addStatusCommand(program: Command, context: CliContext): void {
       .command('status')
       .description('Show nodes, zones, volumes, LSNs, epochs, lag, sizes, running statements.'),
   )
-    .argument('[URL]', 'compute node')
+    .argument('[VOLUME|URL]', 'show only this volume; or, if no volume has that name, a compute node')
     .option('--json', 'as JSON')
-    .action(async (url: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
-      const report = await new AdminClient(targetOf(flags, context, url)).status();
+    .action(async (place: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
+      const report = await reportOf(place, flags, context);
       const { style } = context;
       const backup = report.backup == null ? '' : `\n${backupStatusText(report.backup, style)}`;
       const text =
         flags.json === true
-          ? `${JSON.stringify(report, null, 2)}\n`
+          ? `${printableJson(report, 2)}\n`
           : renderStatus(report, style) + backup + statementsText(report.statements ?? [], style);
       await paced(context.stdout)(text);
     });
+}
+
+async function reportOf(
+  place: string | undefined,
+  flags: TargetFlags,
+  context: CliContext,
+): Promise<ClusterReport> {
+  const statusAt = async (url?: string): Promise<ClusterReport> =>
+    new AdminClient(targetOf(flags, context, url)).status();
+  if (place === undefined || place === 'localhost' || !VOLUME_NAME_PATTERN.test(place))
+    return statusAt(place);
+  // Without a cluster at the default address, the name can only be a host.
+  const report = await statusAt().catch(() => null);
+  if (report === null || !report.volumes.some(({ name }) => name === place)) return statusAt(place);
+  const { volumes, backup, statements = [] } = report;
+  return {
+    ...report,
+    volumes: volumes.filter(({ name }) => name === place),
+    backup:
+      backup == null ? null : { ...backup, volumes: backup.volumes.filter(({ name }) => name === place) },
+    statements: statements.filter(({ volume }) => volume.replace(/[~@].*$/s, '') === place),
+  };
 }

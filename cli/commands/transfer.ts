@@ -1,7 +1,8 @@
 /** `tidemark import` and `tidemark export`: whole SQLite database files into and out of volumes. */
-import { open, rename, rm, stat } from 'node:fs/promises';
-import { basename, dirname, join, resolve } from 'node:path';
+import { type FileHandle, stat } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
+import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
 import { AdminClient } from '../client/admin.ts';
@@ -10,7 +11,8 @@ import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatDuration, ProgressBar } from '../terminal/progress.ts';
-import { printable } from '../terminal/width.ts';
+import { printable, printableJson } from '../terminal/width.ts';
+import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
 interface TransferFlags extends TargetFlags {
@@ -49,7 +51,7 @@ export function addImportCommand(program: Command, context: CliContext): void {
         const elapsedMs = performance.now() - startedMs;
         context.stdout.write(
           flags.json === true
-            ? `${JSON.stringify({ volume, file, bytes: sizeBytes, ...outcome, elapsedMs: Math.round(elapsedMs) })}\n`
+            ? `${printableJson({ volume, file, bytes: sizeBytes, ...outcome, elapsedMs: Math.round(elapsedMs) })}\n`
             : `${formatBytes(sizeBytes)} into volume ${volume} in ${formatDuration(elapsedMs)} ` +
                 `(${outcome.pages} pages, LSN ${outcome.lsn})\n`,
         );
@@ -80,15 +82,15 @@ export function addExportCommand(program: Command, context: CliContext): void {
       const bar = new ProgressBar(context.stderr, `Exporting ${volume}`, 'bytes');
       let bytes = 0;
       try {
-        bytes = await writeWhole(path, body, sizeBytes, (done) => bar.update(done, sizeBytes));
+        bytes = await saveDatabase(path, body, sizeBytes, (done) => bar.update(done, sizeBytes));
       } finally {
         bar.clear();
       }
       const elapsedMs = performance.now() - startedMs;
       context.stdout.write(
         flags.json === true
-          ? `${JSON.stringify({ volume, file, bytes, lsn, elapsedMs: Math.round(elapsedMs) })}\n`
-          : `${formatBytes(bytes)} into ${file} in ${formatDuration(elapsedMs)}${lsn === null ? '' : ` (LSN ${lsn})`}\n`,
+          ? `${printableJson({ volume, file, bytes, lsn, elapsedMs: Math.round(elapsedMs) })}\n`
+          : `${formatBytes(bytes)} into ${printable(file)} in ${formatDuration(elapsedMs)}${lsn === null ? '' : ` (LSN ${lsn})`}\n`,
       );
     });
 }
@@ -105,36 +107,27 @@ export async function refuseExisting(path: string): Promise<void> {
   }
 }
 
-/** Under another name until it is complete and on disk. */
-async function writeWhole(
+async function saveDatabase(
   path: string,
   body: AsyncIterable<Buffer>,
   sizeBytes: number | null,
   onProgress: (doneBytes: number) => void,
 ): Promise<number> {
-  const partial = join(dirname(path), `.${basename(path)}.${process.pid}.partial`);
-  try {
-    const handle = await open(partial, 'wx');
+  const fill = async (file: FileHandle): Promise<number> => {
     let bytes = 0;
-    try {
-      for await (const chunk of body) {
-        await handle.writeFile(chunk);
-        bytes += chunk.length;
-        onProgress(bytes);
-      }
-      if (sizeBytes !== null && bytes !== sizeBytes) {
-        throw new TidemarkError('UNAVAILABLE', `the export ended after ${bytes} of ${sizeBytes} bytes`, {
-          nextStep: 'Run it again; nothing was left behind.',
-        });
-      }
-      await handle.sync();
-    } finally {
-      await handle.close();
+    for await (const chunk of body) {
+      await file.writeFile(chunk);
+      bytes += chunk.length;
+      onProgress(bytes);
     }
-    await rename(partial, path);
-    return bytes;
+    if (sizeBytes === null || bytes === sizeBytes) return bytes;
+    throw new TidemarkError('UNAVAILABLE', `the export ended after ${bytes} of ${sizeBytes} bytes`, {
+      nextStep: 'Run it again; nothing was left behind.',
+    });
+  };
+  try {
+    return await writeWhole(path, fill, installDatabaseFile);
   } catch (cause) {
-    await rm(partial, { force: true });
     if (cause instanceof TidemarkError) throw cause;
     throw new TidemarkError(
       'IO_ERROR',

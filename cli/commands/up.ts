@@ -1,5 +1,5 @@
 /** `tidemark up`: a whole cluster on this machine, in the foreground, with or without a shell in front. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
@@ -9,18 +9,21 @@ import type { CliContext } from '../terminal/context.ts';
 import { EXIT_INTERRUPTED, EXIT_OK, errorBody } from '../terminal/exit.ts';
 import { LocalCluster, type LocalClusterEvent } from '../../client/local-cluster/cluster.ts';
 import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../client/local-cluster/layout.ts';
-import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
+import { type EncryptionSettings, keySourceIn } from '../../src/adapters/encryption/key-source.ts';
 import { ENCRYPTION_SETTINGS, encryptionVariables } from '../process/encryption-settings.ts';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../process/auth-settings.ts';
 import { BACKUP_SETTINGS } from '../process/backup-settings.ts';
 import { addSharedFlags, resolveSharedSettings, wholeNumber } from '../process/settings.ts';
 import { ClusterNotices } from '../reports/cluster-notices.ts';
+import { unusedKeyWarning } from '../reports/encryption-report.ts';
+import { KEY_FILES } from '../../storage-node/adapters/directory-keys.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import { addShellOptions, type ShellFlags } from './shell-options.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { pinnedAgent } from '../../src/adapters/tls/agents.ts';
 import { plainWarning } from '../../src/adapters/tls/options.ts';
 import { HTTPS_SETTINGS, openTls, TLS_SETTINGS, tlsVariables } from '../process/tls-settings.ts';
+import { printable } from '../terminal/width.ts';
 
 const DEFAULT_DATA = './tidemark-data';
 const DEFAULT_PORT = 8080;
@@ -150,6 +153,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       stop.requested.then(() => null),
     ]);
     if (started === null) return;
+    if (keySourceIn({ ...context.env, ...encryptionVariables(flags) }) !== null)
+      reporter.warnUnlessEncrypted();
     reporter.ready(
       started.urls,
       flags.sql === true,
@@ -231,6 +236,7 @@ class Reporter {
   private hasLine = false;
   private isStopping = false;
   private directory = '';
+  private nodeIds: readonly string[] = [];
   private readonly notices = new ClusterNotices();
   private toldReadingMs = performance.now();
 
@@ -246,6 +252,7 @@ class Reporter {
       case 'prepared': {
         const { directory, nodes, isNew, movedNodes } = event.layout;
         this.directory = directory;
+        this.nodeIds = nodes.map(({ nodeId }) => nodeId);
         this.say(
           `${isNew ? 'New cluster' : 'Cluster'} in ${directory}: ${nodes.length} storage nodes in 3 zones`,
         );
@@ -275,7 +282,7 @@ class Reporter {
         return;
       case 'restart-failed': {
         const { code, message } = errorBody(event.error);
-        this.say(red(`${event.name} does not start: ${message} (${code})`));
+        this.say(red(`${event.name} does not start: ${printable(message)} (${code})`));
         this.say(`trying again in ${formatDuration(event.restartInMs)}`);
         return;
       }
@@ -283,6 +290,16 @@ class Reporter {
         this.say(green(`${event.name} is back`));
         return;
     }
+  }
+
+  /** Looks at the directories, because the compute node may require a token that this command does not have. */
+  warnUnlessEncrypted(): void {
+    const folder = join(this.directory, 'nodes');
+    const plain = this.nodeIds.filter((id) => !KEY_FILES.some((name) => existsSync(join(folder, id, name))));
+    const warning = unusedKeyWarning(plain, folder);
+    if (warning === null) return;
+    this.clearLine();
+    this.context.stderr.write(`${this.context.errorStyle.yellow(warning)}\n`);
   }
 
   /** `ca`: the file that clients must trust. */

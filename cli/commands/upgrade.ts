@@ -8,6 +8,7 @@ import { AdminClient } from '../client/admin.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
+import { printableFields } from '../terminal/width.ts';
 
 interface UpgradeFlags extends TargetFlags {
   readonly yes?: boolean;
@@ -33,7 +34,9 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
         return;
       }
       const after = before.level === before.highest ? before : await client.raiseLevel();
-      context.stdout.write(flags.json === true ? `${JSON.stringify(after)}\n` : endText(before, after));
+      context.stdout.write(
+        flags.json === true ? `${JSON.stringify(after)}\n` : endText(before, printableFields(after)),
+      );
     });
 }
 

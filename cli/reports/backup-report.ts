@@ -23,7 +23,7 @@ export function backupStatusText({ url, keepMs, masterKey, volumes }: BackupStat
   const errors = volumes.flatMap(({ error }) =>
     error === null
       ? []
-      : `  ${style.red(printable(error.message))}\n${error.nextStep ? `  ${error.nextStep}\n` : ''}`,
+      : `  ${style.red(printable(error.message))}\n${error.nextStep ? `  ${printable(error.nextStep)}\n` : ''}`,
   );
   const isWaiting = volumes.some(({ state }) => state === 'waiting');
   return [
@@ -44,7 +44,7 @@ export function backupListText(backups: readonly BackupSummary[], style: Style):
     backup.id,
     ...cells(backup, style),
     backup.droppedAtMicros === null ? '' : second(backup.droppedAtMicros),
-    backup.snapshots.join(' '),
+    printable(backup.snapshots.join(' ')),
   ]);
   const table = tableText(['volume', 'id', ...COLUMNS, 'dropped', 'snapshots'], rows, new Set([4]), style);
   return table + backups.flatMap((backup) => troubles(backup, style)).join('');

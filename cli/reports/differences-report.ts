@@ -2,7 +2,7 @@
 import type { ToldConflict, ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
 import type { ToldDiffEvent, ToldNumber, ToldRow, ToldValue } from '../../compute-node/volumes/diff/told.ts';
 import type { Style } from '../terminal/style.ts';
-import { printable } from '../terminal/width.ts';
+import { printableLine } from '../terminal/width.ts';
 
 const MAX_VALUE_CHARS = 60;
 const MAX_KEYS_SHOWN = 20;
@@ -33,7 +33,7 @@ export class DiffText {
     switch (event.kind) {
       case 'schema': {
         this.#schemaChanges += 1;
-        const what = `${event.type} ${printable(event.name)}`;
+        const what = `${event.type} ${printableLine(event.name)}`;
         if (event.change === 'created') return green(`+ ${what}  ${oneLine(event.sql)}\n`);
         if (event.change === 'dropped') return red(`- ${what}  ${oneLine(event.sql)}\n`);
         return `${yellow(`~ ${what}`)}\n    ${red(oneLine(event.before ?? ''))}\n    ${green(oneLine(event.sql))}\n`;
@@ -43,9 +43,9 @@ export class DiffText {
         return yellow(`~ ${numberText(event)}\n`);
       case 'table':
         this.#tables += 1;
-        this.#columns = event.columns.map(printable);
-        this.#keyColumns = event.keyColumns.map(printable);
-        return `${bold(printable(event.table))} ${dim(`(${this.#keyColumns.join(', ') || 'rowid'})`)}\n`;
+        this.#columns = event.columns.map(printableLine);
+        this.#keyColumns = event.keyColumns.map(printableLine);
+        return `${bold(printableLine(event.table))} ${dim(`(${this.#keyColumns.join(', ') || 'rowid'})`)}\n`;
       case 'insert':
         this.#counts.insert += 1;
         return green(`  + ${this.#row(event.key, event.after)}\n`);
@@ -87,7 +87,7 @@ export class DiffText {
 }
 
 function numberText({ name, table, before, after }: ToldNumber): string {
-  const what = table === null ? name : `highest key given out in ${table}`;
+  const what = table === null ? name : `highest key given out in ${printableLine(table)}`;
   return `${what} ${before === null ? 'none' : valueText(before)} → ${after === null ? 'none' : valueText(after)}`;
 }
 
@@ -101,15 +101,17 @@ export function mergeText(
   const { bold, dim } = style;
   const tables = merge.tables.map(
     ({ table, inserts, updates, deletes }) =>
-      `  ${bold(printable(table))}  ${inserts} inserted, ${updates} changed, ${deletes} deleted\n`,
+      `  ${bold(printableLine(table))}  ${inserts} inserted, ${updates} changed, ${deletes} deleted\n`,
   );
-  const schema = merge.schema.map(({ kind, type, name }) => `  ${type} ${bold(printable(name))}  ${kind}\n`);
+  const schema = merge.schema.map(
+    ({ kind, type, name }) => `  ${type} ${bold(printableLine(name))}  ${kind}\n`,
+  );
   const conflicts = merge.conflicts.map((conflict) => conflictText(conflict, merge, style));
   const more = merge.conflictCount - merge.conflicts.length;
   if (more > 0) conflicts.push(`  … and ${more} more\n`);
   const since = dim(`since LSN ${merge.base.lsn} of ${merge.base.volume}`);
   return [
-    `Changes in ${from} ${since}:\n`,
+    `Changes in ${printableLine(from)} ${since}:\n`,
     ...schema,
     ...(tables.length + schema.length + merge.numbers.length === 0 ? ['  none\n'] : tables),
   ]
@@ -133,8 +135,8 @@ function outcomeText(merge: ToldMerge, into: string, isDryRun: boolean, { green,
 
 function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, dim }: Style): string {
   if (conflict.parent !== undefined) {
-    const row = `${conflict.table} rowid ${valueText(conflict.key[0] ?? null)}`;
-    return `  ${yellow(row)}  refers to a row of ${conflict.parent} that is not there\n`;
+    const row = `${printableLine(conflict.table ?? '')} rowid ${valueText(conflict.key[0] ?? null)}`;
+    return `  ${yellow(row)}  refers to a row of ${printableLine(conflict.parent)} that is not there\n`;
   }
   if (conflict.table === null) return `  ${yellow('references would be left without their row')}\n`;
   const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
@@ -146,7 +148,7 @@ function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, d
     if (conflict.ours === null || conflict.theirs === null) return [];
     return JSON.stringify(ours) === JSON.stringify(theirs)
       ? []
-      : [`${name} ${valueText(ours)} there, ${valueText(theirs)} merged`];
+      : [`${printableLine(name)} ${valueText(ours)} there, ${valueText(theirs)} merged`];
   });
   const settled = policy === 'abort' || conflict.kind === 'constraint' ? '' : dim(`  (${policy})`);
   const detail =
@@ -155,11 +157,12 @@ function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, d
         ? ', deleted by the merge'
         : ''
       : `: ${differing.join('; ')}`;
-  return `  ${yellow(printable(`${conflict.table} ${key.join(', ')}`))}  ${kind}${detail}${settled}\n`;
+  return `  ${yellow(printableLine(`${conflict.table} ${key.join(', ')}`))}  ${kind}${detail}${settled}\n`;
 }
 
 export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, red, dim }: Style): string {
-  const { table, inserted, overwritten, unchanged, different } = restore;
+  const { inserted, overwritten, unchanged, different } = restore;
+  const table = printableLine(restore.table);
   const there =
     unchanged === 0
       ? ''
@@ -171,7 +174,9 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
   const keys = restore.differentKeys
     .slice(0, MAX_KEYS_SHOWN)
     .map((key) =>
-      restore.keyColumns.map((name, index) => `${name} ${valueText(key[index] ?? null)}`).join(', '),
+      restore.keyColumns
+        .map((name, index) => `${printableLine(name)} ${valueText(key[index] ?? null)}`)
+        .join(', '),
     );
   const more = different > keys.length ? dim(`  … and ${different - keys.length} more\n`) : '';
   return (
@@ -193,12 +198,12 @@ export function valueText(value: ToldValue): string {
 }
 
 function cut(text: string): string {
-  const line = printable(text.replaceAll('\n', '\\n'));
+  const line = printableLine(text);
   return line.length <= MAX_VALUE_CHARS ? line : `${line.slice(0, MAX_VALUE_CHARS - 1)}…`;
 }
 
 function oneLine(sql: string): string {
-  return printable(sql.replaceAll(/\s+/g, ' ').trim());
+  return printableLine(sql.replaceAll(/\s+/g, ' ').trim());
 }
 
 function plural(count: number, what: string): string {

@@ -6,11 +6,13 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
-import { displayWidth, padEnd, padStart } from '../terminal/width.ts';
+import { displayWidth, padEnd, padStart, printableFields } from '../terminal/width.ts';
+import { unusedKeyWarning } from './encryption-report.ts';
 
 const MAX_LISTED = 5;
 
-export function renderStatus(report: ClusterReport, style: Style): string {
+export function renderStatus(received: ClusterReport, style: Style): string {
+  const report = printableFields(received);
   const reachable = report.nodes.filter((node) => node.reachable).length;
   const health = reachable === report.nodes.length ? style.green : reachable >= 4 ? style.yellow : style.red;
   const parts = [
@@ -20,7 +22,7 @@ export function renderStatus(report: ClusterReport, style: Style): string {
     '',
     ...computeNodes(report, style),
     style.bold('Storage nodes'),
-    nodeTable(report, style) + shortages(report, style),
+    nodeTable(report, style) + shortages(report, style) + unusedKeys(report, style),
     style.bold('Volumes'),
     report.volumes.length === 0
       ? '  none yet\n'
@@ -128,6 +130,12 @@ function shortages({ nodes }: ClusterReport, style: Style): string {
     ),
   );
   return short.size === 0 ? '' : `  ${style.red(shortageText(short))}\n`;
+}
+
+function unusedKeys({ nodes }: ClusterReport, style: Style): string {
+  const plain = nodes.filter(({ status }) => status?.isKeyUnused === true).map(({ nodeId }) => nodeId);
+  const warning = unusedKeyWarning(plain, null);
+  return warning === null ? '' : `  ${style.yellow(warning)}\n`;
 }
 
 /** When the last full scrub ended. */

@@ -1,6 +1,4 @@
 /** The shell's own commands. Each is a name, what it takes, what it is for, and what it does with a shell. */
-import { createWriteStream } from 'node:fs';
-import { finished } from 'node:stream/promises';
 import { withSemicolon } from '../../compute-node/engine/sql-tokens.ts';
 import { STATEMENT_FORMS } from '../../compute-node/volumes/timelines/sql/statement.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -11,7 +9,7 @@ import { TimelinesClient } from '../client/timelines.ts';
 import { statementsText } from '../reports/statements-report.ts';
 import { renderStatus } from '../reports/status-report.ts';
 import { renderVolumes } from '../reports/timelines-report.ts';
-import { displayWidth, padEnd, printable } from '../terminal/width.ts';
+import { displayWidth, padEnd, printable, printableLine } from '../terminal/width.ts';
 import { encodingNamed } from '../text/encodings.ts';
 import { dump } from './dump.ts';
 import { runImport } from './import-command.ts';
@@ -20,6 +18,7 @@ import { MODES, type Mode, type Write } from './render/renderer.ts';
 import { listTables } from './import/schema.ts';
 import type { Shell } from './shell.ts';
 import { fileOf, parseOptions } from '../text/words.ts';
+import { writeWhole } from '../text/write-file.ts';
 
 export interface DotCommand {
   readonly name: string;
@@ -32,6 +31,8 @@ export interface DotCommand {
   run(shell: Shell, args: readonly string[]): unknown;
 }
 
+/** A dump goes to its file in chunks of this size, not row by row. */
+const DUMP_WRITE_CHARS = 64 * 1024;
 const ON_OFF = ['on', 'off'] as const;
 
 export const DOT_COMMANDS: readonly DotCommand[] = [
@@ -221,22 +222,20 @@ async function runDump(shell: Shell, args: readonly string[]): Promise<void> {
   const at = args.findIndex((word) => word.startsWith('>'));
   const path = at < 0 ? null : args[at]!.slice(1) || (args[at + 1] ?? '');
   const [pattern = null] = at < 0 ? args : args.slice(0, at);
-  if (path === null) return dump(shell.client, shell.options.write, pattern);
+  if (path === null) return dump(shell.client, shell.writeData, pattern);
   if (path === '') throw usage('.dump [TABLE] [> FILE]');
-  const file = createWriteStream(path);
-  // An error is thrown to whoever waits next, not to nobody.
-  const done = finished(file);
-  done.catch(() => undefined);
-  const write: Write = (text) => {
-    if (file.write(text)) return;
-    return Promise.race([new Promise<void>((resolve) => file.once('drain', resolve)), done]);
-  };
-  try {
+  await writeWhole(path, async (file) => {
+    let pending = '';
+    const write: Write = (text) => {
+      pending += text;
+      if (pending.length < DUMP_WRITE_CHARS) return;
+      const chunk = pending;
+      pending = '';
+      return file.writeFile(chunk);
+    };
     await dump(shell.client, write, pattern);
-  } finally {
-    file.end();
-    await done;
-  }
+    await file.writeFile(pending);
+  });
 }
 
 async function runSchema(shell: Shell, args: readonly string[]): Promise<void> {
@@ -272,7 +271,7 @@ function helpText(): string {
 /** Names beside each other, as `ls` does. */
 function inColumns(given: readonly string[], width = 80): string {
   if (given.length === 0) return '';
-  const names = given.map(printable);
+  const names = given.map(printableLine);
   const cell = Math.max(...names.map(displayWidth)) + 2;
   const perLine = Math.max(1, Math.floor(width / cell));
   const height = Math.ceil(names.length / perLine);

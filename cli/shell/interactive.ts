@@ -10,6 +10,7 @@ import type { History } from './history.ts';
 import { loadNames, NO_NAMES, type SchemaNames } from './import/schema.ts';
 import type { Shell } from './shell.ts';
 import { SqlSplitter } from './splitter.ts';
+import { printableLine } from '../terminal/width.ts';
 
 export interface InteractiveOptions {
   readonly shell: Shell;
@@ -147,7 +148,8 @@ class InteractiveSession {
     await this.#refreshNames();
     if (volumePlace(line, this.#earlier) !== null) await this.#refreshVolumes();
     const { candidates, fragment } = complete(line, this.#earlier, this.#names, DOTS);
-    return [[...candidates], fragment];
+    // Readline prints candidates as they are.
+    return [candidates.filter((word) => printableLine(word) === word), fragment];
   }
 
   /** Not within a transaction: asking would fix its read point, and not while a statement runs. */

@@ -59,6 +59,8 @@ export interface ShellOptions {
   readonly errorStyle: Style;
   /** A person sits in front of it: row counts and changes are told. */
   readonly isInteractive: boolean;
+  /** Results go to a terminal, so even the formats that keep every byte escape control characters. */
+  readonly isTerminal?: boolean;
   readonly settings?: Partial<Settings>;
   /** Where progress bars go, null for nowhere. */
   readonly progress: {
@@ -176,6 +178,10 @@ export class Shell {
     return this.#stop.signal;
   }
 
+  /** Writes CSV or a dump: unchanged into a file or a pipe, escaped on a terminal. */
+  readonly writeData: Write = (text) =>
+    this.options.write(this.options.isTerminal === true ? printable(text) : text);
+
   /** What is no result: beside one that a program reads, not among it. */
   async note(text: string): Promise<void> {
     const { write, writeError } = this.options;
@@ -251,7 +257,7 @@ function notTyped(): TidemarkError {
 
 /** `load.sql:12`, or `line 12` of what has no name. */
 function placeText(name: string, line: number): string {
-  return name === '' ? `line ${line}` : `${name}:${line}`;
+  return name === '' ? `line ${line}` : `${printable(name)}:${line}`;
 }
 
 function findCommand(name: string): DotCommand {
@@ -364,14 +370,18 @@ class ResultView {
     switch (event.kind) {
       case 'step-begin':
         if (event.columns.length === 0) return;
-        this.#renderer = createRenderer(settings.mode, options.write, {
-          headers: settings.headers,
-          nullText: settings.nullText,
-          separator: settings.separator,
-          csvSeparator: settings.csvSeparator,
-          style: options.style,
-          showRowCount: options.isInteractive,
-        });
+        this.#renderer = createRenderer(
+          settings.mode,
+          settings.mode === 'csv' ? this.#shell.writeData : options.write,
+          {
+            headers: settings.headers,
+            nullText: settings.nullText,
+            separator: settings.separator,
+            csvSeparator: settings.csvSeparator,
+            style: options.style,
+            showRowCount: options.isInteractive,
+          },
+        );
         return this.#renderer.begin(event.columns);
       case 'rows':
         return this.#renderer?.rows(event.rows);

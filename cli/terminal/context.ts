@@ -19,6 +19,8 @@ export interface CliContext {
   readonly errorStyle: Style;
   /** Sets what the process exits with once all is done. */
   setExitCode(code: number): void;
+  /** From now on the command runs to its end even if its output is no longer read (`| head`). */
+  finishWithoutReader(): void;
 }
 
 /** Writes with the reader's pace. */
@@ -30,10 +32,12 @@ export function paced(stream: NodeJS.WritableStream): (text: string) => void | P
       const done = (): void => {
         stream.removeListener('drain', done);
         stream.removeListener('close', done);
+        stream.removeListener('error', done);
         resolve();
       };
       stream.once('drain', done);
       stream.once('close', done);
+      stream.once('error', done);
     });
   };
 }

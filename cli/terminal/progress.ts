@@ -4,6 +4,7 @@
  */
 
 import { formatBytes } from '../../src/base/format-bytes.ts';
+import { printableLine } from './width.ts';
 
 export interface ProgressTarget {
   readonly isTTY?: boolean;
@@ -25,7 +26,7 @@ export class ProgressBar {
 
   constructor(target: ProgressTarget, label: string, unit: 'bytes' | 'rows') {
     this.#target = target;
-    this.#label = label;
+    this.#label = printableLine(label);
     this.#unit = unit;
   }
 

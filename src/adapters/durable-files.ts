@@ -5,7 +5,7 @@
  * sync that failed is never tried again: Linux takes pages that it could not write for clean, and the next
  * sync succeeds without them.
  */
-import { mkdir, open, rename, truncate } from 'node:fs/promises';
+import { mkdir, open, rename, rm, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
 /** Writes `path` so that at every moment, power cuts included, it holds the old content or the new. */
@@ -17,6 +17,14 @@ export async function replaceFile(path: string, bytes: Uint8Array, temporary = `
   } finally {
     await file.close();
   }
+  await rename(temporary, path);
+  await sync(dirname(path));
+}
+
+/** Moves a complete, synced SQLite database to `path`. */
+export async function installDatabaseFile(temporary: string, path: string): Promise<void> {
+  // SQLite would apply the journals of an older file of that name to this one.
+  for (const end of ['-wal', '-shm', '-journal']) await rm(path + end, { force: true });
   await rename(temporary, path);
   await sync(dirname(path));
 }

@@ -89,4 +89,6 @@ export interface StatusReply {
   readonly disk: DiskSpace | null;
   /** Id of the master key that its data directory needs; empty: it is not encrypted, or does not say. */
   readonly masterKey: string;
+  /** It was given a master key, and its data directory is not encrypted. */
+  readonly isKeyUnused: boolean;
 }

@@ -96,7 +96,7 @@ export interface DriverOptions {
     Gauges,
     'diskBytes' | 'memoryBytes' | 'journalWrites' | 'disk' | 'diskRoom' | 'noteWritten'
   > &
-    Partial<Pick<Gauges, 'masterKey'>>;
+    Partial<Pick<Gauges, 'masterKey' | 'isKeyUnused'>>;
   readonly peer: (nodeId: NodeId) => StorageNodeClient | null;
   /** Where the nodes of the cluster are, as its register says. */
   readonly learnNodes: (nodes: readonly ClusterNode[]) => void;
@@ -320,12 +320,22 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   #withGauges(reply: Extract<NodeReply, { method: 'status' }>): NodeReply {
-    const { diskBytes, memoryBytes, journalWrites, disk, masterKey = '' } = this.#options.gauges;
+    const { diskBytes, memoryBytes, journalWrites, disk } = this.#options.gauges;
+    const { masterKey = '', isKeyUnused = false } = this.#options.gauges;
     const journal = { journalWrites: journalWrites.count, journalWriteMicros: journalWrites.micros };
     const olderProcesses = this.#replies?.olderProcesses ?? [];
     return {
       method: 'status',
-      body: { ...reply.body, diskBytes, memoryBytes, ...journal, olderProcesses, disk, masterKey },
+      body: {
+        ...reply.body,
+        diskBytes,
+        memoryBytes,
+        ...journal,
+        olderProcesses,
+        disk,
+        masterKey,
+        isKeyUnused,
+      },
     };
   }
 

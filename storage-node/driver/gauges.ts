@@ -50,6 +50,7 @@ export interface GaugesOptions {
   readonly timers: Timers;
   /** Of the directory, as StatusReply tells it. */
   readonly masterKey?: () => string;
+  readonly isKeyUnused?: () => boolean;
   /** After the first reading, each that finds too little, and the first that finds enough again. */
   readonly onShortage?: (shortage: DiskSpace | null) => void;
 }
@@ -86,6 +87,10 @@ export class Gauges {
 
   get journalWrites(): JournalWrites {
     return this.#options.journal.writes;
+  }
+
+  get isKeyUnused(): boolean {
+    return this.#options.isKeyUnused?.() ?? false;
   }
 
   get masterKey(): string {

@@ -1,6 +1,6 @@
 /** The modes that scripts read, and `line`: each row is written as it comes. */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
-import { padStart, printable } from '../../terminal/width.ts';
+import { padStart, printable, printableJson } from '../../terminal/width.ts';
 import { base64, cellText, rawText, realText } from '../../client/values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
@@ -95,7 +95,7 @@ export class JsonRenderer extends RowByRow {
   #keys: readonly string[] = [];
 
   override begin(columns: readonly Column[]): void | Promise<void> {
-    this.#keys = distinct(columns.map((column) => column.name)).map((name) => JSON.stringify(name));
+    this.#keys = distinct(columns.map((column) => column.name)).map((name) => printableJson(name));
     return super.begin(columns);
   }
 
@@ -112,7 +112,7 @@ export class JsonRenderer extends RowByRow {
 function jsonValue(value: SqlValue): string {
   if (value === null) return 'null';
   if (typeof value === 'bigint') return value.toString();
-  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value === 'string') return printableJson(value);
   if (value instanceof Uint8Array) return JSON.stringify(base64(value));
   // JSON has no infinity; this overflows to it in every parser.
   if (!Number.isFinite(value)) return value > 0 ? '1e999' : '-1e999';

@@ -1,10 +1,10 @@
 /** A moment of a backup as a checked database file. It takes the store and the key, and no cluster. */
-import { mkdtemp, rename, rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { nodeClock } from '../../../src/adapters/clock.ts';
-import { sync } from '../../../src/adapters/durable-files.ts';
+import { installDatabaseFile } from '../../../src/adapters/durable-files.ts';
 import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
 import { newScratchKey } from '../../../src/adapters/encryption/scratch-file.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -36,10 +36,7 @@ const WORKER_URL = new URL('./worker.js', import.meta.url);
 export function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
   return inFolder(dirname(path), `.${basename(path)}.`, async (partial) => {
     const rebuilt = await run(options, partial, null);
-    // SQLite would take what an older file of that name has left for this one's.
-    for (const end of ['-wal', '-shm', '-journal']) await rm(path + end, { force: true });
-    await rename(partial, path);
-    await sync(dirname(path));
+    await installDatabaseFile(partial, path);
     return rebuilt;
   });
 }

@@ -207,6 +207,7 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
           olderProcesses: [],
           disk: null,
           masterKey: '',
+          isKeyUnused: false,
         },
       };
     default:

@@ -60,6 +60,7 @@ async function run(args: readonly string[], answer: string | null = null): Promi
     style: PLAIN,
     errorStyle: PLAIN,
     setExitCode: () => {},
+    finishWithoutReader: () => {},
   };
   const program = new Command().exitOverride();
   addTimelineCommands(program, context);

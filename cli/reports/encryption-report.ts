@@ -1,0 +1,22 @@
+/** The warning that `up` and `status` give when a master key is set and the data is not encrypted. */
+import { join } from 'node:path';
+
+/** `plainNodes`: storage nodes that have a key and an unencrypted directory. `directory`: that of `up`. */
+export function unusedKeyWarning(plainNodes: readonly string[], directory: string | null): string | null {
+  const [first] = plainNodes;
+  if (first === undefined) return null;
+  const step =
+    directory === null
+      ? `stop ${first}, delete its data directory, start it again with the key`
+      : `stop this command, run \`rm -r ${shellWord(join(directory, first))}\`, start again with the key`;
+  return (
+    `Warning: the data of ${plainNodes.join(', ')} is NOT encrypted, and neither are new writes: ` +
+    'a data directory that was created without a key stays unencrypted.\n' +
+    `  To encrypt it, rebuild one storage node at a time from the others, while all are up: ${step},\n` +
+    '  and wait until `tidemark status` shows it as "up" before the next one. Never empty two at once.'
+  );
+}
+
+function shellWord(text: string): string {
+  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

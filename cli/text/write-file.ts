@@ -1,0 +1,50 @@
+/** Output files of commands. A failure never leaves part of one, and never destroys the file that was there. */
+import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { sync } from '../../src/adapters/durable-files.ts';
+
+/**
+ * `fill` writes to a temporary file, which `install` moves to `path` once it is complete and on disk. A link at
+ * `path` is followed, and an existing file's permissions and owner are kept.
+ */
+export async function writeWhole<T>(
+  path: string,
+  fill: (file: FileHandle) => Promise<T>,
+  install: (temporary: string, path: string) => Promise<void> = installFile,
+): Promise<T> {
+  const existing = await stat(path).catch(() => null);
+  // A pipe or a device, such as /dev/stdout, must not be replaced.
+  if (existing?.isFile() === false) return withFile(open(path, 'w'), fill);
+  const target = existing === null ? path : await realpath(path);
+  const temporary = join(dirname(target), `.${basename(target)}.${process.pid}.partial`);
+  try {
+    const result = await withFile(open(temporary, 'wx', existing === null ? 0o666 : 0o600), async (file) => {
+      if (existing !== null) {
+        // Only root can give a file away, and some file systems have no permissions.
+        await file.chown(existing.uid, existing.gid).catch(() => undefined);
+        await file.chmod(existing.mode & 0o777).catch(() => undefined);
+      }
+      const filled = await fill(file);
+      await file.sync();
+      return filled;
+    });
+    await install(temporary, target);
+    return result;
+  } finally {
+    await rm(temporary, { force: true });
+  }
+}
+
+async function installFile(temporary: string, path: string): Promise<void> {
+  await rename(temporary, path);
+  await sync(dirname(path));
+}
+
+async function withFile<T>(opening: Promise<FileHandle>, use: (file: FileHandle) => Promise<T>): Promise<T> {
+  const file = await opening;
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
+}
