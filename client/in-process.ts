@@ -65,6 +65,8 @@ export interface OpenConfig {
   readonly computeId?: string;
   readonly pageCacheBytes?: number;
   readonly maxTransactionBytes?: number;
+  /** For SQL statements, of all volumes that the process has open. */
+  readonly sqlMemoryBytes?: number;
   /** 0: none. */
   readonly statementTimeoutMs?: number;
   readonly transactionTimeoutMs?: number;

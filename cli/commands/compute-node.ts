@@ -146,6 +146,12 @@ const SETTINGS = {
     help: 'largest transaction; default 256MiB',
     parse: byteCount(),
   },
+  sqlMemoryBytes: {
+    key: 'sqlMemoryBytes',
+    placeholder: 'BYTES',
+    help: 'memory for SQL statements and temporary tables, of all volumes together; default 1024MiB, which follows --max-transaction-bytes: twice that, plus 512MiB',
+    parse: byteCount(),
+  },
   maxConnections: {
     key: 'maxConnections',
     placeholder: 'N',

@@ -310,6 +310,8 @@ export interface EngineLimits {
    * Dirty pages one transaction may hold before it is refused (TOO_LARGE → SQLITE_FULL with a clear message).
    */
   readonly maxTransactionBytes: number;
+  /** For SQLite in all threads of the process (memory-budget.ts). The engine opened last sets it. */
+  readonly sqlMemoryBytes: number;
   /** Longest a statement may run, 0: no limit. */
   readonly statementTimeoutMs: number;
   /** How long a writer waits for the volume's writer lock before SQLITE_BUSY. */

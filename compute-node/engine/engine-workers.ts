@@ -6,7 +6,8 @@
  * meanwhile; and one whose volume was closed is the next spare.
  */
 import { isGuest } from '../../src/adapters/guest.ts';
-import { MessageChannel, Worker } from 'node:worker_threads';
+import { MessageChannel, type Worker } from 'node:worker_threads';
+import { processMemoryBudget } from './memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from './message-packing.ts';
 import type { SqliteModule } from './sqlite-module.ts';
 import { avoidWasmInliningBug } from './v8-flags.ts';
@@ -37,7 +38,7 @@ export function startEngineWorker(workerUrl: URL, isSpare = false, onLoaded = ()
   });
   port1.unref();
   const workerData = { kind: 'engine', isSpare, sqlite, loaded: port2 } satisfies EngineStart;
-  return new Worker(workerUrl, { workerData, transferList: [port2] });
+  return processMemoryBudget.startWorker(workerUrl, workerData, [port2]);
 }
 
 export class EngineWorkers {

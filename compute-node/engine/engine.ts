@@ -30,6 +30,7 @@ import { ClientConnection, type ConnectionLink } from './client-connection.ts';
 import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
 import { exportPages } from './export-database.ts';
+import { processMemoryBudget } from './memory-budget.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
 import { RunningPrograms } from './running-programs.ts';
@@ -114,6 +115,7 @@ class VolumeEngine implements Engine {
     this.#volume = volume;
     this.running = new RunningPrograms(volume.name);
     this.#enforcesForeignKeys = options.enforcesForeignKeys ?? true;
+    processMemoryBudget.setLimit(limits.sqlMemoryBytes);
     this.#pages = SharedPages.create(limits.pageCacheBytes);
     const shared = SharedState.create(limits.maxConnections + 1);
     shared.vdl = volume.vdl;

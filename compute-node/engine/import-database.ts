@@ -9,7 +9,6 @@
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Worker } from 'node:worker_threads';
 import { newScratchKey, readScratch } from '../../src/adapters/encryption/scratch-file.ts';
 import { readUpTo } from '../../src/adapters/read-file.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -19,6 +18,7 @@ import type { PageChange } from '../../src/log/record.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import { obstacleError } from '../log/write-obstacle.ts';
 import type { ImportFile, ImportSource, TransferProgress } from './api.ts';
+import { processMemoryBudget } from './memory-budget.ts';
 import { applyPatches } from './patches.ts';
 import { inspectSqliteFile, type SqliteFileShape } from './sqlite-file.ts';
 import { CHANGE_COUNTER_AT, LOCK_BYTE_PAGE, putU32, u32, VALID_FOR_AT } from './sqlite-header.ts';
@@ -194,7 +194,7 @@ async function check(
     isPartial,
   };
   avoidWasmInliningBug();
-  const worker = new Worker(workerUrl, { workerData: setup });
+  const worker = processMemoryBudget.startWorker(workerUrl, setup);
   try {
     const result = await new Promise<CheckResult>((resolve, reject) => {
       worker.once('message', resolve);

@@ -20,10 +20,30 @@ export async function compileSqlite(): Promise<SqliteModule> {
   return WebAssembly.compile(await readFile(path));
 }
 
-/** What the package's loader takes in place of compiling by itself. */
-export function loaderOptions(module: SqliteModule): object {
+const WASM_PAGE_BYTES = 65_536;
+
+interface SqliteImports {
+  readonly env: { readonly memory: { readonly buffer: ArrayBuffer; grow: (pages: number) => number } };
+}
+
+/**
+ * What the package's loader takes in place of compiling by itself. `mayGrowTo` is asked before the heap grows;
+ * where it refuses, SQLite's allocation fails.
+ */
+export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) => boolean): object {
   return {
-    instantiateWasm: (imports: object, onDone: (instance: object, module: SqliteModule) => void): object => {
+    instantiateWasm: (
+      imports: SqliteImports,
+      onDone: (instance: object, module: SqliteModule) => void,
+    ): object => {
+      const { memory } = imports.env;
+      const grow = memory.grow.bind(memory);
+      memory.grow = (pages) => {
+        // The loader catches this, as it does the RangeError of WebAssembly's own limit.
+        if (!mayGrowTo(memory.buffer.byteLength + pages * WASM_PAGE_BYTES))
+          throw new RangeError('over the budget');
+        return grow(pages);
+      };
       onDone(new WebAssembly.Instance(module, imports), module);
       return {};
     },

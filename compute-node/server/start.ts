@@ -69,6 +69,8 @@ export interface ComputeNodeConfig extends ExpectedClaims {
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
   readonly maxTransactionBytes?: number;
+  /** Memory for SQLite, for all volumes together. */
+  readonly sqlMemoryBytes?: number;
   readonly maxConnections?: number;
   /** Statements that take so long are logged. Absent, 0: none is. */
   readonly slowStatementMs?: number;
@@ -102,9 +104,12 @@ const DEFAULT_IDLE_CLOSE_MS = 5 * 60_000;
 export function engineLimits(
   config: Partial<Omit<ComputeNodeConfig, 'nodes' | 'tls' | 'backup'>>,
 ): EngineLimits {
+  const maxTransactionBytes = config.maxTransactionBytes ?? 256 * MIB;
   return {
     pageCacheBytes: config.pageCacheBytes ?? 256 * MIB,
-    maxTransactionBytes: config.maxTransactionBytes ?? 256 * MIB,
+    maxTransactionBytes,
+    // SQLite keeps a transaction's old pages for its rollback, and a VACUUM's new ones until they are copied.
+    sqlMemoryBytes: config.sqlMemoryBytes ?? 512 * MIB + 2 * maxTransactionBytes,
     statementTimeoutMs: config.statementTimeoutMs ?? 0,
     busyTimeoutMs: config.busyTimeoutMs ?? 5_000,
     writableTimeoutMs: config.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS,

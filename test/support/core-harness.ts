@@ -10,6 +10,7 @@ import type {
   SqlValue,
   Step,
 } from '../../compute-node/engine/api.ts';
+import { MemoryBudget, MemoryShare } from '../../compute-node/engine/memory-budget.ts';
 import { unpackChanges } from '../../compute-node/engine/mtr-packing.ts';
 import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
 import { avoidWasmInliningBug } from '../../compute-node/engine/v8-flags.ts';
@@ -33,6 +34,7 @@ import { MemoryVolume } from './memory-volume.ts';
 export const testLimits: EngineLimits = {
   pageCacheBytes: 16 * MIB,
   maxTransactionBytes: 64 * MIB,
+  sqlMemoryBytes: 1_024 * MIB,
   statementTimeoutMs: 0,
   busyTimeoutMs: 1_000,
   writableTimeoutMs: 5_000,
@@ -136,8 +138,10 @@ export class CoreHarness {
     } = {},
   ): Promise<CoreHarness> {
     avoidWasmInliningBug();
-    const lib = await SqliteLibrary.load();
     const limits = { ...testLimits, ...options.limits };
+    const budget = new MemoryBudget();
+    budget.setLimit(limits.sqlMemoryBytes);
+    const lib = await SqliteLibrary.load(null, new MemoryShare(budget.takeSlot()));
     return new CoreHarness(lib, options.volume ?? new MemoryVolume(), limits, options.longReads);
   }
 

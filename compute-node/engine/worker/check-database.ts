@@ -3,8 +3,10 @@
  * here, other page sizes, reserved bytes and encodings. Runs in a worker of its own, with a WebAssembly
  * instance of its own: nothing of the volume is touched, nor the file.
  */
+import { isTidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { SqlFailure, type SqlValue } from '../api.ts';
+import type { MemoryShare } from '../memory-budget.ts';
 import type { Patches } from '../patches.ts';
 import { quoted } from '../sql-names.ts';
 import type { CheckResult, CheckSetup } from '../worker-messages.ts';
@@ -38,8 +40,11 @@ class Refused extends Error {
   }
 }
 
-export async function checkDatabase(setup: CheckSetup): Promise<CheckResult> {
-  const lib = await SqliteLibrary.load();
+export async function checkDatabase(
+  setup: CheckSetup,
+  share: MemoryShare | null = null,
+): Promise<CheckResult> {
+  const lib = await SqliteLibrary.load(null, share);
   const bugs: unknown[] = [];
   const vfs = installVfs(lib, (error) => bugs.push(error));
   try {
@@ -47,6 +52,10 @@ export async function checkDatabase(setup: CheckSetup): Promise<CheckResult> {
   } catch (error) {
     if (bugs.length > 0) throw bugs[0];
     if (error instanceof Refused) return error.refusal;
+    if (isOutOfMemory(error)) {
+      const { code, message, nextStep = '' } = lib.outOfMemory();
+      return { kind: 'refused', code, why: `could not be checked: ${message}`, nextStep };
+    }
     throw error;
   }
 }
@@ -99,7 +108,7 @@ class Check {
     try {
       return openSettled(this.#lib, this.#vfs, path, this.#setup.scratch);
     } catch (error) {
-      if (!(error instanceof SqlFailure)) throw error;
+      if (!isAboutFile(error)) throw error;
       throw new Refused('CORRUPT', `cannot be opened by SQLite: ${error.message}`, RECOVER);
     }
   }
@@ -139,7 +148,7 @@ class Check {
     try {
       db.query('SELECT count(*) FROM sqlite_schema');
     } catch (error) {
-      if (!(error instanceof SqlFailure)) throw error;
+      if (!isAboutFile(error)) throw error;
       const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
       if (name === undefined) throw new Refused('CORRUPT', `fails SQLite's check: ${error.message}`, RECOVER);
       const { libVersion } = this.#lib.sqlite3.version;
@@ -226,9 +235,20 @@ function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[
     });
   } catch (error) {
     // A key that no UNIQUE rule backs: SQLite names it to whoever writes to the table.
-    if (error instanceof SqlFailure) return [`foreign keys could not be checked: ${error.message}`];
+    if (isAboutFile(error)) return [`foreign keys could not be checked: ${error.message}`];
     throw error;
   }
+}
+
+function isOutOfMemory(error: unknown): boolean {
+  return error instanceof SqlFailure
+    ? error.error.code === 'SQLITE_NOMEM'
+    : isTidemarkError(error, 'OVERLOADED');
+}
+
+/** A lack of memory says nothing about the file. */
+function isAboutFile(error: unknown): error is SqlFailure {
+  return error instanceof SqlFailure && !isOutOfMemory(error);
 }
 
 /** What `ask` answers, or what SQLite has against it. */
@@ -236,7 +256,7 @@ function said(ask: () => string): string {
   try {
     return ask();
   } catch (error) {
-    if (error instanceof SqlFailure) return error.message;
+    if (isAboutFile(error)) return error.message;
     throw error;
   }
 }

@@ -82,8 +82,8 @@ export class EngineCore {
   readonly #writerLock: WriterLock<Connection>;
   readonly #connections = new Map<number, Connection>();
   readonly #openTransactions = new Set<Connection>();
-  readonly #lib: SqliteLibrary;
-  readonly #handles: HandlePool;
+  #lib: SqliteLibrary;
+  #handles: HandlePool;
   readonly #programEnvironment: ProgramEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
@@ -115,29 +115,8 @@ export class EngineCore {
     this.#writerLock = new WriterLock((connection) => {
       if (connection.task !== null) this.#scheduler.wake(connection.task);
     });
-    const vfs = installVfs(lib, (error) => this.#fail(error));
     this.#lib = lib;
-    this.#handles = new HandlePool({
-      lib,
-      vfs,
-      view: this.#volume,
-      schemas: this.#volume.schemas,
-      limits,
-      databaseName: options.databaseName,
-      readonlyReason: options.readonlyReason,
-      authorizerCallback: lib.callback(
-        'i(pipppp)',
-        (id: number, action: number, first: number, second: number) =>
-          this.#guard(1, () => this.#handles.get(id)?.onAuthorize(action, first, second) ?? 0),
-      ),
-      progressCallback: lib.callback('i(p)', (id: number) =>
-        this.#guard(1, () => this.#handles.get(id)?.onProgress() ?? 0),
-      ),
-      changesets: new ChangesetApplier(lib),
-      changeCounts: new ChangeCounts(lib),
-      enforcesForeignKeys: () => this.#enforcesForeignKeys,
-      maxReadAheadPages: Math.floor(limits.pageCacheBytes / PAGE_SIZE_BYTES / 8),
-    });
+    this.#handles = this.#newPool(lib);
     this.#programEnvironment = {
       limits,
       writerLock: this.#writerLock,
@@ -164,6 +143,44 @@ export class EngineCore {
       duringStatement: () => this.#duringStatement(),
       duringStep: () => this.#serveOthers(),
     };
+  }
+
+  #newPool(lib: SqliteLibrary): HandlePool {
+    const options = this.#options;
+    const { limits } = options;
+    const vfs = installVfs(lib, (error) => this.#fail(error));
+    return new HandlePool({
+      lib,
+      vfs,
+      view: this.#volume,
+      schemas: this.#volume.schemas,
+      limits,
+      databaseName: options.databaseName,
+      readonlyReason: options.readonlyReason,
+      authorizerCallback: lib.callback(
+        'i(pipppp)',
+        (id: number, action: number, first: number, second: number) =>
+          this.#guard(1, () => this.#handles.get(id)?.onAuthorize(action, first, second) ?? 0),
+      ),
+      progressCallback: lib.callback('i(p)', (id: number) =>
+        this.#guard(1, () => this.#handles.get(id)?.onProgress() ?? 0),
+      ),
+      changesets: new ChangesetApplier(lib),
+      changeCounts: new ChangeCounts(lib),
+      enforcesForeignKeys: () => this.#enforcesForeignKeys,
+      maxReadAheadPages: Math.floor(limits.pageCacheBytes / PAGE_SIZE_BYTES / 8),
+    });
+  }
+
+  /**
+   * Continues on another instance of SQLite. False, with nothing changed, while a statement, a transaction or a
+   * connection's state needs the present one.
+   */
+  replaceLibrary(lib: SqliteLibrary): boolean {
+    if (this.#hasFailed || !this.#handles.closeAll()) return false;
+    this.#lib = lib;
+    this.#handles = this.#newPool(lib);
+    return true;
   }
 
   get hasFailed(): boolean {

@@ -6,7 +6,7 @@ import type { TidemarkError } from '../../../src/base/errors.ts';
 import { sizeText } from '../../../src/base/limits.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
 import { type Denial, roleFailure } from './policy.ts';
-import { failure } from './sql-errors.ts';
+import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 const CODE_READONLY = 8;
@@ -57,6 +57,7 @@ export class FailureReasons {
       const { reason, nextStep } = this.denial;
       return failure(code, reason, nextStep === undefined ? {} : { nextStep });
     }
+    if (base === CODE_NO_MEMORY) return noMemory(this.#lib);
     if (base === CODE_TOO_BIG) return tooBig('a text, blob or row', this.#maxRowBytes);
     if (base === CODE_READONLY && this.#readonlyReason !== null) {
       return failure(code, this.#readonlyReason, extendedCode);

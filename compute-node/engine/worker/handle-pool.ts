@@ -65,6 +65,15 @@ export class HandlePool {
     for (const idle of this.#idle.values()) for (const handle of idle.splice(0)) this.#close(handle);
   }
 
+  /** Closes every handle. False, with none closed, if one is in use or holds a client's state. */
+  closeAll(): boolean {
+    const lent = [...this.#idleConnections].filter(({ openHandle }) => openHandle?.isClean === true);
+    if (lent.length + [...this.#idle.values()].flat().length < this.#handles.size) return false;
+    for (const connection of lent) this.giveBack(connection);
+    this.closeIdle();
+    return true;
+  }
+
   /** Of the connection that has been idle for longest. null: all are in use. */
   #takeFromIdleConnection(kind: HandleKind): SqlHandle | null {
     for (const connection of this.#idleConnections) {

@@ -8,6 +8,7 @@
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { type BudgetSlot, MemoryShare } from '../memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from '../message-packing.ts';
 import { SharedPages } from '../shared-pages.ts';
 import { SharedState } from '../shared-state.ts';
@@ -24,6 +25,7 @@ import type {
 import { checkDatabase } from './check-database.ts';
 import { EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
+import { HeapRenewal } from './heap-renewal.ts';
 import type { Host } from './host.ts';
 import { LongReads } from './long-reads.ts';
 import { SqliteLibrary } from './sqlite-library.ts';
@@ -104,12 +106,16 @@ class ThreadHost implements Host {
 }
 
 /** SQLite is loaded before it is known for which volume; when one is closed, the next may come. */
-async function awaitEngine(port: MessagePort, { isSpare, sqlite, loaded }: EngineStart): Promise<void> {
+async function awaitEngine(
+  port: MessagePort,
+  { isSpare, sqlite, loaded }: EngineStart,
+  share: MemoryShare,
+): Promise<void> {
   const module = sqlite ?? (await compileSqlite());
-  const library = await SqliteLibrary.load(module);
-  if (isSpare) warmUp(library);
+  const heap = new HeapRenewal(module, share, await SqliteLibrary.load(module, share));
+  if (isSpare) warmUp(heap.library);
   // Its volume may turn out to be another compute node's: then it waits for a failover.
-  const unused = isSpare ? undefined : setTimeout(warmUp, UNUSED_AFTER_MS, library);
+  const unused = isSpare ? undefined : setTimeout(() => warmUp(heap.library), UNUSED_AFTER_MS);
   loaded.postMessage({ sqlite: module } satisfies Loaded);
   loaded.close();
   let accept: ((posted: Posted<ToWorker>) => void) | null = null;
@@ -120,14 +126,14 @@ async function awaitEngine(port: MessagePort, { isSpare, sqlite, loaded }: Engin
       return;
     }
     clearTimeout(unused);
-    accept = runEngine(library, port, message as WorkerSetup, () => {
+    accept = runEngine(heap, port, message as WorkerSetup, () => {
       accept = null;
     });
   });
 }
 
 function runEngine(
-  library: SqliteLibrary,
+  heap: HeapRenewal,
   port: MessagePort,
   setup: WorkerSetup,
   onRetired: () => void,
@@ -135,7 +141,7 @@ function runEngine(
   if (setup.role === 'reader') giveWay();
   const shared = new SharedState(setup.shared);
   const host = new ThreadHost(port, setup.pagePort, shared);
-  const core = new EngineCore(library, host, {
+  const core = new EngineCore(heap.library, host, {
     limits: setup.limits,
     headLsn: setup.headLsn,
     databaseName: setup.databaseName,
@@ -181,6 +187,7 @@ function runEngine(
       host.flush();
       // Some messages are answered without a turn, so what was taken calls for another round.
     } while (takeMore() || core.hasReady);
+    heap.consider(isRetired ? null : core);
     if (isRetired) {
       retire();
       return;
@@ -188,6 +195,7 @@ function runEngine(
     const deadlineMs = core.nextDeadlineMs;
     if (deadlineMs !== null) timer = setTimeout(pump, Math.max(1, deadlineMs - host.nowMs()));
   };
+  heap.consider(core);
   host.post({ kind: 'ready' });
   host.flush();
   return (posted) => {
@@ -212,10 +220,11 @@ function publish(core: EngineCore, shared: SharedState): void {
 
 assert(parentPort !== null, 'the SQL worker runs in a worker thread');
 const starter = parentPort;
-const start = workerData as EngineStart | CheckSetup;
+const start = workerData as (EngineStart | CheckSetup) & { readonly memory: BudgetSlot };
+const memoryShare = new MemoryShare(start.memory);
 // No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
 const started =
   start.kind === 'engine'
-    ? awaitEngine(starter, start)
-    : checkDatabase(start).then((result) => starter.postMessage(result));
+    ? awaitEngine(starter, start, memoryShare)
+    : checkDatabase(start, memoryShare).then((result) => starter.postMessage(result));
 started.catch(failThread);

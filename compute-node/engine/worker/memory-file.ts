@@ -4,6 +4,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
+import type { SqliteLibrary } from './sqlite-library.ts';
 import type { PlainFile } from './vfs.ts';
 
 /** One temporary file; what SQLite keeps in its own memory instead is bounded by that. */
@@ -13,9 +14,12 @@ const FIRST_BYTES = 64 * 1024;
 export class MemoryFile implements PlainFile {
   #bytes: Uint8Array;
   #sizeBytes: number;
+  readonly #lib: SqliteLibrary | null;
+  #countedBytes = 0;
 
-  /** Takes `bytes` over. */
-  constructor(bytes: Uint8Array = new Uint8Array(0)) {
+  /** Takes `bytes` over. With `lib`, its growth counts against that thread's memory budget until `close`. */
+  constructor(bytes: Uint8Array = new Uint8Array(0), lib: SqliteLibrary | null = null) {
+    this.#lib = lib;
     this.#bytes = bytes;
     this.#sizeBytes = bytes.length;
   }
@@ -49,6 +53,11 @@ export class MemoryFile implements PlainFile {
     return this.#bytes.subarray(0, this.#sizeBytes);
   }
 
+  close(): void {
+    this.#lib?.share?.releaseFiles(this.#countedBytes);
+    this.#countedBytes = 0;
+  }
+
   #grow(least: number): void {
     if (least > MAX_BYTES) {
       throw new TidemarkError(
@@ -56,7 +65,11 @@ export class MemoryFile implements PlainFile {
         `a temporary file of a statement grew past ${MAX_BYTES / MIB} MiB`,
       );
     }
-    const grown = new Uint8Array(Math.max(least, FIRST_BYTES, this.#bytes.length * 2));
+    const length = Math.min(MAX_BYTES, Math.max(least, FIRST_BYTES, this.#bytes.length * 2));
+    const addedBytes = length - this.#bytes.length;
+    if (this.#lib?.share?.growFiles(addedBytes) === false) throw this.#lib.outOfMemory();
+    this.#countedBytes += addedBytes;
+    const grown = new Uint8Array(length);
     grown.set(this.#bytes);
     this.#bytes = grown;
   }

@@ -1,7 +1,7 @@
 /** Opens a SQLite connection on the volume's file, with the limits and settings that all of them have. */
-import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { EngineLimits } from '../api.ts';
-import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from './sqlite-library.ts';
 import { type Vfs, VFS_NAME, type VfsClient } from './vfs.ts';
 
 /**
@@ -23,8 +23,6 @@ const DBCONFIG_WRITABLE_SCHEMA = 1011;
 const DBCONFIG_DQS_DML = 1013;
 const DBCONFIG_DQS_DDL = 1014;
 const LIMIT = { length: 0, sqlLength: 1, attached: 7 } as const;
-const HEAP_BYTES = 256 * MIB;
-const MAX_HEAP_BYTES = 1_792 * MIB;
 const MAX_LENGTH_BYTES = 1_000_000_000;
 
 export interface ConnectionFrame {
@@ -70,9 +68,7 @@ export function openConnection(
 }
 
 /** To be run first. */
-export function connectionSettings(limits: EngineLimits): string {
-  return `PRAGMA hard_heap_limit=${heapLimitBytes(limits)}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=MEMORY; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
-}
+export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=MEMORY; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
 
 /** After the settings: SQLite would ignore journal_mode. */
 export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {
@@ -87,13 +83,4 @@ export function setSchemaWritable(lib: SqliteLibrary, database: Pointer, on: boo
   const { capi } = lib.sqlite3;
   capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, on ? 0 : 1, 0);
   capi.sqlite3_db_config(database, DBCONFIG_WRITABLE_SCHEMA as never, on ? 1 : 0, 0);
-}
-
-/**
- * Of all handles together; WebAssembly ends at 2 GiB. A transaction's old pages are kept here for its
- * rollback, a VACUUM's new ones until they are copied; the rest is for sorting, prepared statements and
- * SQLite's own caches. Past it a statement fails with SQLITE_NOMEM.
- */
-function heapLimitBytes({ maxTransactionBytes }: EngineLimits): number {
-  return Math.min(MAX_HEAP_BYTES, HEAP_BYTES + 2 * maxTransactionBytes);
 }

@@ -3,7 +3,7 @@
  * at, or made, before they come into a volume. What fails is thrown as SqlFailure.
  */
 import type { SqlValue, Statement } from '../api.ts';
-import { failure } from './sql-errors.ts';
+import { failure, noMemory } from './sql-errors.ts';
 import { kindOf } from './sql-text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';
@@ -88,6 +88,7 @@ export class PlainDatabase {
   error(): ReturnType<typeof failure> {
     const { c } = this.#lib;
     const code = this.#lib.codeName(c.sqlite3_extended_errcode(this.pointer) & 0xff);
+    if (code === 'SQLITE_NOMEM') return noMemory(this.#lib);
     return failure(code, this.#lib.string(c.sqlite3_errmsg(this.pointer)) ?? code);
   }
 }

@@ -1,6 +1,7 @@
 /** The SQL engine's own errors, in the form of SQLite's. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type SqlError, SqlFailure } from '../api.ts';
+import type { SqliteLibrary } from './sqlite-library.ts';
 
 /**
  * Codes beside SQLite's: libSQL's server names the first three so, and its clients know them. A statement
@@ -30,6 +31,14 @@ export function failure(
     nextStep: more.nextStep,
   };
   return new SqlFailure(error);
+}
+
+export const CODE_NO_MEMORY = 7;
+
+/** SQLITE_NOMEM, with the limit that was reached. */
+export function noMemory(lib: SqliteLibrary): SqlFailure {
+  const { message, nextStep = '' } = lib.outOfMemory();
+  return failure('SQLITE_NOMEM', message, { nextStep });
 }
 
 /** What a program may report to its client; a bug is thrown on. */

@@ -23,7 +23,7 @@ import { FailureReasons, tooBig } from './failure-reasons.ts';
 import { ForeignKeys } from './foreign-keys.ts';
 import {
   type ConnectionFrame,
-  connectionSettings,
+  CONNECTION_SETTINGS,
   openConnection,
   protectDatabase,
 } from './open-connection.ts';
@@ -37,7 +37,7 @@ import {
 } from './pragmas.ts';
 import { PreparedStatements } from './prepared-statements.ts';
 import { RememberedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
-import { failure } from './sql-errors.ts';
+import { CODE_NO_MEMORY, failure } from './sql-errors.ts';
 import { kindOf, type StatementKind } from './sql-text.ts';
 import type { Pointer } from './sqlite-library.ts';
 import { PreparedStatement } from './statement.ts';
@@ -377,7 +377,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   abort(statement: PreparedStatement): void {
     const { c } = this.#env.lib;
     c.sqlite3_interrupt(this.#db);
-    assert(c.sqlite3_step(statement.pointer) === CODE_INTERRUPT, 'an interrupted statement went on');
+    const code = c.sqlite3_step(statement.pointer);
+    assert(code === CODE_INTERRUPT || code === CODE_NO_MEMORY, 'an interrupted statement went on');
   }
 
   /** In the open transaction. */
@@ -543,7 +544,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #open(): void {
     this.#db = openConnection(this.#env, this);
     if (this.#env.lib.c.sqlite3_extended_errcode(this.#db) !== 0) throw this.#error();
-    this.execute(connectionSettings(this.#env.limits));
+    this.execute(CONNECTION_SETTINGS);
     protectDatabase(this.#env.lib, this.#db);
     this.#isOurs = false;
   }

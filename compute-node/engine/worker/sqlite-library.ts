@@ -7,6 +7,8 @@
  */
 import init, { type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { GIB, sizeText } from '../../../src/base/limits.ts';
+import type { MemoryShare } from '../memory-budget.ts';
 import { compileSqlite, loaderOptions, type SqliteModule } from '../sqlite-module.ts';
 
 export type Pointer = number;
@@ -63,6 +65,7 @@ export interface SqliteExports {
   sqlite3_set_authorizer(db: Pointer, callback: Pointer, arg: Pointer): number;
   sqlite3_vfs_find(name: Pointer): Pointer;
   sqlite3_vfs_register(vfs: Pointer, isDefault: number): number;
+  sqlite3_status(op: number, current: Pointer, highest: Pointer, reset: number): number;
   sqlite3_malloc(bytes: number): Pointer;
   sqlite3_free(pointer: Pointer): void;
   sqlite3changeset_apply_v2(
@@ -119,10 +122,15 @@ export interface SqliteExports {
 /** Small strings and values are written here instead of being allocated. */
 const SCRATCH_BYTES = 64 * 1024;
 const TRANSIENT: Pointer = -1;
+const STATUS_MEMORY_USED = 0;
+/** WebAssembly ends at 2 GiB. */
+export const MAX_HEAP_BYTES = 1.75 * GIB;
 
 export class SqliteLibrary {
   readonly sqlite3: Sqlite3Static;
   readonly c: SqliteExports;
+  /** Null: the instance is outside the budget of the process. */
+  readonly share: MemoryShare | null;
   readonly scratch: Pointer;
   /** Two pointers for results of calls. */
   readonly out: Pointer;
@@ -132,7 +140,8 @@ export class SqliteLibrary {
   #heap: Buffer;
   #view: DataView;
 
-  private constructor(sqlite3: Sqlite3Static) {
+  private constructor(sqlite3: Sqlite3Static, share: MemoryShare | null) {
+    this.share = share;
     this.sqlite3 = sqlite3;
     this.c = sqlite3.wasm.exports as SqliteExports;
     this.#memory = (sqlite3.wasm as unknown as { readonly memory: { readonly buffer: ArrayBuffer } }).memory;
@@ -144,9 +153,34 @@ export class SqliteLibrary {
   }
 
   /** `module`: compiled by another thread. */
-  static async load(module: SqliteModule | null = null): Promise<SqliteLibrary> {
+  static async load(
+    module: SqliteModule | null = null,
+    share: MemoryShare | null = null,
+  ): Promise<SqliteLibrary> {
     const load = init as (options: object) => Promise<Sqlite3Static>;
-    return new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()))));
+    const mayGrowTo = (bytes: number): boolean => share?.growHeapTo(bytes) ?? true;
+    return new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()), mayGrowTo)), share);
+  }
+
+  /** The part of the heap that SQLite has allocated. */
+  get usedBytes(): number {
+    this.c.sqlite3_status(STATUS_MEMORY_USED, this.out, this.out + 4, 0);
+    return this.pointer(this.out);
+  }
+
+  /** Describes a failed allocation by the limit that it has reached. */
+  outOfMemory(): TidemarkError {
+    const budgetBytes = this.share?.limitBytes ?? Number.POSITIVE_INFINITY;
+    const ofThread =
+      budgetBytes > MAX_HEAP_BYTES ? `, and one volume can use ${sizeText(MAX_HEAP_BYTES)} of it` : '';
+    const limit =
+      this.share === null
+        ? `SQLite can use ${sizeText(MAX_HEAP_BYTES)} in one thread`
+        : `the SQL statements of this process share ${sizeText(budgetBytes)} (--sql-memory-bytes)${ofThread}`;
+    return new TidemarkError('OVERLOADED', `out of memory: ${limit}`, {
+      nextStep:
+        'Retry when other large statements have ended, use smaller values, sorts and temporary tables, or raise the limit.',
+    });
   }
 
   /** All of WebAssembly's memory. Do not keep it over a call. */
@@ -166,7 +200,7 @@ export class SqliteLibrary {
 
   allocate(bytes: number): Pointer {
     const pointer = this.c.sqlite3_malloc(bytes);
-    if (pointer === 0) throw new TidemarkError('OVERLOADED', 'the SQL engine is out of memory');
+    if (pointer === 0) throw this.outOfMemory();
     return pointer;
   }
 

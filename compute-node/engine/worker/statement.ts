@@ -2,8 +2,9 @@
  * One prepared statement: binding, stepping, reading rows. Errors are thrown as SqlFailure by the handle that
  * made it.
  */
+import { MIB, sizeText } from '../../../src/base/limits.ts';
 import type { Column, SqlValue, Statement } from '../api.ts';
-import { failure } from './sql-errors.ts';
+import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import type { StatementKind } from './sql-text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 import { REPLACEMENT, textOf } from './text-bytes.ts';
@@ -14,6 +15,9 @@ const TYPE_TEXT = 3;
 const TYPE_BLOB = 4;
 const STATUS_FULLSCAN_STEP = 1;
 const STATUS_REPREPARE = 5;
+/** A row is copied several times on its way to the client, outside the memory budget; this bounds the copies. */
+const ROWS_PER_BUDGET = 8;
+const ALWAYS_ALLOWED_ROW_BYTES = 64 * MIB;
 const MIN_INTEGER = -(2n ** 63n);
 const MAX_INTEGER = 2n ** 63n - 1n;
 
@@ -31,6 +35,8 @@ export class PreparedStatement {
   readonly #lib: SqliteLibrary;
   #columns: readonly Column[] | null = null;
   #columnsPreparedAt = 0;
+  /** Of the texts and blobs in the row that is being read. */
+  #rowBytes = 0;
 
   constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
     this.#lib = lib;
@@ -82,6 +88,7 @@ export class PreparedStatement {
     const { c } = this.#lib;
     const count = c.sqlite3_column_count(this.pointer);
     const row: SqlValue[] = [];
+    this.#rowBytes = 0;
     for (let i = 0; i < count; i += 1) row.push(this.#value(i));
     return row;
   }
@@ -105,6 +112,7 @@ export class PreparedStatement {
     const rc = value === undefined ? null : this.#bindValue(index, value);
     if (rc === null) throw failure('ARGS_INVALID', `no value for parameter ${name ?? index}`);
     if (rc === 0) return;
+    if (rc === CODE_NO_MEMORY) throw noMemory(this.#lib);
     const code = this.#lib.codeName(rc & 0xff);
     const why = code === 'SQLITE_TOOBIG' ? 'is larger than a row may be' : 'could not be bound';
     throw failure(code, `parameter ${name ?? index} ${why}`);
@@ -136,6 +144,18 @@ export class PreparedStatement {
     });
   }
 
+  #countBytes(length: number): void {
+    this.#rowBytes += length;
+    if (this.#rowBytes <= ALWAYS_ALLOWED_ROW_BYTES) return;
+    const budgetBytes = this.#lib.share?.limitBytes ?? Number.POSITIVE_INFINITY;
+    const limitBytes = Math.max(ALWAYS_ALLOWED_ROW_BYTES, Math.floor(budgetBytes / ROWS_PER_BUDGET));
+    if (this.#rowBytes <= limitBytes) return;
+    throw failure('SQLITE_TOOBIG', `a row of the result is larger than ${sizeText(limitBytes)}`, {
+      nextStep:
+        'Select fewer large values at a time, or raise --sql-memory-bytes: a row may take an eighth of it.',
+    });
+  }
+
   #value(index: number): SqlValue {
     const lib = this.#lib;
     const { c } = lib;
@@ -147,12 +167,18 @@ export class PreparedStatement {
       case TYPE_TEXT: {
         const at = c.sqlite3_column_text(this.pointer, index);
         const length = c.sqlite3_column_bytes(this.pointer, index);
+        if (at === 0) throw noMemory(lib);
+        this.#countBytes(length);
         const text = lib.text(at, length);
         return text.includes(REPLACEMENT) ? this.#checkedText(index, lib.bytes(at, length)) : text;
       }
       case TYPE_BLOB: {
         const at = c.sqlite3_column_blob(this.pointer, index);
-        return new Uint8Array(lib.bytes(at, c.sqlite3_column_bytes(this.pointer, index)));
+        // An empty blob has no address either. One that could not be allocated has become NULL.
+        if (at === 0 && c.sqlite3_column_type(this.pointer, index) !== TYPE_BLOB) throw noMemory(lib);
+        const length = c.sqlite3_column_bytes(this.pointer, index);
+        this.#countBytes(length);
+        return new Uint8Array(lib.bytes(at, length));
       }
       default:
         return null;

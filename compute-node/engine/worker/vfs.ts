@@ -17,6 +17,7 @@ export const VFS_NAME = 'tidemark';
 
 const OK = 0;
 const BUSY = 5;
+const NOMEM = 7;
 const INTERRUPT = 9;
 const NOTFOUND = 12;
 const FULL = 13;
@@ -143,6 +144,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       }
       volumes.get(file)?.noteFailure(error);
       if (error.code === 'INTERRUPTED') return INTERRUPT;
+      if (error.code === 'OVERLOADED' && plain.has(file)) return NOMEM;
       return error.code === 'TOO_LARGE' ? FULL : code;
     }
   };
@@ -159,6 +161,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   const io = {
     xClose: (file: Pointer): number => {
       volumes.delete(file);
+      const closed = plain.get(file);
+      if (closed instanceof MemoryFile) closed.close();
       plain.delete(file);
       return OK;
     },
@@ -229,7 +233,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       } else {
         const found =
           (flags & OPEN_WAL) !== 0 ? beside.wal : (flags & OPEN_MAIN_JOURNAL) !== 0 ? beside.journal : null;
-        plain.set(file, found ?? new MemoryFile());
+        plain.set(file, found ?? new MemoryFile(undefined, lib));
       }
       if (outFlags !== 0) lib.view.setInt32(outFlags, flags, true);
       lib.view.setUint32(file, ioTable, true);

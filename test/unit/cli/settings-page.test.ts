@@ -74,6 +74,10 @@ const LIMITS: Readonly<Record<string, string>> = {
   'SQL text of a statement': sizeText(ENGINE.maxSqlBytes),
   'a text, a blob, a row': sizeText(ENGINE.maxRowBytes),
   'changes of one transaction (`--max-transaction-bytes`)': sizeText(ENGINE.maxTransactionBytes),
+  '[SQL memory](operate.md#memory) of a compute node (`--sql-memory-bytes`)': sizeText(ENGINE.sqlMemoryBytes),
+  'a row of a result (an eighth of `--sql-memory-bytes`, at least 64 MiB)': sizeText(
+    ENGINE.sqlMemoryBytes / 8,
+  ),
   'life of one transaction (`--transaction-timeout-ms`)': duration(ENGINE.transactionTimeoutMs),
   'pause in a write transaction that others wait for': duration(SESSIONS.writeTransactionIdleMs),
   'wait for another writer (`--busy-timeout-ms`)': duration(ENGINE.busyTimeoutMs),

@@ -514,7 +514,7 @@ describe('many connections', () => {
   });
 
   it('cannot take more memory than there is for them', async () => {
-    const { h, c } = await withTable({ maxTransactionBytes: 1024 * 1024 });
+    const { h, c } = await withTable({ sqlMemoryBytes: 64 * 1024 * 1024 });
     h.ok(c, 'CREATE TEMP TABLE hog (x)');
     const error = h.errorOf(
       c,

@@ -1,0 +1,80 @@
+/**
+ * Returns a SQL thread's memory to the budget (memory-budget.ts). A WebAssembly heap cannot shrink, so one that
+ * is large and mostly free is replaced by a new instance of SQLite, between transactions.
+ */
+import { type MemoryShare, UNCOUNTED_BYTES } from '../memory-budget.ts';
+import type { SqliteModule } from '../sqlite-module.ts';
+import type { EngineCore } from './core.ts';
+import { failThread } from './fail-thread.ts';
+import { SqliteLibrary } from './sqlite-library.ts';
+
+/** Between two attempts, while the heap is worth replacing. */
+const RETRY_MS = 50;
+/** While the budget has room, a large heap is kept this long: the next statement may need it again. */
+const KEEP_MS = 10_000;
+
+export class HeapRenewal {
+  readonly #module: SqliteModule;
+  readonly #share: MemoryShare;
+  #library: SqliteLibrary;
+  #replacement: SqliteLibrary | null = null;
+  /** Null: the thread is between two volumes. */
+  #core: EngineCore | null = null;
+  #isWatching = false;
+
+  constructor(module: SqliteModule, share: MemoryShare, library: SqliteLibrary) {
+    this.#module = module;
+    this.#share = share;
+    this.#library = library;
+  }
+
+  get library(): SqliteLibrary {
+    return this.#library;
+  }
+
+  /** Called whenever `core` has done its work; with null when it has retired. */
+  consider(core: EngineCore | null): void {
+    this.#core = core;
+    if (this.#isWatching || !this.#isWasteful()) return;
+    this.#isWatching = true;
+    this.#watch().catch(failThread);
+  }
+
+  async #watch(): Promise<void> {
+    const dueMs = performance.now() + KEEP_MS;
+    while (this.#isWasteful()) {
+      if (this.#share.isScarce || performance.now() >= dueMs) await this.#tryToReplace();
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
+    this.#isWatching = false;
+  }
+
+  async #tryToReplace(): Promise<void> {
+    this.#replacement ??= await SqliteLibrary.load(this.#module, this.#share);
+    if (this.#core?.replaceLibrary(this.#replacement) === false) return;
+    this.#library = this.#replacement;
+    this.#replacement = null;
+    await collectGarbage();
+    this.#share.heapReplaced(this.#library.heap.length);
+  }
+
+  #isWasteful(): boolean {
+    const { length } = this.#library.heap;
+    return length > UNCOUNTED_BYTES && this.#library.usedBytes < length / 4;
+  }
+}
+
+/** V8 frees the old heap only in a full collection, which an idle thread may never start by itself. */
+async function collectGarbage(): Promise<void> {
+  if (!process.features.inspector) return;
+  const { Session } = await import('node:inspector/promises');
+  const session = new Session();
+  try {
+    session.connect();
+    await session.post('HeapProfiler.collectGarbage');
+  } catch {
+    // Node.js's permission model can forbid the inspector. The heap is then freed by a later collection.
+  } finally {
+    session.disconnect();
+  }
+}
