@@ -11,7 +11,7 @@ import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type ChildSpec, errorOf } from './child.ts';
-import { knock, readDoor, sayBye } from './keeper-protocol.ts';
+import { knock, readDoor, sayBye, UP } from './keeper-protocol.ts';
 import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
@@ -303,11 +303,13 @@ export class LocalCluster {
   }
 }
 
-/** Of storage nodes that wait for a program to come back. One that has programs stays, and its lock tells. */
+/** Stops storage nodes that no program uses, or that only stand in for `tidemark up`. Others keep their lock. */
 async function dismissKeeper(directory: string): Promise<void> {
   const door = readDoor(directory);
   const keeper = door === null ? null : await knock(door);
-  if (keeper !== null) await sayBye(keeper);
+  if (keeper === null) return;
+  keeper.write(UP);
+  await sayBye(keeper);
 }
 
 /** Throws what kept the first of them from starting. */

@@ -20,6 +20,10 @@ export interface KeeperDoor {
 export const STOPPED = 'stopped\n';
 export const OTHERS = 'others\n';
 export const BYE = 'bye\n';
+/** A program that first joined `tidemark up` says this: it lets a new `tidemark up` take the directory back. */
+export const YIELDS = 'yields\n';
+/** `tidemark up` says this before `BYE`. */
+export const UP = 'up\n';
 
 export function writeDoor(directory: string, door: KeeperDoor): void {
   const path = join(directory, FILE);

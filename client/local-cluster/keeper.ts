@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { LocalCluster, type LocalClusterOptions } from './cluster.ts';
-import { BYE, OTHERS, removeDoor, STOPPED, writeDoor } from './keeper-protocol.ts';
+import { BYE, OTHERS, removeDoor, STOPPED, UP, writeDoor, YIELDS } from './keeper-protocol.ts';
 
 const HOST = '127.0.0.1';
 const TOKEN_BYTES = 16;
@@ -28,6 +28,7 @@ export class Keeper {
   readonly #cluster: LocalCluster;
   readonly #token = randomBytes(TOKEN_BYTES).toString('hex');
   readonly #programs = new Set<Socket>();
+  readonly #yielding = new WeakSet<Socket>();
   readonly #server: Server;
   readonly ended: Promise<void>;
   #onEnded: () => void = () => {};
@@ -97,12 +98,14 @@ export class Keeper {
         this.#programs.add(socket);
         socket.write('welcome\n');
       }
-      if (text.includes(BYE)) this.#onBye(socket);
+      if (text.includes(YIELDS)) this.#yielding.add(socket);
+      if (text.includes(BYE)) this.#onBye(socket, text.includes(UP));
     });
   }
 
-  #onBye(socket: Socket): void {
-    if (this.#programs.size === 1) {
+  #onBye(socket: Socket, isUp: boolean): void {
+    const others = [...this.#programs].filter((program) => program !== socket);
+    if (others.every((program) => isUp && this.#yielding.has(program))) {
       void this.stop();
       return;
     }

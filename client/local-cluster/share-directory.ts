@@ -1,6 +1,7 @@
 /**
  * The storage nodes of a directory, for a program of many that may use it: started by whoever comes first, in
- * a process that outlives it. A cluster that `tidemark up` runs there is joined as it is.
+ * a process that outlives it. A cluster that `tidemark up` runs there is joined as it is, and its
+ * storage nodes are started again when `up` stops.
  */
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -10,7 +11,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { errorOf } from './child.ts';
-import { knock, readDoor, sayBye } from './keeper-protocol.ts';
+import { knock, readDoor, sayBye, YIELDS } from './keeper-protocol.ts';
 import { readNodes } from './layout.ts';
 import { holderOf } from './lock.ts';
 import { parseReadyLine } from './ready-line.ts';
@@ -41,21 +42,23 @@ interface Joined {
 
 export async function shareDirectory(options: SharedDirectoryOptions): Promise<SharedDirectory> {
   const { nodes, keeper } = await join(options);
-  if (keeper === null) return { nodes, leave: async () => {} };
   return new KeptDirectory(options, nodes, keeper);
 }
 
-/** Starts the storage nodes again when the process that keeps them ends, and they with it. */
+/** Starts the storage nodes again when the process that runs them ends, be it a keeper or `tidemark up`. */
 class KeptDirectory implements SharedDirectory {
   readonly nodes: readonly ClusterNode[];
   readonly #options: SharedDirectoryOptions;
+  /** The directory belongs to `tidemark up`, which must be able to start again while this program runs. */
+  readonly #yieldsToUp: boolean;
   #keeper: Socket | null = null;
   #isLeaving = false;
   #joining: Promise<void> = Promise.resolve();
 
-  constructor(options: SharedDirectoryOptions, nodes: readonly ClusterNode[], keeper: Socket) {
+  constructor(options: SharedDirectoryOptions, nodes: readonly ClusterNode[], keeper: Socket | null) {
     this.#options = options;
     this.nodes = nodes;
+    this.#yieldsToUp = keeper === null;
     this.#stayWith(keeper);
   }
 
@@ -67,21 +70,24 @@ class KeptDirectory implements SharedDirectory {
 
   #stayWith(keeper: Socket | null): void {
     this.#keeper = keeper;
-    keeper?.once('close', () => {
-      if (!this.#isLeaving) this.#joining = this.#joinAgain();
-    });
+    if (keeper === null) {
+      // `tidemark up` has no connection that would close, so the program looks at its lock again and again.
+      this.#joinAgainIn(JOIN_AGAIN_MS);
+      return;
+    }
+    if (this.#yieldsToUp) keeper.write(YIELDS);
+    keeper.once('close', () => this.#joinAgainIn(this.#yieldsToUp ? JOIN_AGAIN_MS : 0));
   }
 
-  async #joinAgain(): Promise<void> {
-    while (!this.#isLeaving) {
-      try {
-        this.#stayWith((await join(this.#options)).keeper);
-        return;
-      } catch {
-        // Its calls tell the program that no storage node answers; the logs of those say why.
-        await pause(JOIN_AGAIN_MS);
-      }
-    }
+  #joinAgainIn(delayMs: number): void {
+    void pause(delayMs).then(() => {
+      if (this.#isLeaving) return;
+      this.#joining = join(this.#options).then(
+        ({ keeper }) => this.#stayWith(keeper),
+        // The program's calls report that no storage node responds, and the nodes' logs say why.
+        () => this.#joinAgainIn(JOIN_AGAIN_MS),
+      );
+    });
   }
 }
 

@@ -6,7 +6,8 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { LocalCluster } from '../../client/local-cluster/cluster.ts';
 import type { Client, OpenConfig } from '../../client/open.ts';
 import { builtPackage } from '../support/client-target.ts';
 
@@ -156,6 +157,33 @@ describe('a volume in the process of its user', () => {
       }
     };
     expect(await count()).toBe(2);
+  });
+
+  it('outlives `tidemark up`, and lets it start again', async () => {
+    const shared = join(folder, 'shared-with-up');
+    const up = () =>
+      LocalCluster.start({
+        directory: shared,
+        host: '127.0.0.1',
+        port: 0,
+        storageNodes: null,
+        storageProcesses: 1,
+        withoutCompute: true,
+        commandPath: join(ROOT, 'dist/cli/main.js'),
+        env: process.env,
+        onEvent: () => {},
+      });
+    let cluster = await up();
+    onTestFinished(() => cluster.stop());
+    const db = await opened({ directory: shared, storageProcesses: 1 });
+    const write = (key: number) =>
+      vi.waitFor(() => db.execute(`REPLACE INTO t VALUES (${key})`), { timeout: 90_000, interval: 200 });
+    await db.execute('CREATE TABLE t(key INTEGER PRIMARY KEY)');
+    await cluster.stop();
+    await write(1);
+    cluster = await up();
+    await write(2);
+    expect((await db.execute('SELECT sum(key) FROM t')).rows[0]?.[0]).toBe(3);
   });
 
   it('closes, ends what is under way, and opens again', async () => {
