@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
-import { LEVEL_2_CASES } from './register-cases.ts';
+import { LEVEL_2_CASES, LEVEL_4_CASES } from './register-cases.ts';
 
 interface Level {
   readonly folder: string;
@@ -27,7 +27,16 @@ const LEVELS: readonly Level[] = [
     cases: GOLDEN_CASES,
     frozen: 'c994c9c78560762d27ebe621cb5faf8545feb0885476137babc897f5e2d36a2b',
   },
-  { folder: 'v2', cases: LEVEL_2_CASES, frozen: null },
+  {
+    folder: 'v2',
+    cases: LEVEL_2_CASES,
+    frozen: 'ded1a6e17c750e2d766fb883a6118eb7b36ad2692e9196677ef717f3cfc6ed56',
+  },
+  {
+    folder: 'v4',
+    cases: LEVEL_4_CASES,
+    frozen: 'cd096fd7e16e440421f289577cf8250ae72d985cad24545aacd1fd54ea41a6d0',
+  },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

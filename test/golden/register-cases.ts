@@ -1,4 +1,5 @@
 /** Values of registers, and what an acceptor keeps of one. */
+import { filledManifest, filledRetention } from '../../compute-node/volumes/filling/first-values.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn } from '../../src/log/lsn.ts';
 import { decodeAcceptor, encodeAcceptor } from '../../src/register/acceptor.ts';
@@ -132,6 +133,33 @@ export const LEVEL_2_CASES: readonly GoldenCase[] = [
     encode: () => encodeManifest(SEALED),
     decode: decodeManifest,
     value: SEALED,
+  },
+];
+
+const FILLED = filledManifest({
+  volume: VOLUME,
+  epoch: EPOCH,
+  pgPages: 2_621_440,
+  members: [MEMBERS, NEXT_MEMBERS],
+  committedAtMicros: STAMP - 1_000_000,
+  madeAtMicros: STAMP,
+});
+const FILLED_RETENTION = filledRetention(VOLUME, 86_400_000);
+
+/** The registers of a volume that was loaded with pages. Level 3 moved keys to a second store, and has no new value. */
+export const LEVEL_4_CASES: readonly GoldenCase[] = [
+  { name: 'register-level', encode: () => encodeLevel(4), decode: decodeLevel, value: 4 },
+  {
+    name: 'register-manifest-filled',
+    encode: () => encodeManifest(FILLED),
+    decode: decodeManifest,
+    value: FILLED,
+  },
+  {
+    name: 'register-retention-filled',
+    encode: () => encodeRetention(FILLED_RETENTION),
+    decode: decodeRetention,
+    value: FILLED_RETENTION,
   },
 ];
 

@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { Client } from '../../client/types.ts';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { builtPackage } from '../support/client-target.ts';
@@ -23,6 +23,7 @@ interface Answer {
 }
 
 interface Answers {
+  readonly encryptionKey?: string | null;
   /** Rows of `last_words` that were acknowledged before the power went. */
   readonly lastWords: readonly number[];
   /** Moments that only the volume's window keeps. */
@@ -39,6 +40,7 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
   let db: Client | null = null;
   afterEach(async () => {
     await db?.close();
+    vi.unstubAllEnvs();
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -55,7 +57,8 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     dist = await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD));
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
     const text = readFileSync(join(RELEASES, release, 'answers.json'), 'utf8');
-    const { kept, passing, lastWords } = JSON.parse(text) as Answers;
+    const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Answers;
+    vi.stubEnv('TIDEMARK_ENCRYPTION_KEY', encryptionKey ?? undefined);
     const readAll = async (): Promise<void> => {
       for (const { volume, sql, rows } of kept)
         expect(await ask(volume, sql), `${volume}: ${sql}`).toEqual(rows);
@@ -79,7 +82,7 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     const writable = new Set(kept.map(({ volume }) => volume).filter((volume) => !volume.includes('@')));
     for (const volume of [...writable, 'today', 'again'])
       await db?.volume(volume).executeMultiple(`CREATE TABLE new(a); INSERT INTO new VALUES ('${volume}')`);
-    // Its foreign keys were never enforced.
+    // The clone inherits that `main` enforces no foreign keys.
     await ask('today', 'INSERT INTO child VALUES (100, 12345)');
     await ask('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
     await ask('ledger', "BACKTRACK ledger TO 'undone'");

@@ -42,8 +42,10 @@ const all = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[
 function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
-  const errors = read('client/errors.d.ts').split('/**\n * What a call rejects with.')[0] ?? '';
-  return [logger, read('client/types.d.ts'), errors, read('client/open.d.ts')]
+  const errors = read('client/errors.d.ts').split('export declare function')[0] ?? '';
+  const backup = read('compute-node/backup/config.d.ts').replace(/^.*(keySource|declare function).*\n/gm, '');
+  const config = read('client/in-process.d.ts').split('export declare function')[0] ?? '';
+  return [logger, read('client/types.d.ts'), errors, backup, config, read('client/open.d.ts')]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')
@@ -196,6 +198,25 @@ const REQUESTS = [
   ['GET', '/-/nodes'],
   ['POST', '/-/nodes/az1-a/drain', { cancel: true }],
   ['POST', '/-/scrub', {}],
+  ['GET', '/v3-protobuf'],
+  ['GET', '/-/me'],
+  ['GET', '/-/pulse?volume=main'],
+  ['GET', '/-/topology'],
+  ['GET', '/-/statements'],
+  ['POST', '/-/statements/none/kill', {}],
+  ['GET', '/-/operations'],
+  ['GET', '/-/insights?volume=main'],
+  ['GET', '/-/level'],
+  ['POST', '/-/level', {}],
+  ['GET', '/-/volumes/main/settings'],
+  ['PUT', '/-/volumes/main/settings', { foreignKeys: true }],
+  ['POST', '/-/volumes/main/backup', {}],
+  ['POST', '/-/volumes/main/verify-backup', {}],
+  ['GET', '/-/backup'],
+  ['GET', '/-/backups'],
+  ['POST', '/-/restores', { volume: 'main', name: 'restored' }],
+  ['GET', '/-/volumes/main/timeline'],
+  ['GET', '/-/volumes/main/commits'],
   ['DELETE', '/-/volumes/main/snapshots/before'],
   ['DELETE', '/-/volumes/copy?force=true'],
 ];
@@ -205,6 +226,7 @@ const STATEMENTS = [
   'CREATE CLONE made',
   'SHOW SNAPSHOTS',
   'SHOW VOLUMES',
+  'ALTER VOLUME made SET foreign_keys = OFF',
   "BACKTRACK made TO '-0s'",
   'DROP SNAPSHOT kept',
   'DROP VOLUME made',
@@ -217,6 +239,9 @@ const COMMANDS = [
   'snapshot create main s',
   'snapshot list main',
   'window main',
+  'insights main',
+  'upgrade',
+  'backup status',
   'diff main cli',
   'merge cli main --dry-run',
   'snapshot drop main s',
@@ -292,7 +317,9 @@ async function freePort() {
 async function withCluster() {
   const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
+  const backup = mkdtempSync(join(tmpdir(), 'tidemark-surface-'));
   const up = spawn(process.execPath, [main, 'up', '--ephemeral', '--port', String(port)], {
+    env: { ...process.env, TIDEMARK_BACKUP: backup },
     stdio: ['ignore', 'ignore', 'inherit'],
   });
   try {
@@ -310,6 +337,7 @@ async function withCluster() {
     promise('exit', [...exits, `up,_interrupted→${(await ended)[0]}`]);
   } finally {
     up.kill('SIGTERM');
+    rmSync(backup, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 

@@ -1,14 +1,14 @@
 /**
  * What programs written for a released build rely on is there: commands and their options, settings, routes
- * and the fields of their answers, exit codes, error codes, exports. first-release.txt lists it, as print.mjs
- * tells it of that build. Later releases may add to it and take nothing away. The types of the package are
- * held by types.ts, when types are checked.
+ * and the fields of their answers, exit codes, error codes, exports. Each release has a list, which print.mjs
+ * made from its build. Later releases may add to it and take nothing away. types.ts checks the types of the
+ * package.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -29,13 +29,17 @@ function has(words: readonly string[], promised: string): boolean {
   return words.some((word) => word === promised || word === field || word.startsWith(`${promised}:`));
 }
 
-it('nothing is gone that the first release had', async () => {
+let today: ReadonlyMap<string, readonly string[]>;
+beforeAll(async () => {
   const print = promisify(execFile)(process.execPath, [join(import.meta.dirname, 'print.mjs'), ROOT]);
-  const today = parse((await print).stdout);
-  const first = parse(readFileSync(join(import.meta.dirname, 'first-release.txt'), 'utf8'));
-  expect(first.size).toBeGreaterThan(80);
-  const gone = [...first].flatMap(([subject, words]) =>
+  today = parse((await print).stdout);
+}, 600_000);
+
+it.each(['first-release', 'second-release'])('nothing is gone that the %s had', (release) => {
+  const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));
+  expect(promised.size).toBeGreaterThan(80);
+  const gone = [...promised].flatMap(([subject, words]) =>
     words.filter((word) => !has(today.get(subject) ?? [], word)).map((word) => `${subject}: ${word}`),
   );
   expect(gone).toEqual([]);
-}, 600_000);
+});

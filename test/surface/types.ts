@@ -1,10 +1,11 @@
 /**
- * Programs that were written against the types of the first release compile: what they hand over is taken,
+ * Programs that were written against the types of a release compile: what they hand over is taken,
  * and what they get is what it was. There is nothing to run: `npm run typecheck` fails where this does not
  * hold.
  */
 import type * as today from '../../client/open.ts';
 import type * as first from './first-release.d.ts';
+import type * as second from './second-release.d.ts';
 
 /** Does not compile unless every Given is a Wanted. */
 type Fits<Given extends Wanted, Wanted> = [Given, Wanted];
@@ -37,4 +38,34 @@ export type Given = [
   Fits<typeof today.open, typeof first.open>,
   Fits<typeof today.LibsqlError, typeof first.LibsqlError>,
   Fits<typeof today.LibsqlBatchError, typeof first.LibsqlBatchError>,
+];
+
+/** The same for the second release. */
+export type TakenBySecond = [
+  Fits<second.OpenConfig, today.OpenConfig>,
+  Fits<second.StorageNodeAddress, today.StorageNodeAddress>,
+  Fits<second.VolumeOptions, today.VolumeOptions>,
+  Fits<keyof second.OpenTls, keyof today.OpenTls>,
+  Fits<keyof second.OpenBackup, keyof NonNullable<today.OpenConfig['backup']>>,
+  Fits<keyof second.OpenConfig, keyof today.OpenConfig>,
+  Fits<keyof second.StorageNodeAddress, keyof today.StorageNodeAddress>,
+  Fits<keyof second.VolumeOptions, keyof today.VolumeOptions>,
+  Fits<second.InStatement, today.InStatement>,
+  Fits<second.InArgs, today.InArgs>,
+  Fits<second.InValue, today.InValue>,
+  Fits<second.IntMode, today.IntMode>,
+  Fits<second.TransactionMode, today.TransactionMode>,
+];
+
+export type GivenBySecond = [
+  Fits<today.Client, second.Client>,
+  Fits<today.Transaction, second.Transaction>,
+  Fits<today.ResultSet, second.ResultSet>,
+  Fits<today.Row, second.Row>,
+  Fits<today.Value, second.Value>,
+  Fits<today.LibsqlError, second.LibsqlError>,
+  Fits<today.LibsqlBatchError, second.LibsqlBatchError>,
+  Fits<typeof today.open, typeof second.open>,
+  Fits<typeof today.LibsqlError, typeof second.LibsqlError>,
+  Fits<typeof today.LibsqlBatchError, typeof second.LibsqlBatchError>,
 ];
