@@ -40,6 +40,7 @@ import type { MembersAccess } from './operations/segment-mover.ts';
 import { ownPulse, type Pulse, pulseOfHolder } from './pulse.ts';
 import { Remembered } from './remembered.ts';
 import { type ComputeNodeStatus, readStatus } from './status.ts';
+import { StorageProbe } from './storage-probe.ts';
 import type { PeerDoor } from './peers/door.ts';
 import { PeerLinks, PeerUnreachable } from './peers/links.ts';
 import type { FromHolder, PeerChannel, ToHolder } from './peers/messages.ts';
@@ -326,6 +327,18 @@ export class ComputeNode {
     await this.createVolume(name).catch((error: unknown) => {
       if (!(error instanceof TidemarkError && error.code === 'VOLUME_EXISTS')) throw error;
     });
+  }
+
+  async hasVolume(name: string): Promise<boolean> {
+    return (
+      this.opened().some((volume) => volume.name === name) || (await this.#directory.lookup(name)) !== null
+    );
+  }
+
+  /** Starts probing. The caller closes the probe before it closes this node. */
+  probeStorage(): StorageProbe {
+    const { clusterId, nodes } = this.#directory.cluster;
+    return new StorageProbe(this.#nodes.clients, clusterId, bootstrapSix(nodes), nodeTimers);
   }
 
   async volumes(): Promise<readonly { name: string; volume: string }[]> {

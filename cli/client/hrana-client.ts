@@ -10,7 +10,7 @@ import type { Column, ProgramEvent, SqlError, SqlValue } from '../../compute-nod
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { type HranaError, HranaResponseError, HranaSocket, toError } from './hrana-socket.ts';
 import { fromHrana, toHrana, type HranaValue } from './hrana-values.ts';
-import type { OnEvent, RunOptions, SqlClient, SqlStatement } from './sql-client.ts';
+import type { OnEvent, SqlRunOptions, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from './target.ts';
 
 /** Entries asked for in one fetch; the server may give fewer, bounded by bytes. */
@@ -60,7 +60,11 @@ export class HranaSqlClient implements SqlClient {
     return this.#autocommit;
   }
 
-  async run(statements: readonly SqlStatement[], onEvent: OnEvent, options: RunOptions = {}): Promise<void> {
+  async run(
+    statements: readonly SqlStatement[],
+    onEvent: OnEvent,
+    options: SqlRunOptions = {},
+  ): Promise<void> {
     this.#stopRequested = false;
     this.#mustEnd = options.mustEnd === true;
     const socket = await this.#connected();

@@ -1,6 +1,6 @@
 /** Tab completion: what may follow the text before the cursor. Pure; the schema is handed in. */
 import type { SchemaNames } from './import/schema.ts';
-import { KEYWORDS, quoteName } from '../client/values.ts';
+import { KEYWORDS, quoteName } from '../../compute-node/dump/literals.ts';
 
 export interface DotWords {
   readonly names: readonly string[];

@@ -7,7 +7,7 @@
  */
 import type { ProgramEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { SqlClient } from '../client/sql-client.ts';
+import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from '../client/target.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';

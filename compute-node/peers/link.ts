@@ -14,6 +14,7 @@ import type { FollowedStart } from '../log/follow/io/followed-log.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
 import type { FromHolder, PeerChannel, ToHolder } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
+import { SilenceMeter } from './silence.ts';
 import { errorTold } from './told-errors.ts';
 
 /** Pause between signs of life, while nothing else is said. */
@@ -60,12 +61,13 @@ export class PeerLink {
   readonly #aliveTimer: Timer;
   readonly #watchers = new Set<() => void>();
   #lastNumber = 0;
-  #silentMs = 0;
+  readonly #silence: SilenceMeter;
   #lost: TidemarkError | null = null;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
     const { channel, timers } = options;
+    this.#silence = new SilenceMeter(channel);
     channel.onMessages = (messages) => this.#receive(messages);
     channel.onClosed = (why) => this.#onLost(why);
     this.#end = {
@@ -151,7 +153,7 @@ export class PeerLink {
   }
 
   #receive(messages: readonly FromHolder[]): void {
-    this.#silentMs = 0;
+    this.#silence.reset();
     for (const message of messages) this.#handle(message);
   }
 
@@ -206,9 +208,7 @@ export class PeerLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    // A process that was held up has not listened: what lies in its sockets is looked at first.
-    this.#silentMs += ALIVE_INTERVAL_MS;
-    if (this.#silentMs < SILENT_AFTER_MS) return;
+    if (this.#silence.tick(ALIVE_INTERVAL_MS) < SILENT_AFTER_MS) return;
     this.#options.channel.close();
     this.#onLost(`nothing came from it for ${SILENT_AFTER_MS} ms`);
   }

@@ -143,5 +143,7 @@ export interface PeerChannel<Sent, Received> {
   send(message: Sent): void;
   /** Bytes that the other side has not taken yet. */
   readonly waitingBytes: number;
+  /** Bytes that have arrived, also of a message that is not complete yet. Absent if messages arrive whole. */
+  readonly receivedBytes?: number;
   close(): void;
 }

@@ -13,6 +13,7 @@ import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Follower, ServedFeed } from './served-feed.ts';
+import { SilenceMeter } from './silence.ts';
 import { tellError } from './told-errors.ts';
 
 /** Of one volume: each costs the holder a message whenever VDL moves. Further compute nodes forward their reads. */
@@ -84,14 +85,15 @@ export class ServedLink {
   readonly #used = new Map<number, AdministeredLog>();
   readonly #proofs = new WeakMap<AdministeredLog, Proof>();
   readonly #aliveTimer: Timer;
-  #silentMs = 0;
+  readonly #silence: SilenceMeter;
   #isClosed = false;
 
   constructor(options: ServedLinkOptions) {
     this.#options = options;
     const { channel, timers } = options;
+    this.#silence = new SilenceMeter(channel);
     channel.onMessages = (messages) => {
-      this.#silentMs = 0;
+      this.#silence.reset();
       for (const message of messages) {
         try {
           this.#handle(message);
@@ -167,8 +169,7 @@ export class ServedLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    this.#silentMs += ALIVE_INTERVAL_MS;
-    if (this.#silentMs >= SILENT_AFTER_MS) {
+    if (this.#silence.tick(ALIVE_INTERVAL_MS) >= SILENT_AFTER_MS) {
       this.close();
       return;
     }

@@ -13,7 +13,7 @@ import type { HttpEncoding, Part } from './hrana/encoding.ts';
 import { readBody } from './hrana/http-body.ts';
 import { consistencyOf } from './http-consistency.ts';
 import { writeBody } from './http-reply.ts';
-import { canSendTrailers } from './http-response.ts';
+import { canSendTrailers } from './transport/http-response.ts';
 import { endQuietly, takeStream } from './http-take-stream.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
@@ -83,7 +83,11 @@ async function streamProgram<T extends Part>(
 }
 
 /** Resolves when the client has taken enough, or is gone. */
-function drained(context: ServerContext, stream: SessionStream, response: ServerResponse): Promise<void> {
+export function drained(
+  context: ServerContext,
+  stream: SessionStream,
+  response: ServerResponse,
+): Promise<void> {
   return new Promise((resolve) => {
     const stall = context.sessions.timers.after(stream.stallLimitMs, () => response.destroy());
     const go = () => {

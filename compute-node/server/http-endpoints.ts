@@ -1,15 +1,19 @@
 /** Which endpoint answers which request. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { ROUTES, type VolumePath } from '../../src/access/needs.ts';
-import { requireVolume } from './access/require.ts';
+import { roleForPath, type VolumePath } from '../../src/access/needs.ts';
+import { splitMoment } from '../../src/timeline/moment.ts';
+import { SessionError } from '../session/errors.ts';
+import { mayRead, requireVolume } from './access/require.ts';
 import { passToLabel } from './at-label.ts';
 import { JSON_ENCODING } from './hrana/json-encoding.ts';
 import { PROTOBUF_ENCODING } from './hrana/protobuf/encoding.ts';
 import { HttpError } from './hrana/protocol-error.ts';
 import { handleCursor } from './http-cursor.ts';
+import { handleDump } from './http-dump.ts';
 import { handlePipeline } from './http-pipeline.ts';
 import { replyText } from './http-reply.ts';
 import { handleLegacy, handleV1 } from './http-stateless.ts';
+import { DEFAULT_VOLUME } from './routes.ts';
 import type { ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
@@ -35,20 +39,34 @@ const POST: Readonly<Record<VolumePath<'POST'>, Endpoint>> = {
   'v3-protobuf/cursor': (context, ...rest) => handleCursor(context, PROTOBUF_ENCODING, ...rest),
 };
 
-/** How clients find out which versions are served. */
 const GET: Readonly<Record<VolumePath<'GET'>, Endpoint>> = {
-  '': (_context, { volume }, _request, response) =>
-    replyText(
-      response,
-      200,
-      `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`,
-    ),
+  '': greet,
+  dump: handleDump,
   v1: versionPage,
   v2: versionPage,
   v3: versionPage,
   'v3-protobuf': versionPage,
 };
 
+/** A mistyped address must not look like success. A client without a role on the name learns nothing about it. */
+async function greet(
+  { hasVolume }: ServerContext,
+  { volume, caller }: VolumeCall,
+  _request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { name } = splitMoment(volume);
+  if (name !== DEFAULT_VOLUME && mayRead(caller, name) && !(await hasVolume(name))) {
+    throw new SessionError(
+      'VOLUME_NOT_FOUND',
+      `there is no volume '${name}'`,
+      '`tidemark volumes` lists them',
+    );
+  }
+  replyText(response, 200, `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`);
+}
+
+/** How clients find out which versions are served. */
 function versionPage(
   _context: ServerContext,
   _call: VolumeCall,
@@ -74,9 +92,9 @@ export async function handleVolumeRequest(
   const table = method === 'POST' ? POST : method === 'GET' ? GET : null;
   if (table !== null && Object.hasOwn(table, path)) {
     const endpoint = (table as Readonly<Record<string, Endpoint>>)[path] as Endpoint;
-    if (method === 'POST')
-      requireVolume(call.caller, ROUTES[`POST /VOLUME/${path as VolumePath<'POST'>}`].volume, call.volume);
-    const isWhole = method === 'POST' && !mayGoOn(path);
+    const role = roleForPath(method, path);
+    if (role !== null) requireVolume(call.caller, role, call.volume);
+    const isWhole = role !== null && !mayGoOn(path);
     if (isWhole && (await passToLabel(context, call, null, request, response))) return;
     return endpoint(context, call, request, response);
   }

@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import { ROUTES } from '../../src/access/needs.ts';
+import { roleForPath, ROUTES } from '../../src/access/needs.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { reportError, SessionError } from '../session/errors.ts';
 import type { Sessions } from '../session/sessions.ts';
@@ -23,7 +23,7 @@ import type { PassOn } from './admin/admin-at-holder.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http-endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './http-reply.ts';
 import { ServerRequest } from './http-request.ts';
-import { AbortableResponse } from './http-response.ts';
+import { AbortableResponse, canSendTrailers } from './transport/http-response.ts';
 import { HttpStreams } from './http-streams.ts';
 import type { HranaLimits } from './limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -32,9 +32,10 @@ import { type ClusterMember, loneMember } from './peers/member.ts';
 import { PassingOn, type Watch } from './peers/pass-on.ts';
 import { ANSWERED_BY, checkPeer, claimsToBePeer, CLIENT, PEER_PATH } from '../peers/peer-key.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
-import { normalizeTarget } from './request-target.ts';
-import { parseRoute, type Route, type ServerPage } from './routes.ts';
+import { normalizeTarget } from './transport/request-target.ts';
+import { DEFAULT_VOLUME, parseRoute, type Route, type ServerPage } from './routes.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
+import { type HasVolume, needsVolumeInTarget, targetWithVolume } from './volume-target.ts';
 import { refuseSocket, WsServer } from './ws-server.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { transportRefusal } from './require-tls.ts';
@@ -48,6 +49,8 @@ export interface HttpServerOptions {
   readonly tls?: Tls | null;
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
+  /** Absent: only `main` counts as existing. */
+  readonly hasVolume?: HasVolume;
   /** Requests under `/-/`. Null: there are none. */
   readonly admin:
     | ((
@@ -116,6 +119,8 @@ class RunningServer implements HttpServer {
   readonly #console = new Console();
   /** The last of each connection. */
   readonly #responses = new WeakMap<Socket, ServerResponse>();
+  /** Unfinished HTTP/1.0 responses, which would look complete if their connections were just closed. */
+  readonly #unchunked = new Set<ServerResponse>();
   #isClosing = false;
   #closed: Promise<void> | null = null;
 
@@ -136,6 +141,7 @@ class RunningServer implements HttpServer {
       httpStreams: new HttpStreams(sessions, this.#member),
       member: this.#member,
       findLabelled: options.findLabelled ?? (() => Promise.resolve([])),
+      hasVolume: options.hasVolume ?? (async (name) => name === DEFAULT_VOLUME),
       passingOn: new PassingOn(this.#member, options.watchMember ?? (() => () => {}), tls),
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
       origins: new Origins({ hasToken: auth !== null, host, advertiseUrl, allowed: allowedOrigins }),
@@ -153,6 +159,10 @@ class RunningServer implements HttpServer {
       },
       (request, response) => {
         this.#responses.set(request.socket, response);
+        if (!canSendTrailers(response)) {
+          this.#unchunked.add(response);
+          response.once('close', () => this.#unchunked.delete(response));
+        }
         this.#answer(request, response).catch((error: unknown) => {
           // Even the error response or the audit record failed.
           noteIfBug(this.#context, error, `${request.method} ${request.url}`);
@@ -259,11 +269,15 @@ class RunningServer implements HttpServer {
     // The response knows already that it is to have no body.
     if (request.method === 'HEAD') request.method = 'GET';
     request.url = normalizeTarget(request.url ?? '/');
-    const route = parseRouteOf(request, response);
-    if (route.kind === 'volume') asked.volume = route.volume;
+    let route = parseRouteOf(request, response);
     // Probes carry no token and learn nothing of the data; many of them speak no TLS.
     const isProbe = route.kind === 'page' && PROBES.has(route.page);
     const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
+    if (refusal === null && request.method !== 'OPTIONS' && needsVolumeInTarget(request, route)) {
+      request.url = await targetWithVolume(request, this.#context.hasVolume);
+      route = parseRoute(request.url);
+    }
+    if (route.kind === 'volume') asked.volume = route.volume;
     if (refusal !== null) throw refusal;
     if (route.kind === 'page') return this.#page(route.page, request, response);
     const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
@@ -289,7 +303,7 @@ class RunningServer implements HttpServer {
       return admin(request, response, request.headers[CLIENT] === undefined ? passOn : null, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
-    const caller = peer ?? (await this.#clientOf(request, response));
+    const caller = peer ?? (await this.#clientOf(request, response, route.path));
     asked.client = caller;
     return handleVolumeRequest(
       this.#context,
@@ -300,11 +314,15 @@ class RunningServer implements HttpServer {
     );
   }
 
-  /** Which versions are spoken is asked without a token. */
-  async #clientOf(request: IncomingMessage, response: ServerResponse): Promise<Caller> {
-    if (request.method === 'GET') return { ...ANYBODY, from: null, isPassedOn: false };
-    this.#context.origins.checkVolumeRequest(request);
-    return this.#callerOf(request, response);
+  /** A GET that takes no role is answered without a valid token as well, for a caller with no rights. */
+  async #clientOf(request: IncomingMessage, response: ServerResponse, path: string): Promise<Caller> {
+    try {
+      this.#context.origins.checkVolumeRequest(request);
+      return await this.#callerOf(request, response);
+    } catch (error) {
+      if (request.method !== 'GET' || roleForPath('GET', path) !== null) throw error;
+      return { ...ANYBODY, grants: [], from: null, isPassedOn: false };
+    }
   }
 
   async #callerOf({ headers, socket }: IncomingMessage, response: ServerResponse): Promise<Caller> {
@@ -367,6 +385,7 @@ class RunningServer implements HttpServer {
     await this.#wsServer.close(late.signal, CLOSE_HANDSHAKE_MS);
     await Promise.race([httpClosed, late.reached]);
     late.cancel();
+    for (const response of this.#unchunked) response.destroy();
     this.#server.closeAllConnections();
     await httpClosed;
     this.#context.httpStreams.close();

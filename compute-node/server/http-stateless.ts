@@ -102,7 +102,7 @@ export async function handleLegacy(
   }
 }
 
-async function onFreshStream<T>(
+export async function onFreshStream<T>(
   context: ServerContext,
   { volume, place, caller }: VolumeCall,
   response: ServerResponse,
@@ -122,6 +122,7 @@ async function onFreshStream<T>(
     if (!response.writableFinished) close();
   };
   response.once('close', onGone);
+  if (response.destroyed) onGone();
   try {
     return await work(stream);
   } finally {

@@ -4,12 +4,14 @@ import { counter, gauge, histogram, prometheusText, type Sample } from '../../sr
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
 import type { ComputeNode } from '../node.ts';
+import type { StorageProbe } from '../storage-probe.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export function metricsText(
   node: ComputeNode,
   sessions: { readonly streams: number; readonly webSockets: number },
   tls: Tls | null,
+  probe: StorageProbe | null,
 ): string {
   const volumes = node
     .opened()
@@ -52,6 +54,16 @@ export function metricsText(
       'request_exceptions_total',
       'Requests that an unexpected exception ended; the log has each one.',
       [[{}, requestBugCount()]],
+    ),
+    gauge(
+      'cluster_nodes_reachable',
+      'Responding storage nodes, of the six that keep the registers of the cluster.',
+      probe === null ? [] : [[{}, probe.reachable]],
+    ),
+    gauge(
+      'cluster_write_quorum',
+      '0 while fewer than four of those six respond, so that no volume can be opened.',
+      probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
     ),
     gauge('streams', 'Client streams open.', [[{}, sessions.streams]]),
     gauge(

@@ -31,8 +31,10 @@ export class PeerServer {
       return;
     }
     rest(socket);
-    this.#server.handleUpgrade(request, socket, head, (webSocket) =>
-      serve(new SocketChannel<FromHolder, ToHolder>(webSocket, logger)),
-    );
+    this.#server.handleUpgrade(request, socket, head, (webSocket) => {
+      const channel = new SocketChannel<FromHolder, ToHolder>(webSocket, logger);
+      channel.transport = socket;
+      serve(channel);
+    });
   }
 }

@@ -6,7 +6,7 @@
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
 import { SessionError } from '../session/errors.ts';
-import { normalizeTarget } from './request-target.ts';
+import { normalizeTarget } from './transport/request-target.ts';
 
 export const DEFAULT_VOLUME = 'main';
 
@@ -24,6 +24,8 @@ export type Route =
       readonly kind: 'volume';
       readonly volume: string;
       readonly path: string;
+      /** The path names no volume. */
+      readonly isImplied: boolean;
       /** Where it is to be read: NEARBY, or at a compute node of that label. Absent: wherever. */
       readonly place?: string;
     };
@@ -40,13 +42,13 @@ export function parseRoute(url: string): Route {
   const path = normalizeTarget(url).replace(/\?.*$/s, '');
   const segments = path.split('/').filter((segment) => segment !== '');
   const [first, ...rest] = segments;
-  if (first === undefined) return { kind: 'volume', volume: DEFAULT_VOLUME, path: '' };
+  if (first === undefined) return { kind: 'volume', volume: DEFAULT_VOLUME, path: '', isImplied: true };
   if (first === '-') return { kind: 'admin' };
   if (RESERVED_VOLUME_NAMES.has(first)) {
     if (PAGES.has(first) && rest.length === 0) return { kind: 'page', page: first as ServerPage };
-    return { kind: 'volume', volume: DEFAULT_VOLUME, path: segments.join('/') };
+    return { kind: 'volume', volume: DEFAULT_VOLUME, path: segments.join('/'), isImplied: true };
   }
-  return { kind: 'volume', ...volumeAndPlace(first), path: rest.join('/') };
+  return { kind: 'volume', ...volumeAndPlace(first), path: rest.join('/'), isImplied: false };
 }
 
 function volumeAndPlace(segment: string): { readonly volume: string; readonly place?: string } {

@@ -14,6 +14,7 @@ import type { Origins } from './access/origins.ts';
 import type { ClusterMember } from './peers/member.ts';
 import type { PassingOn } from './peers/pass-on.ts';
 import type { ResponseBudget } from './hrana/response-budget.ts';
+import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export interface ServerContext {
@@ -21,6 +22,7 @@ export interface ServerContext {
   readonly httpStreams: HttpStreams;
   readonly member: () => Promise<ClusterMember>;
   readonly findLabelled: FindLabelled;
+  readonly hasVolume: HasVolume;
   readonly passingOn: PassingOn;
   readonly resolveVolume: ResolveVolume;
   /** null: plain. */

@@ -23,6 +23,7 @@ import { DEFAULT_HRANA_LIMITS } from './limits.ts';
 import { DEFAULT_VOLUME } from './routes.ts';
 import { metricsText } from './metrics.ts';
 import { ComputeNode } from '../node.ts';
+import type { StorageProbe } from '../storage-probe.ts';
 import { awaitStorage } from './await-storage.ts';
 import { DEFAULT_SESSION_LIMITS } from '../session/limits.ts';
 import { idleTimers } from '../session/idle-timers.ts';
@@ -130,6 +131,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
   requireKeysForClaims(config);
   const startedMs = performance.now();
   let node: ComputeNode | null = null;
+  let probe: StorageProbe | null = null;
   let isReady = false;
   let waitsFor = 'opening its volumes';
   const opened = (): ComputeNode => {
@@ -156,6 +158,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     tls,
     sessions,
     resolveVolume: async (name, how) => sessionsOf(opened(), name, how),
+    hasVolume: (name) => opened().hasVolume(name),
     admin: (request, response, passOn, client) =>
       adminHandler(opened(), {
         computeId: config.computeId,
@@ -175,8 +178,12 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       node === null
         ? refuseSocket(socket, starting())
         : peerServer.accept(node.peerDoor, request, socket, head),
-    metrics: () => metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls),
-    ready: () => (isReady ? { ready: true, reason: null } : { ready: false, reason: waitsFor }),
+    metrics: () =>
+      metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls, probe),
+    ready: () => {
+      const reason = isReady ? (probe?.outage ?? null) : waitsFor;
+      return { ready: reason === null, reason };
+    },
     version: `tidemark ${BUILD_VERSION}`,
     auth:
       isSet(config.authToken) || tokens !== null
@@ -235,6 +242,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       },
       tls,
     );
+    probe = ready.probeStorage();
     isReady = true;
   } catch (error) {
     await server.close();
@@ -247,6 +255,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     node: ready,
     close: async ({ handsOver = true } = {}) => {
       isReady = false;
+      probe?.close();
       waitsFor = 'the end';
       if (handsOver) await ready.leave();
       await server.close();

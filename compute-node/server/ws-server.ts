@@ -15,10 +15,11 @@ import { PROTOBUF_ENCODING } from './hrana/protobuf/encoding.ts';
 import { chooseConsistency, type DefaultConsistencies } from './http-consistency.ts';
 import { JSON_TYPE } from './http-reply.ts';
 import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../peers/peer-key.ts';
-import { queryOf } from './request-target.ts';
+import { queryOf } from './transport/request-target.ts';
 import { NEARBY, parseRoute } from './routes.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from './hrana/version.ts';
+import { needsVolumeInTarget, targetWithVolume } from './volume-target.ts';
 import { WsConnection } from './ws-connection.ts';
 import { recordRequest } from './audited-requests.ts';
 
@@ -66,6 +67,8 @@ export class WsServer {
     let target: Target;
     try {
       this.#context.origins.checkVolumeRequest(request);
+      if (needsVolumeInTarget(request, parseRoute(request.url ?? '/')))
+        request.url = await targetWithVolume(request, this.#context.hasVolume);
       target = upgradeTarget(request, this.#context.defaultConsistency);
       const { place } = target;
       if (claimsToBePeer(request.headers)) {

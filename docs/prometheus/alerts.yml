@@ -1,7 +1,31 @@
-# Alerts for Tidemark. "page": somebody has to look now. "ticket": within days.
+# Alerts for Tidemark. Severity "page" needs attention now, "ticket" within days.
 groups:
   - name: tidemark
     rules:
+      - alert: TidemarkNoComputeNode
+        expr: absent(up{job="tidemark-compute"} == 1)
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: 'No compute node responds to Prometheus'
+          description: 'All have stopped, cannot be reached, or are waiting for storage nodes in order to start. Check their logs and /readyz.'
+
+      - alert: TidemarkNoQuorum
+        expr: tidemark_cluster_write_quorum == 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} reaches fewer than four of six storage nodes'
+          description: 'It cannot open volumes or write. See `tidemark status`, and docs/operate.md under NO_QUORUM.'
+
+      - alert: TidemarkNextFailureEndsQuorum
+        expr: tidemark_cluster_nodes_reachable == 4 unless on (instance) tidemark_writable
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} has no open volume, and reaches only four of six storage nodes'
+          description: 'After one more failure it cannot open volumes. Start the missing nodes, or repair the network.'
+
       - alert: TidemarkNoWrites
         expr: tidemark_writable == 0
         for: 30s

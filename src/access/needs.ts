@@ -43,6 +43,7 @@ export const ROUTES = {
   'GET /VOLUME/v2': { anybody: true, what: 'that version is spoken' },
   'GET /VOLUME/v3': { anybody: true, what: 'that version is spoken' },
   'GET /VOLUME/v3-protobuf': { anybody: true, what: 'that version is spoken' },
+  'GET /VOLUME/dump': { volume: 'read', what: 'the whole volume as SQL text' },
   'WebSocket /VOLUME/': { volume: 'read', what: 'SQL, statement by statement as below' },
   'POST /VOLUME/': { volume: 'read', what: 'SQL, statement by statement as below' },
   'POST /VOLUME/v1/execute': { volume: 'read', what: 'the same' },
@@ -126,6 +127,12 @@ export function adminRoute(route: string): { readonly route: AdminRoute; readonl
   const key = route.replace(' ', ' /-/');
   if (!Object.hasOwn(ROUTES, key)) return null;
   return { route: route as AdminRoute, entry: ROUTES[key as keyof typeof ROUTES] };
+}
+
+/** The role that a path behind a volume takes; null if it takes none, or there is no such route. */
+export function roleForPath(method: string, path: string): Role | null {
+  const entry = (ROUTES as Readonly<Record<string, RouteEntry>>)[`${method} /VOLUME/${path}`];
+  return entry !== undefined && 'volume' in entry ? entry.volume : null;
 }
 
 export interface StatementEntry {

@@ -44,6 +44,7 @@ beforeAll(async () => {
     token: ADMINISTRATOR,
     tokens: maker.tokens,
     resolveVolume: (name, how) => sessionsOf(node, name, how),
+    hasVolume: (name) => node.hasVolume(name),
     admin: adminHandler(node, identity),
     member: { life: node.life, secret: 'of the cluster' },
     acceptPeer: (request, socket, head) => void peers.accept(node.peerDoor, request, socket, head),

@@ -1,8 +1,8 @@
 /** Whatever a volume holds, its dump makes the same again, byte by byte. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { sqlLiteral } from '../../cli/client/values.ts';
-import { query } from '../../cli/client/sql-client.ts';
+import { sqlLiteral } from '../../compute-node/dump/literals.ts';
+import { query } from '../../compute-node/dump/sql-client.ts';
 import { startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { ShellHarness } from '../support/shell-harness.ts';
 

@@ -38,6 +38,7 @@ export interface TestServerOptions {
   readonly engine?: Engine;
   /** Finds volumes, instead of all that. */
   readonly resolveVolume?: HttpServerOptions['resolveVolume'];
+  readonly hasVolume?: HttpServerOptions['hasVolume'];
   readonly sessionLimits?: Partial<SessionLimits>;
   readonly hranaLimits?: Partial<HranaLimits>;
   readonly timers?: IdleTimers;
@@ -82,6 +83,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
       const context = { timelines, volume: name, moment: null, grants };
       return { name, connect: () => TimelineConnection.open(connect, context) };
     },
+    hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
     admin: options.admin ?? null,
     ...(options.watchMember === undefined ? {} : { watchMember: options.watchMember }),
     ...(options.acceptPeer === undefined ? {} : { acceptPeer: options.acceptPeer }),

@@ -9,7 +9,7 @@
  */
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { SqlClient } from '../../client/sql-client.ts';
+import type { SqlClient } from '../../../compute-node/dump/sql-client.ts';
 import { fileSize } from '../../text/text-file.ts';
 import { layoutNotes, layoutOf } from './layout.ts';
 import { Loader } from './loader.ts';
@@ -17,7 +17,7 @@ import type { ImportOptions } from './options.ts';
 import { planImport } from './plan.ts';
 import { ImportQuestion } from './question.ts';
 import { readRows } from './records.ts';
-import { tableColumns } from './schema.ts';
+import { tableColumns } from '../../../compute-node/dump/tables.ts';
 import { type Survey, surveyFile } from './survey.ts';
 import { ImportRecord, type Unfinished } from './unfinished.ts';
 

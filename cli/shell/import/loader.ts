@@ -4,7 +4,7 @@
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { SqlClient, SqlStatement } from '../../client/sql-client.ts';
+import type { SqlClient, SqlStatement } from '../../../compute-node/dump/sql-client.ts';
 import { type ImportOptions, optionsText } from './options.ts';
 import type { Plan, PlannedColumn } from './plan.ts';
 import type { FileRow } from './records.ts';

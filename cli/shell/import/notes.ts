@@ -4,7 +4,7 @@
  */
 import { numberIn } from './numbers.ts';
 import type { ImportOptions } from './options.ts';
-import type { TableColumn } from './schema.ts';
+import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Seen } from './survey.ts';
 
 /** Beside so many numbers, a text is an exception. */
@@ -54,7 +54,7 @@ function decimalIn(seen: FileColumn['seen']): Seen | undefined {
 }
 
 /** Of a column that is there, and declared to hold numbers. */
-export function strangerNote({ seen }: FileColumn, { name, type }: TableColumn): string[] {
+export function strangerNote({ seen }: FileColumn, { name, type }: InsertableColumn): string[] {
   const text = seen.get('text') ?? seen.get('comma');
   if (text === undefined) return [];
   const values =

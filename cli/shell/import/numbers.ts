@@ -3,7 +3,7 @@
  * it was written, so that versions (1.10), article numbers (1e5), postcodes (00501) and the like stay what
  * they are.
  */
-import { realText } from '../../client/values.ts';
+import { realText } from '../../../compute-node/dump/literals.ts';
 
 /**
  * integer: an INTEGER of SQLite, in the one way to write it; real: a REAL with a fraction; whole-real: 2.0;

@@ -4,13 +4,13 @@
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { quoteName, realText } from '../../client/values.ts';
+import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
 import { likelyNumber, quoted, strangerNote, textNote } from './notes.ts';
 import type { ImportOptions } from './options.ts';
 import { type Choice, ImportQuestion } from './question.ts';
-import type { TableColumn } from './schema.ts';
+import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
 export interface PlannedColumn {
@@ -32,7 +32,7 @@ export interface PlanRequest {
   readonly path: string;
   readonly table: string;
   /** Empty: the table is made. */
-  readonly existing: readonly TableColumn[];
+  readonly existing: readonly InsertableColumn[];
   readonly layout: Layout;
   readonly survey: Survey;
   readonly options: ImportOptions;
@@ -120,7 +120,7 @@ function existingTable(request: PlanRequest): Plan {
 
 interface Match {
   readonly from: FileColumn;
-  readonly to: TableColumn;
+  readonly to: InsertableColumn;
 }
 
 function byName({ survey, existing, table, options }: PlanRequest): Match[] {
@@ -176,7 +176,7 @@ function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, la
 
 function refuseDecimalComma(
   { seen }: FileColumn,
-  { name, type }: TableColumn,
+  { name, type }: InsertableColumn,
   { decimal }: ImportOptions,
 ): void {
   const comma = seen.get('comma');

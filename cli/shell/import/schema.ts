@@ -1,21 +1,5 @@
-/** Questions about a volume's schema that the shell's commands share. */
-import { query, type SqlClient } from '../../client/sql-client.ts';
-
-export type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
-
-export interface TableInfo {
-  readonly name: string;
-  readonly kind: TableKind;
-}
-
-/** Tables and views of the main schema, without SQLite's own. */
-export async function listTables(client: SqlClient): Promise<readonly TableInfo[]> {
-  const rows = await query(
-    client,
-    "SELECT name, type FROM pragma_table_list WHERE schema = 'main' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name",
-  );
-  return rows.map(([name, kind]) => ({ name: String(name), kind: kind as TableKind }));
-}
+/** The names in a volume's schema, for the shell's completion. */
+import { query, type SqlClient } from '../../../compute-node/dump/sql-client.ts';
 
 export interface SchemaNames {
   readonly tables: readonly string[];
@@ -44,24 +28,4 @@ export async function loadNames(client: SqlClient): Promise<Omit<SchemaNames, 'v
     columns.set(name.toLowerCase(), known);
   }
   return { tables: [...tables].sort(), columns };
-}
-
-export interface TableColumn {
-  readonly name: string;
-  /** As declared. */
-  readonly type: string;
-}
-
-/** Columns that an INSERT may name, in order; empty when there is no such table. */
-export async function tableColumns(client: SqlClient, table: string): Promise<readonly TableColumn[]> {
-  const rows = await query(
-    client,
-    'SELECT name, type FROM pragma_table_xinfo(?) WHERE hidden = 0 ORDER BY cid',
-    [table],
-  );
-  return rows.map(([name, type]) => ({ name: String(name), type: String(type ?? '') }));
-}
-
-export async function insertableColumns(client: SqlClient, table: string): Promise<readonly string[]> {
-  return (await tableColumns(client, table)).map(({ name }) => name);
 }

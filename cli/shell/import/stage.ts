@@ -4,8 +4,13 @@
  * transaction: all of them, or none.
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
-import { query, type SqlClient, type SqlStatement, StatementError } from '../../client/sql-client.ts';
-import { quoteName, sqlLiteral } from '../../client/values.ts';
+import {
+  query,
+  type SqlClient,
+  type SqlStatement,
+  StatementError,
+} from '../../../compute-node/dump/sql-client.ts';
+import { quoteName, sqlLiteral } from '../../../compute-node/dump/literals.ts';
 
 const STAGE = 'temp.tidemark_import_rows';
 const SAVEPOINT = 'tidemark_import';

@@ -1,7 +1,8 @@
 /** The modes that scripts read, and `line`: each row is written as it comes. */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { padStart, printable, printableJson } from '../../terminal/width.ts';
-import { base64, cellText, rawText, realText } from '../../client/values.ts';
+import { realText } from '../../../compute-node/dump/literals.ts';
+import { base64, cellText, rawText } from '../../client/values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
 type Row = readonly SqlValue[];

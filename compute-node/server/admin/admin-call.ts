@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { type AdminRoute, adminRoute, type Need } from '../../../src/access/needs.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { normalizeTarget, queryOf } from '../request-target.ts';
+import { normalizeTarget, queryOf } from '../transport/request-target.ts';
 
 export interface AdminCall {
   /** As it came. */

@@ -7,7 +7,7 @@ import type { ServerResponse } from 'node:http';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { bad, countField, sendLines, textField } from './admin-http.ts';
+import { bad, countField, isFlagSet, sendLines, textField } from './admin-http.ts';
 import { ChangesetWriter } from '../../volumes/diff/changeset.ts';
 import type { DiffWish } from '../../volumes/diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../volumes/diff/first-rows.ts';
@@ -105,7 +105,7 @@ export async function mergeVolumes(
     into: textField(body, 'into'),
     base: body.base === undefined ? null : textField(body, 'base'),
     policy,
-    dryRun: body.dryRun === true,
+    dryRun: isFlagSet(body, 'dryRun'),
   });
   return {
     ...outcome,
@@ -125,8 +125,8 @@ export async function bringRowsBack(node: ComputeNode, body: JsonObject): Promis
   const outcome = await node.differences.restoreRows({
     from: textField(body, 'from'),
     select: textField(body, 'select'),
-    overwrite: body.overwrite === true,
-    dryRun: body.dryRun === true,
+    overwrite: isFlagSet(body, 'overwrite'),
+    dryRun: isFlagSet(body, 'dryRun'),
   });
   return { ...outcome, differentKeys: outcome.differentKeys.map(toldRow) };
 }

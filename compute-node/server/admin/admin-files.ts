@@ -7,8 +7,6 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -20,7 +18,7 @@ import type { ComputeNode } from '../../node.ts';
 import { runQueries } from '../../volumes/diff/engine-side.ts';
 import { fillWithDatabase } from '../../volumes/filling/fill-database.ts';
 import type { OperationUnderWay } from '../../operations/under-way.ts';
-import { errorBody } from './admin-http.ts';
+import { drained, errorBody, flagParameter } from './admin-http.ts';
 
 /** An upload may take as long as its bytes keep coming. */
 const MAX_SILENCE_MS = 60_000;
@@ -33,11 +31,21 @@ export async function exportDatabase(
 ): Promise<void> {
   const { engine, lsn, release } = await exportSource(node, name);
   try {
-    const stream = Readable.from(withHeaders(engine.exportDatabase(), lsn, response), {
-      objectMode: true,
-      highWaterMark: 4,
-    });
-    await pipeline(stream, response);
+    // The headers go out with the first chunk, so an export that fails before it gets an error response.
+    const begin = (length: number): void => {
+      response.writeHead(200, {
+        'content-type': 'application/vnd.sqlite3',
+        'content-length': length,
+        'tidemark-lsn': String(lsn),
+      });
+    };
+    for await (const chunk of engine.exportDatabase()) {
+      if (response.destroyed) throw new TidemarkError('INTERRUPTED', 'the client of the export is gone');
+      if (!response.headersSent) begin(databaseBytes(chunk));
+      if (!response.write(chunk)) await drained(response);
+    }
+    if (!response.headersSent) begin(0);
+    response.end();
   } finally {
     release();
   }
@@ -56,32 +64,6 @@ async function exportSource(
   return { engine, lsn: log.vdl, release: () => {} };
 }
 
-/** Headers go out with the first chunk: an export that fails before it still gets a proper error. */
-async function* withHeaders(
-  chunks: AsyncIterable<Uint8Array>,
-  lsn: number,
-  response: ServerResponse,
-): AsyncGenerator<Uint8Array> {
-  let first = true;
-  for await (const chunk of chunks) {
-    if (first) {
-      response.writeHead(200, {
-        'content-type': 'application/vnd.sqlite3',
-        'content-length': databaseBytes(chunk),
-        'tidemark-lsn': String(lsn),
-      });
-      first = false;
-    }
-    yield chunk;
-  }
-  if (first)
-    response.writeHead(200, {
-      'content-type': 'application/vnd.sqlite3',
-      'content-length': 0,
-      'tidemark-lsn': String(lsn),
-    });
-}
-
 /** A database's size stands in its header, bytes 28 to 31, in pages. */
 function databaseBytes(firstChunk: Uint8Array): number {
   return (
@@ -98,6 +80,7 @@ export async function importDatabase(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  const foreignKeys = flagParameter(options, 'foreign-keys');
   const isThere = await refuseUnlessEmpty(node, name);
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-import-'));
   let source: ImportSource | null = null;
@@ -113,7 +96,6 @@ export async function importDatabase(
       isPartial: options.get('partial') === 'true',
     });
     const opened = source;
-    const foreignKeys = options.has('foreign-keys') ? options.get('foreign-keys') !== 'false' : undefined;
     const into = { name, isThere, foreignKeys, signal: closingOf(response) };
     await tellProgress(node.underWay.begin('import', name), response, async (tell) => {
       const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>

@@ -41,6 +41,19 @@ export function flagField(body: JsonObject, name: string): boolean | undefined {
   throw bad(`"${name}" must be true or false`);
 }
 
+/** False if absent or null. A value such as "true" is refused: read as false, it would turn a dry run into a real one. */
+export function isFlagSet(body: JsonObject, name: string): boolean {
+  return body[name] !== null && flagField(body, name) === true;
+}
+
+/** true or false; undefined where it is not given. */
+export function flagParameter(query: URLSearchParams, name: string): boolean | undefined {
+  const value = query.get(name);
+  if (value === null) return undefined;
+  if (value === 'true' || value === 'false') return value === 'true';
+  throw bad(`"${name}" must be true or false`);
+}
+
 /** A whole number from 0 on; undefined where it is not given. */
 export function countField(body: JsonObject, name: string): number | undefined {
   const value = body[name];
@@ -85,7 +98,7 @@ export async function sendLines(response: ServerResponse, lines: AsyncIterable<u
   response.end();
 }
 
-function drained(response: ServerResponse): Promise<void> {
+export function drained(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       response.off('drain', done);

@@ -9,7 +9,7 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { toPgIndex } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { bad, sendLines, textField } from './admin-http.ts';
+import { bad, isFlagSet, sendLines, textField } from './admin-http.ts';
 import { noted } from './admin-operations.ts';
 import type { MembersAccess } from '../../operations/segment-mover.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -31,7 +31,7 @@ export async function drainNode(
 ): Promise<void> {
   const id = parseNodeId(nodeId);
   const { operations } = node;
-  if (body.cancel === true) return tell(response, () => once(operations.revert(id)));
+  if (isFlagSet(body, 'cancel')) return tell(response, () => once(operations.revert(id)));
   return tell(response, (isAbandoned) =>
     noted(node.underWay.begin('drain', id), operations.drain(id, isAbandoned)),
   );
@@ -45,7 +45,7 @@ export async function replaceNode(
 ): Promise<void> {
   const [leaving, taker] = [parseNodeId(nodeId), parseNodeId(textField(body, 'by'))];
   const { operations } = node;
-  if (body.revert === true) return tell(response, () => once(operations.revert(leaving)));
+  if (isFlagSet(body, 'revert')) return tell(response, () => once(operations.revert(leaving)));
   return tell(response, (isAbandoned) =>
     noted(node.underWay.begin('replace', leaving), operations.replace(leaving, taker, isAbandoned)),
   );
@@ -79,7 +79,7 @@ export async function changeMembers(
   }
   if (typeof pg !== 'number' || !Number.isSafeInteger(pg) || pg < 0)
     throw bad('pg must be the number of a PG');
-  if (body.revert === true) await access.revert(toPgIndex(pg));
+  if (isFlagSet(body, 'revert')) await access.revert(toPgIndex(pg));
   else await access.propose(toPgIndex(pg), nodeIds(body.members));
   return access.read();
 }

@@ -40,7 +40,10 @@ function connect(
       perMessageDeflate: false,
     });
     const channel = new SocketChannel<ToHolder, FromHolder>(socket, logger);
-    socket.once('upgrade', (response) => rest(response.socket));
+    socket.once('upgrade', (response) => {
+      channel.transport = response.socket;
+      rest(response.socket);
+    });
     socket.once('open', () => resolve(channel));
     socket.once('error', (error: NodeJS.ErrnoException) => {
       reject(new PeerUnreachable(peer, NOBODY.has(error.code ?? ''), error));

@@ -13,8 +13,8 @@ import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
-import { canSendTrailers } from '../http-response.ts';
-import { normalizeTarget } from '../request-target.ts';
+import { canSendTrailers } from '../transport/http-response.ts';
+import { normalizeTarget } from '../transport/request-target.ts';
 import { watchOutcome } from './answer-outcome.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;

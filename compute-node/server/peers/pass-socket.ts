@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
 import { CONNECT_TIMEOUT_MS, NodeGone } from './pass-on.ts';
-import { normalizeTarget } from '../request-target.ts';
+import { normalizeTarget } from '../transport/request-target.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';

@@ -4,6 +4,7 @@
  * They are written as V8 copies values between threads: every SQL value arrives as it was, and a newer Node.js
  * reads what an older one has written. An older one may not: then the link is refused with the reason.
  */
+import type { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
 import { WebSocket } from 'ws';
 import type { Logger } from '../../../src/adapters/logger.ts';
@@ -23,6 +24,8 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
   #early: Received[][] = [];
   #listener: ((messages: readonly Received[]) => void) | null = null;
   onClosed: (why: string) => void = () => {};
+  /** Under the WebSocket; null until it is connected. */
+  transport: Pick<Socket, 'bytesRead'> | null = null;
 
   constructor(socket: WebSocket, logger: Logger) {
     this.#socket = socket;
@@ -41,6 +44,10 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
 
   get waitingBytes(): number {
     return this.#socket.bufferedAmount;
+  }
+
+  get receivedBytes(): number {
+    return this.transport?.bytesRead ?? 0;
   }
 
   send(message: Sent): void {
@@ -63,7 +70,14 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
     const messages = this.#outbox;
     this.#outbox = [];
     if (messages.length > 0 && this.#socket.readyState === WebSocket.OPEN)
-      this.#guarded(() => this.#socket.send(serialize(messages)));
+      this.#guarded(() => this.#transmit(messages));
+  }
+
+  /** Several large values in one turn may exceed what the other side accepts in one piece. */
+  #transmit(messages: readonly Sent[]): void {
+    const bytes = serialize(messages);
+    if (bytes.length <= MAX_PEER_MESSAGE_BYTES || messages.length === 1) this.#socket.send(bytes);
+    else for (const message of messages) this.#transmit([message]);
   }
 
   /** After an exception, messages are missing from the sequence, so the link ends. The next request opens another. */

@@ -2,7 +2,8 @@
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
-import { cellText, quoteName, realText, sqlLiteral } from '../../../../cli/client/values.ts';
+import { quoteName, realText, sqlLiteral } from '../../../../compute-node/dump/literals.ts';
+import { cellText } from '../../../../cli/client/values.ts';
 import { displayWidth, padEnd, printable } from '../../../../cli/terminal/width.ts';
 
 const sqlite3 = await sqlite3InitModule();

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { SqlClient } from '../../../../cli/client/sql-client.ts';
-import { dump } from '../../../../cli/shell/dump.ts';
+import type { SqlClient } from '../../../../compute-node/dump/sql-client.ts';
+import { dump } from '../../../../compute-node/dump/dump.ts';
 import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
 import { CoreHarness, stepOf } from '../../../support/core-harness.ts';
 

@@ -48,6 +48,7 @@ class Way<Sent, Received> implements PeerChannel<Sent, Received> {
   onMessages: (messages: readonly Received[]) => void = () => undefined;
   onClosed: (why: string) => void = () => undefined;
   readonly waitingBytes = 0;
+  receivedBytes = 0;
   readonly outbox: Sent[] = [];
 
   send(message: Sent): void {
@@ -365,5 +366,24 @@ describe('an exception at the primary', () => {
     await describing;
     expect(linked.bugs).toEqual([bug, expect.any(Error)]);
     expect([linked.client.hasEnded, other.hasEnded]).toEqual([true, false]);
+  });
+});
+
+describe('a large message on a slow link', () => {
+  it('keeps both ends connected while its bytes arrive, and no longer', async () => {
+    const linked = new Linked();
+    await linked.carryAll();
+    const pass = async (bytes: number): Promise<void> => {
+      for (let i = 0; i < 20; i += 1) {
+        linked.there.receivedBytes += bytes;
+        linked.back.receivedBytes += bytes;
+        linked.intervals.pass();
+        await settled();
+      }
+    };
+    await pass(1_000);
+    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([false, 0]);
+    await pass(0);
+    expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
   });
 });

@@ -1,7 +1,7 @@
 /** Only what comes back as it was written is a number. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { realText } from '../../../../../cli/client/values.ts';
+import { realText } from '../../../../../compute-node/dump/literals.ts';
 import { kindOf, withPoint } from '../../../../../cli/shell/import/numbers.ts';
 
 it.each([

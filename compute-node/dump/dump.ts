@@ -1,5 +1,5 @@
 /**
- * `.dump`: SQL text that makes the same database again, in the order of the stock tool's dump: tables with
+ * `.dump` and `GET /dump`: SQL text that makes the same database again, in the order of the stock tool's dump: tables with
  * their rows, then what refers to them (indexes, triggers, views).
  *
  * Virtual tables. Where all that one holds can be asked for (FTS5 with its own content, R-trees), it is made
@@ -7,37 +7,59 @@
  * Others (FTS5 without content or over another table's, other modules) come as the stock tool has them all:
  * an entry in sqlite_schema, written by hand under writable_schema, and the tables behind it as they are.
  */
-import { tokensOf, withSemicolon } from '../../compute-node/engine/sql-tokens.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
-import { eachExactRow } from '../client/exact-rows.ts';
-import { query, type SqlClient, StatementError } from '../client/sql-client.ts';
-import type { Write } from './render/renderer.ts';
-import { insertableColumns, listTables } from './import/schema.ts';
-import { quoteName, sqlLiteral } from '../client/values.ts';
+import { tokensOf, withSemicolon } from '../engine/sql-tokens.ts';
+import { eachExactRow } from './exact-rows.ts';
+import { quoteName, sqlLiteral } from './literals.ts';
+import { type DumpSource, query, type SqlClient, StatementError } from './sql-client.ts';
+import { insertableColumns, listTables } from './tables.ts';
 
-/** `pattern`: a LIKE pattern for table names, null for everything. */
+type Write = (text: string) => void | Promise<void>;
+
+export interface DumpOptions {
+  /** A LIKE pattern for table names; null for everything. */
+  readonly pattern: string | null;
+  /** Rows keep their rowids, also in tables without an INTEGER PRIMARY KEY. */
+  readonly keepsRowids: boolean;
+}
+
+/**
+ * Reads in the caller's transaction, and writes COMMIT only if the dump is complete. Resolves with the number of
+ * statements that are too long for Tidemark to read back.
+ */
+export async function writeDump(source: DumpSource, write: Write, options: DumpOptions): Promise<number> {
+  const dumper = new Dumper(source, write, options.keepsRowids);
+  await write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
+  await dumper.all(options.pattern);
+  await write('COMMIT;\n');
+  return dumper.longRows;
+}
+
+/** Adds the advice to export instead, if the dump ran out of time. */
+export function explainDumpError(error: unknown): unknown {
+  if (!isOutOfTime(error)) return error;
+  return new TidemarkError('TIMEOUT', `the dump took too long: ${error.message}`, { nextStep: EXPORT });
+}
+
+/** The shell's `.dump`. `pattern`: a LIKE pattern for table names, null for everything. */
 export async function dump(client: SqlClient, write: Write, pattern: string | null): Promise<void> {
   const isOwnTransaction = client.isAutocommit;
   // One read point for all of it.
   if (isOwnTransaction) await beginReading(client);
-  const dumper = new Dumper(client, write);
-  await write('PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n');
+  let longRows: number;
   try {
-    await dumper.all(pattern);
-    await write('COMMIT;\n');
+    longRows = await writeDump(client, write, { pattern, keepsRowids: false });
   } catch (error) {
     await write('ROLLBACK; -- the dump ended with an error\n');
-    throw isOutOfTime(error)
-      ? new TidemarkError('TIMEOUT', `the dump took too long: ${error.message}`, { nextStep: EXPORT })
-      : error;
+    throw explainDumpError(error);
   } finally {
     if (isOwnTransaction && !client.isAutocommit) await query(client, 'ROLLBACK');
   }
-  if (dumper.longRows > 0) {
+  if (longRows > 0) {
     throw new TidemarkError(
       'TOO_LARGE',
-      `the dump is whole, but has statements longer than ${MAX_SQL_BYTES} bytes (${dumper.longRows}): sqlite3 reads them back, Tidemark does not`,
+      `the dump is whole, but has statements longer than ${MAX_SQL_BYTES} bytes (${longRows}): sqlite3 reads them back, Tidemark does not`,
       { nextStep: EXPORT },
     );
   }
@@ -65,14 +87,16 @@ async function beginReading(client: SqlClient): Promise<void> {
 }
 
 class Dumper {
-  readonly #client: SqlClient;
+  readonly #client: DumpSource;
+  readonly #keepsRowids: boolean;
   readonly #write: Write;
   /** Too long to be read back here. */
   longRows = 0;
   /** The dump has said that it writes into sqlite_schema. */
   #isSchemaWritable = false;
 
-  constructor(client: SqlClient, write: Write) {
+  constructor(client: DumpSource, write: Write, keepsRowids: boolean) {
+    this.#keepsRowids = keepsRowids;
     this.#client = client;
     this.#write = write;
   }
@@ -126,7 +150,22 @@ class Dumper {
       await this.#write(`${withSemicolon(sql)}\n`);
     }
     const columns = await insertableColumns(this.#client, name);
-    await this.#rows(name, columns.map(quoteName), '');
+    const rowid = this.#keepsRowids ? await this.#rowidName(name) : null;
+    const list = [...(rowid === null ? [] : [rowid]), ...columns.map(quoteName)];
+    await this.#rows(name, list, rowid === null ? '' : `(${list.join(',')})`);
+  }
+
+  /** null: the table has no rowids, is SQLite's own, or has columns with all their names. */
+  async #rowidName(table: string): Promise<string | null> {
+    if (table.startsWith('sqlite_')) return null;
+    const columns = await query(
+      this.#client,
+      `SELECT lower(c.name) FROM pragma_table_list(?1) AS l JOIN pragma_table_xinfo(?1) AS c
+       WHERE l.schema = 'main' AND NOT l.wr`,
+      [table],
+    );
+    if (columns.length === 0) return null;
+    return ['rowid', '_rowid_', 'oid'].find((name) => !columns.some(([taken]) => taken === name)) ?? null;
   }
 
   /** In the form that the stock tool has for it, to the letter: Tidemark takes no other. */

@@ -1,8 +1,8 @@
 /**
- * What the shell needs of a connection to a volume. The Hrana client is behind it; tests put plain SQLite
- * there.
+ * What the shell and the dump need of a connection to a volume. Behind it is the Hrana client, a stream of the
+ * server, or plain SQLite in tests.
  */
-import type { ProgramEvent, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import type { ProgramEvent, SqlError, SqlValue } from '../engine/api.ts';
 
 export interface SqlStatement {
   readonly sql: string;
@@ -11,7 +11,7 @@ export interface SqlStatement {
 
 export type OnEvent = (event: ProgramEvent) => void | Promise<void>;
 
-export interface RunOptions {
+export interface SqlRunOptions {
   /** An interrupt waits for the end of it: it is short, and whether it was done must be known. */
   readonly mustEnd?: boolean;
 }
@@ -22,13 +22,16 @@ export interface SqlClient {
    * event is awaited before more rows are fetched. Rejects only when the connection itself failed or
    * `interrupt` ended it.
    */
-  run(statements: readonly SqlStatement[], onEvent: OnEvent, options?: RunOptions): Promise<void>;
+  run(statements: readonly SqlStatement[], onEvent: OnEvent, options?: SqlRunOptions): Promise<void>;
   /** False inside an open transaction, as of the last run. */
   readonly isAutocommit: boolean;
   /** Stops what is running. True when an open transaction was lost with it. */
   interrupt(): boolean;
   close(): void;
 }
+
+/** All that reading needs of a client. */
+export type DumpSource = Pick<SqlClient, 'run'>;
 
 /** A statement failed; for callers that run one statement for its rows. */
 export class StatementError extends Error {
@@ -44,7 +47,7 @@ export class StatementError extends Error {
 
 /** Runs one statement and collects its rows: for small results of our own queries. */
 export async function query(
-  client: SqlClient,
+  client: DumpSource,
   sql: string,
   args: readonly SqlValue[] = [],
 ): Promise<readonly (readonly SqlValue[])[]> {
@@ -57,7 +60,7 @@ export async function query(
 
 /** Runs one statement and hands its rows on as they come. */
 export async function queryEach(
-  client: SqlClient,
+  client: DumpSource,
   sql: string,
   args: readonly SqlValue[],
   onRows: (rows: readonly (readonly SqlValue[])[]) => void | Promise<void>,

@@ -4,8 +4,8 @@
  * text.
  */
 import { isUtf8 } from 'node:buffer';
-import type { SqlValue } from '../../compute-node/engine/api.ts';
-import { queryEach, type SqlClient } from './sql-client.ts';
+import type { SqlValue } from '../engine/api.ts';
+import { queryEach, type DumpSource } from './sql-client.ts';
 
 /** Text that is not UTF-8, by its bytes. */
 export class TextBytes {
@@ -23,7 +23,7 @@ const MAX_MARKED_TOGETHER = 500;
 
 /** `columns`: as SQL names them. `from`: what stands behind FROM. */
 export async function eachExactRow(
-  client: SqlClient,
+  client: DumpSource,
   columns: readonly string[],
   from: string,
   onRows: (rows: readonly (readonly ExactValue[])[]) => void | Promise<void>,

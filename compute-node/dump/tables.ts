@@ -1,0 +1,38 @@
+/** The tables of a volume, and their columns. */
+import { type DumpSource, query } from './sql-client.ts';
+
+export type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
+
+export interface TableInfo {
+  readonly name: string;
+  readonly kind: TableKind;
+}
+
+/** Tables and views of the main schema, without SQLite's own. */
+export async function listTables(client: DumpSource): Promise<readonly TableInfo[]> {
+  const rows = await query(
+    client,
+    "SELECT name, type FROM pragma_table_list WHERE schema = 'main' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY name",
+  );
+  return rows.map(([name, kind]) => ({ name: String(name), kind: kind as TableKind }));
+}
+
+export interface InsertableColumn {
+  readonly name: string;
+  /** As declared. */
+  readonly type: string;
+}
+
+/** Columns that an INSERT may name, in order; empty when there is no such table. */
+export async function tableColumns(client: DumpSource, table: string): Promise<readonly InsertableColumn[]> {
+  const rows = await query(
+    client,
+    'SELECT name, type FROM pragma_table_xinfo(?) WHERE hidden = 0 ORDER BY cid',
+    [table],
+  );
+  return rows.map(([name, type]) => ({ name: String(name), type: String(type ?? '') }));
+}
+
+export async function insertableColumns(client: DumpSource, table: string): Promise<readonly string[]> {
+  return (await tableColumns(client, table)).map(({ name }) => name);
+}
