@@ -12,10 +12,11 @@ import { codecs } from './targets/codecs.ts';
 import { core } from './targets/core.ts';
 import { grpc } from './targets/grpc.ts';
 import { hranaHttp, hranaWs } from './targets/hrana.ts';
+import { httpSurface } from './targets/http-surface.ts';
 import { journal } from './targets/journal.ts';
 import type { OpenTarget, Target } from './target.ts';
 
-export const TARGETS: readonly Target[] = [codecs, journal, core, grpc, hranaHttp, hranaWs];
+export const TARGETS: readonly Target[] = [codecs, journal, core, grpc, hranaHttp, hranaWs, httpSurface];
 
 /** An input may keep the event loop from others for so long. */
 const STALL_MS = 100;
