@@ -61,6 +61,7 @@ it.each([
   [['1,250.75', '99.9'], '', /"1,250.75".*--numbers/],
   [['12,50', '3'], '', /compares and sorts as text.*--decimal ,/],
   [['$12.50', '$3.00'], '', /compares and sorts as text/],
+  [['1 250,75', '2 000,00'], '', /is formatted/],
   [['00501', '90210'], '--numbers', /because of "00501"/],
   [['0.1000000000000000055', '1.50'], '--numbers', /because of "0.1000/],
   [['1e999', '1.50'], '--numbers', /because of "1e999"/],
@@ -87,6 +88,10 @@ it.each([
   ['item,price\na,1\nb,2\nc,3\nd,6\n', /^$/],
 ])('warns about rows that are no data in %j', async (text, warning) => {
   expect(await load(text)).toMatch(warning);
+});
+
+it('warns about a point that may separate thousands, beside decimal commas', async () => {
+  expect(await load('price;count\n12,50;3\n9,90;1.200\n', '--numbers')).toMatch(/count: "1.200".*thousands/);
 });
 
 it('says which values of a numeric column stay text', async () => {

@@ -11,8 +11,9 @@ import type { FileColumn, Seen } from './survey.ts';
 const NUMBERS_PER_TEXT = 3;
 
 const AS_TEXT = 'so it compares and sorts as text';
-/** An amount with a currency or a percent sign. */
-const WITH_SIGN = /^-?[$€£¥]\s?-?\d[\d.,]*$|^-?\d[\d.,]*\s?[$€£¥%]$/;
+/** An amount with a currency or a percent sign, or with spaces or apostrophes between thousands. */
+const FORMATTED = /^-?[$€£¥]\s?-?\d[\d.,]*$|^-?\d[\d.,]*\s?[$€£¥%]$|^-?[1-9]\d{0,2}(?:[\s'’]\d{3})+[.,]\d+$/;
+const MAYBE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
 /** Of a new column that is TEXT. */
 export function textNote(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): string[] {
@@ -24,8 +25,8 @@ export function textNote(column: FileColumn, name: string, { numbers, decimal }:
     return [`${what}: ${quoted(likely)} stays as it is written; --numbers makes numbers`];
   const text = seen.get('text');
   const comma = seen.get('comma');
-  if (text !== undefined && WITH_SIGN.test(text.value))
-    return [`${what}: ${quoted(text)} has a sign that is no part of a number; remove it from the file`];
+  if (text !== undefined && FORMATTED.test(text.value))
+    return [`${what}: ${quoted(text)} is formatted; save the file with plain numbers`];
   if (text !== undefined && isException(text, numbersIn(seen)))
     return [`${what}, because of ${quoted(text)}`];
   if (comma !== undefined && decimal === null && text === undefined) {
@@ -39,6 +40,15 @@ export function textNote(column: FileColumn, name: string, { numbers, decimal }:
       ? numbers === true || decimalIn(seen) !== undefined
       : numberIn(text.value, null) !== null;
   return isMeant && firstNonNumber !== null ? [`${what}, because of ${quoted(firstNonNumber)}`] : [];
+}
+
+/** Of a new numeric column, in a file whose other columns have decimal commas. */
+export function thousandsNote({ seen }: FileColumn, name: string): string[] {
+  const value = seen.get('real') ?? seen.get('number-like');
+  if (value === undefined || !MAYBE_THOUSANDS.test(value.value)) return [];
+  return [
+    `${name}: ${quoted(value)} was read with a decimal point; if that separates thousands, import again with --decimal ,`,
+  ];
 }
 
 /** A value that shows why a column is TEXT although it seems to hold amounts, and `--numbers` would convert it. */

@@ -7,7 +7,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoteName, realText } from '../../../compute-node/dump/literals.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
-import { likelyNumber, quoted, strangerNote, textNote } from './notes.ts';
+import { likelyNumber, quoted, strangerNote, textNote, thousandsNote } from './notes.ts';
 import type { ImportOptions } from './options.ts';
 import { type Choice, ImportQuestion } from './question.ts';
 import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
@@ -51,6 +51,8 @@ function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan
     type: isJson ? jsonType(from) : textType(from, options),
   }));
   const texts = isJson ? [] : typed.filter(({ type }) => type === 'TEXT');
+  const hasCommas = options.decimal === null && survey.columns.some(({ seen }) => seen.has('comma'));
+  const doubtful = hasCommas ? typed.filter(({ type }) => type !== 'TEXT') : [];
   if (canAsk) for (const { from, name } of texts) askAboutNumbers(from, name, options);
   const lines = typed.map(({ name, type }) => `  ${quoteName(name)}${type === '' ? '' : ` ${type}`}`);
   return {
@@ -60,7 +62,10 @@ function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan
       convert: isJson || type === 'TEXT' ? null : converterOf(type, options),
     })),
     create: `CREATE TABLE ${quoteName(table)} (\n${lines.join(',\n')}\n)`,
-    notes: texts.flatMap(({ from, name }) => textNote(from, name, options)),
+    notes: [
+      ...texts.flatMap(({ from, name }) => textNote(from, name, options)),
+      ...doubtful.flatMap(({ from, name }) => thousandsNote(from, name)),
+    ],
   };
 }
 

@@ -6,10 +6,12 @@ import { DataKeys } from '../../../../compute-node/backup/archive/data-keys.ts';
 import { tendDropped } from '../../../../compute-node/backup/dropped.ts';
 import { RetentionClock } from '../../../../compute-node/backup/retention-clock.ts';
 import type { BackupContext } from '../../../../compute-node/backup/upload/context.ts';
+import type { BackupTerm } from '../../../../compute-node/backup/upload/mend.ts';
+import { deleteExpired } from '../../../../compute-node/backup/upload/tend.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../src/backup/limits.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { VolumeId } from '../../../../src/log/lsn.ts';
+import { toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
 import { MemoryObjectStore } from '../../../support/memory-object-store.ts';
 
 const START_MS = Date.UTC(2026, 0, 1);
@@ -28,6 +30,17 @@ class Scene {
       ...{ droppedAtMicros: null, verified: null, damaged: [], foreignKeys: true, snapshots: [] },
     });
     await this.isKept();
+  }
+
+  /** Gives a living volume a base for today, deletes what has expired, and returns the days of those left. */
+  async basesLeft(): Promise<readonly number[]> {
+    const backup = this.#archive.at({ name: 'main', volume: 'm' as VolumeId, generation: 1 });
+    const to = { lsn: toLsn(this.day), micros: (START_MS + this.day * DAY_MS) * 1_000 };
+    await backup.putCopy({ kind: 'base', from: to, to }, 'copy', []);
+    const holdings = { ...(await backup.survey()), delete: backup.deletePieces.bind(backup) };
+    const term = { context: this.#context, holdings, log: { confirmReadable: async () => {} } };
+    await deleteExpired(term as unknown as BackupTerm, { foreignKeys: true, snapshots: [] }, []);
+    return (await backup.survey()).catalogue.bases.map((base) => base.to.lsn);
   }
 
   restart(): void {
@@ -112,6 +125,20 @@ it.each(['missing', 'damaged'])('counts from the start when the readings are %s'
   scene.clockError = 400;
   scene.restart();
   expect(await scene.runUntilExpired(true)).toBe(37);
+});
+
+it('trims the history of a living volume by elapsed time, not by a clock that has jumped', async () => {
+  const scene = new Scene();
+  for (const day of [0, 20, 40]) {
+    scene.day = day;
+    await scene.basesLeft();
+  }
+  scene.day = 60;
+  expect(await scene.basesLeft()).toEqual([20, 40, 60]);
+  scene.day = 61;
+  scene.clockError = 400;
+  scene.restart();
+  expect(await scene.basesLeft()).toEqual([20, 40, 60, 61]);
 });
 
 it('expires backups in a store that is full', async () => {
