@@ -4,6 +4,9 @@
  * can tell whom to ask, no one else can make one, and none is good for a second request, or for anybody but
  * the subject that it was given to.
  *
+ * The top bit of the turn says that the stream had nothing to lose. Older releases never set it, and still route
+ * such a baton.
+ *
  *   stream (8 bytes) · turn (8 bytes) · LIFE, line feed, URL · HMAC-SHA256 of all that and the subject (32 bytes), in base64url
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
@@ -12,10 +15,13 @@ import { type ClusterMember, keyFor } from './peers/member.ts';
 
 const IDS_BYTES = 16;
 const MAC_BYTES = 32;
+const REPLACEABLE = 1n << 63n;
 
 export interface BatonClaim {
   readonly stream: bigint;
   readonly turn: bigint;
+  /** If the stream is gone, a new one may take its place. */
+  readonly isReplaceable: boolean;
   /** The compute node that has the stream; null: this one. */
   readonly elsewhere: Pick<ClusterMember, 'life' | 'url'> | null;
 }
@@ -29,10 +35,10 @@ export class Batons {
     this.#home = Buffer.from(`${member.life}\n${member.url}`);
   }
 
-  write({ stream, turn }: Pick<BatonClaim, 'stream' | 'turn'>, subject: string): string {
+  write({ stream, turn, isReplaceable }: Omit<BatonClaim, 'elsewhere'>, subject: string): string {
     const payload = Buffer.alloc(IDS_BYTES + this.#home.length);
     payload.writeBigUInt64BE(stream, 0);
-    payload.writeBigUInt64BE(turn, 8);
+    payload.writeBigUInt64BE(isReplaceable ? turn | REPLACEABLE : turn, 8);
     payload.set(this.#home, IDS_BYTES);
     return Buffer.concat([payload, this.#mac(payload, subject)]).toString('base64url');
   }
@@ -48,9 +54,11 @@ export class Batons {
       throw invalidBaton();
     }
     const home = payload.subarray(IDS_BYTES);
+    const turn = payload.readBigUInt64BE(8);
     return {
       stream: payload.readBigUInt64BE(0),
-      turn: payload.readBigUInt64BE(8),
+      turn: turn & ~REPLACEABLE,
+      isReplaceable: turn >= REPLACEABLE,
       elsewhere: home.equals(this.#home) ? null : memberIn(home.toString()),
     };
   }

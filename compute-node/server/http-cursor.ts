@@ -41,7 +41,7 @@ export async function handleCursor<T extends Part>(
       'content-type': encoding.cursorType,
       ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),
     });
-    response.write(encoding.cursorHead(context.httpStreams.baton(taken)));
+    response.write(encoding.cursorHead(context.httpStreams.baton(taken, steps)));
   } catch (error) {
     endQuietly(context, taken);
     throw error;

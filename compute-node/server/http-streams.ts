@@ -5,7 +5,9 @@
  */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../src/base/assert.ts';
-import type { EngineConnection } from '../engine/api.ts';
+import type { EngineConnection, Step } from '../engine/api.ts';
+import { firstWords } from '../engine/sql-words.ts';
+import { isReadProgram } from '../peers/program-words.ts';
 import { SessionError } from '../session/errors.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { Sessions } from '../session/sessions.ts';
@@ -17,6 +19,8 @@ import type { ClusterMember } from './peers/member.ts';
 /** How long an expired stream is remembered, so that its client is told why. */
 const REMEMBER_EXPIRED_MS = 10 * 60_000;
 const MAX_REMEMBERED = 10_000;
+/** Outside a transaction, these statements leave nothing on a connection but its write counts. */
+const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
 export interface HttpStream {
   readonly id: bigint;
@@ -31,6 +35,7 @@ interface KeptStream extends HttpStream {
   turn: bigint;
   status: 'resting' | 'taken';
   timer: Timer | null;
+  hadReplaceableBaton: boolean;
 }
 
 export class HttpStreams {
@@ -40,6 +45,8 @@ export class HttpStreams {
   /** Those at rest in the order in which they came to it. */
   readonly #entries = new Map<bigint, KeptStream>();
   readonly #expired = new Map<bigint, Timer>();
+  /** Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream. */
+  readonly #ended = new Set<bigint>();
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
     this.#sessions = sessions;
@@ -72,9 +79,10 @@ export class HttpStreams {
       stream,
       sqls: new StoredSql(this.#sessions.limits),
       // A random start makes batons of two lives of an id differ.
-      turn: randomBytes(8).readBigUInt64BE() >> 1n,
+      turn: randomBytes(8).readBigUInt64BE() >> 2n,
       status: 'taken',
       timer: null,
+      hadReplaceableBaton: false,
     };
     this.#entries.set(id, entry);
     return entry;
@@ -85,10 +93,15 @@ export class HttpStreams {
     return this.#readyBatons.read(baton, subject);
   }
 
-  /** Takes the stream that is claimed. Throws BATON_INVALID, BATON_REUSED, STREAM_EXPIRED. */
-  take(volume: string, claim: BatonClaim): HttpStream {
+  /**
+   * Takes the stream that is claimed. null: it is gone, and a new one may take its place. Throws BATON_INVALID,
+   * BATON_REUSED, STREAM_EXPIRED.
+   */
+  take(volume: string, claim: BatonClaim): HttpStream | null {
     const entry = this.#entries.get(claim.stream);
     if (entry === undefined) {
+      // Refused only once: a client that missed the last response has no other baton to send.
+      if (claim.isReplaceable && !this.#ended.delete(claim.stream)) return null;
       if (this.#expired.has(claim.stream)) throw this.#streamExpired();
       throw invalidBaton();
     }
@@ -107,9 +120,18 @@ export class HttpStreams {
     return entry;
   }
 
-  /** The baton of the next turn. The stream can be taken with it after `rest`. */
-  baton(taken: HttpStream): string {
-    return this.#readyBatons.write({ stream: taken.id, turn: this.#entryOf(taken).turn }, taken.subject);
+  /**
+   * The baton of the next turn. The stream can be taken with it after `rest`. `toRun`: a cursor's batch, which
+   * runs after the baton is sent.
+   */
+  baton(taken: HttpStream, toRun: readonly Step[] = []): string {
+    const entry = this.#entryOf(taken);
+    const { id, turn, volume, stream, sqls, subject } = entry;
+    // A new stream would resolve a point in time such as `main@-5m` again.
+    const isReplaceable =
+      stream.hasNothingToLose && sqls.isEmpty && !volume.includes('@') && isStateless(toRun);
+    entry.hadReplaceableBaton ||= isReplaceable;
+    return this.#readyBatons.write({ stream: id, turn, isReplaceable }, subject);
   }
 
   /** Puts a taken stream to rest until its next turn. */
@@ -131,8 +153,11 @@ export class HttpStreams {
 
   /** Ends a taken stream. */
   async end(taken: HttpStream): Promise<void> {
-    this.#entries.delete(taken.id);
-    this.#entryOf(taken).timer?.cancel();
+    const { id, timer, hadReplaceableBaton } = this.#entryOf(taken);
+    this.#entries.delete(id);
+    timer?.cancel();
+    if (hadReplaceableBaton) this.#ended.add(id);
+    if (this.#ended.size > MAX_REMEMBERED) this.#ended.delete(this.#ended.values().next().value as bigint);
     await taken.stream.close();
   }
 
@@ -187,4 +212,11 @@ export class HttpStreams {
       'open a new stream by sending no baton; a transaction that was open on it was rolled back',
     );
   }
+}
+
+function isStateless(steps: readonly Step[]): boolean {
+  return (
+    steps.every(({ statement }) => STATELESS.has(firstWords(statement.sql, 1)[0] ?? '')) ||
+    isReadProgram(steps)
+  );
 }

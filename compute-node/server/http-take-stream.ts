@@ -1,6 +1,9 @@
 /**
  * Which stream a request over HTTP goes on with: the one that its baton names, here or at another compute
  * node, or a new one. Behind a load balancer each request may reach another node.
+ *
+ * A stream that is gone, and had nothing to lose, is replaced by a new one: libSQL's native client keeps sending
+ * its last baton, even after an error.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../session/errors.ts';
@@ -30,17 +33,17 @@ export async function takeStream(
   const { httpStreams } = context;
   const { volume, caller, place } = call;
   if (!httpStreams.isReady) await httpStreams.getReady();
-  if (read.baton != null) {
-    const claim = httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
-    if (claim.elsewhere !== null) {
-      if (caller.isPassedOn) throw streamLost();
-      await passOn(context, call, claim.elsewhere, bytes, request, response);
-      return null;
-    }
+  const claim = read.baton == null ? null : httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
+  if (claim?.elsewhere === null) {
     const taken = httpStreams.take(volume, claim);
     // The baton came with the last response, so the client has received that response.
-    taken.stream.acknowledge();
-    return taken;
+    taken?.stream.acknowledge();
+    if (taken !== null) return taken;
+  } else if (claim !== null) {
+    if (!caller.isPassedOn && (await passOn(context, call, claim.elsewhere, bytes, request, response)))
+      return null;
+    // A request is forwarded with another node's baton only to replace its stream at a labeled node.
+    if (!claim.isReplaceable || (caller.isPassedOn && place === null)) throw streamLost();
   }
   if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
@@ -49,6 +52,7 @@ export async function takeStream(
     client: caller,
   });
   const taken = httpStreams.open(volume, caller.subject, connect);
+  if (claim !== null) taken.stream.replaceAnother();
   try {
     await taken.stream.open();
   } catch (error) {
@@ -62,6 +66,7 @@ export function endQuietly(context: ServerContext, taken: HttpStream): void {
   context.httpStreams.end(taken).catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));
 }
 
+/** False: the node is gone, and has not received the request. */
 async function passOn(
   { passingOn, logger }: ServerContext,
   { caller }: VolumeCall,
@@ -69,13 +74,15 @@ async function passOn(
   body: Uint8Array,
   request: IncomingMessage,
   response: ServerResponse,
-): Promise<void> {
+): Promise<boolean> {
   try {
     await passingOn.pass({ to, client: caller, body, request, response });
+    return true;
   } catch (error) {
     if (!(error instanceof NodeGone)) throw error;
     logger.log('info', 'the compute node that had a stream does not answer', { error });
-    throw error.mayHaveBegun ? error.asUnknown() : streamLost();
+    if (error.mayHaveBegun) throw error.asUnknown();
+    return false;
   }
 }
 

@@ -68,6 +68,8 @@ export class SessionStream {
   /** Reports that temporary tables or settings are gone; null: nothing is left to report. */
   #lostState: SessionError | null = null;
   #counts = new WriteCounts();
+  /** What the client has seen is not known, so only a strong read is sure to show it again. */
+  #needsStrongRead = false;
   #idleTimer: Timer | null = null;
   #seenLsn: Lsn = NO_LSN;
   #closed: Promise<void> | null = null;
@@ -90,6 +92,12 @@ export class SessionStream {
    */
   get canBeSpared(): boolean {
     return !this.#isBusy && (this.#connection?.isAutocommit ?? true);
+  }
+
+  /** No request, transaction, temporary table or setting would be lost with this stream. */
+  get hasNothingToLose(): boolean {
+    const hasState = this.#lostState !== null || this.#connection?.hasState === true;
+    return !this.#isBusy && !this.#isInTransaction && !hasState;
   }
 
   /**
@@ -170,6 +178,12 @@ export class SessionStream {
   renew(): void {
     this.#counts = new WriteCounts();
     this.#connection?.renew();
+  }
+
+  /** Before the first request: this stream takes the place of one that is gone. */
+  replaceAnother(): void {
+    this.#counts.forget();
+    this.#needsStrongRead = true;
   }
 
   /** Stops the running statement; it ends with SQLITE_INTERRUPT. */
@@ -279,7 +293,11 @@ export class SessionStream {
       return onEvent(event);
     };
     const result = await this.#guarded(steps, (connection, onReconnect) =>
-      connection.run(steps, { onEvent: noting, onReconnect, ...runOptions(consistency, signal) }),
+      connection.run(steps, {
+        onEvent: noting,
+        onReconnect,
+        ...runOptions(this.#needsStrongRead ? STRONG : consistency, signal),
+      }),
     );
     if (result === null) await pretendStep(onEvent);
     return result ?? this.#pretended();
@@ -293,7 +311,10 @@ export class SessionStream {
     const result = await this.#guarded(sql, async (connection, onReconnect) => {
       let hasSucceeded = false;
       try {
-        const ran = await connection.runScript(sql, { onReconnect, ...runOptions(consistency, signal) });
+        const ran = await connection.runScript(sql, {
+          onReconnect,
+          ...runOptions(this.#needsStrongRead ? STRONG : consistency, signal),
+        });
         hasSucceeded = true;
         return ran;
       } finally {
@@ -318,6 +339,7 @@ export class SessionStream {
         this.#counts.check(request);
       });
       if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
+      if (result.lsn > NO_LSN) this.#needsStrongRead = false;
       return result;
     } catch (error) {
       const failure = await this.#afterFailure(error, request, wasInTransaction);

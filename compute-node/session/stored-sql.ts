@@ -13,6 +13,10 @@ export class StoredSql {
     this.#limits = limits;
   }
 
+  get isEmpty(): boolean {
+    return this.#texts.size === 0;
+  }
+
   has(id: number): boolean {
     return this.#texts.has(id);
   }

@@ -160,6 +160,22 @@ describe('a compute node that is gone', () => {
     expect(told.body.message).toContain('rolled back');
   });
 
+  it('leaves a stream with nothing to lose to any other node, where it reads strongly and has no counts', async () => {
+    const third = await startNode('three');
+    const { body } = await pipeline(third, [execute('select 1')]);
+    await third.close();
+    const runs = engine.runs.length;
+    const requests = ['select 2', 'select 3', 'select last_insert_rowid()'].map((sql) => execute(sql));
+    const next = await pipeline(first, requests, body.baton, { 'tidemark-consistency': 'snapshot' });
+    expect(next.body.results).toMatchObject([
+      { type: 'ok' },
+      { type: 'ok' },
+      { error: { code: 'UNAVAILABLE' } },
+    ]);
+    expect(engine.runs.slice(runs).map(({ consistency }) => consistency)).toEqual(['strong', 'snapshot']);
+    await pipeline(first, [{ type: 'close' }], next.body.baton);
+  });
+
   it('is not mistaken for its next life, or for who has its address now', async () => {
     const third = await startNode('three');
     const { port } = third.server;

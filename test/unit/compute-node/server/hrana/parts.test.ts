@@ -11,6 +11,7 @@ import { STRONG } from '../../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { Sessions } from '../../../../../compute-node/session/sessions.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
+import { stepOf } from '../../../../support/core-harness.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 import { MemoryEngine } from '../../../../support/memory-engine.ts';
 
@@ -64,7 +65,7 @@ describe('routes', () => {
 describe('Batons', () => {
   const member = { life: 'compute-1~00000001', url: 'http://one:8080', secret: 'secret' };
   const batons = new Batons(member);
-  const claim = { stream: 2n ** 64n - 1n, turn: 5n };
+  const claim = { stream: 2n ** 64n - 1n, turn: 5n, isReplaceable: true };
 
   it('come back as they were written', () => {
     expect(batons.read(batons.write(claim, 'me'), 'me')).toEqual({ ...claim, elsewhere: null });
@@ -114,14 +115,39 @@ describe('HttpStreams', () => {
     expect(() => take('main', baton)).toThrow(code('BATON_REUSED'));
     streams.rest(first);
     expect(() => take('other', baton)).toThrow(code('BATON_INVALID'));
-    expect(take('main', baton).stream).toBe(first.stream);
+    expect(take('main', baton)?.stream).toBe(first.stream);
     streams.rest(first);
     expect(() => take('main', baton)).toThrow(code('BATON_REUSED'));
-    expect(take('main', streams.baton(first)).stream).toBe(first.stream);
+    expect(take('main', streams.baton(first))?.stream).toBe(first.stream);
+  });
+
+  it('may be replaced after they expire only if they had nothing to lose', async () => {
+    const [plain, reading, inTransaction, beginning] = [open(), open(), open(), open()];
+    const past = streams.open('main@-5m', '', () => engine.connect({ readonly: true }));
+    await inTransaction.stream.runScript('begin', STRONG);
+    const replaceable = [streams.baton(plain), streams.baton(reading, [stepOf('select changes()')])];
+    const refused = [
+      streams.baton(inTransaction),
+      streams.baton(beginning, [stepOf('begin')]),
+      streams.baton(past),
+    ];
+    for (const stream of [plain, reading, inTransaction, beginning, past]) streams.rest(stream);
+    await timers.pass(DEFAULT_SESSION_LIMITS.streamIdleMs);
+    for (const baton of replaceable) expect(take('main', baton)).toBe(null);
+    for (const baton of refused) expect(() => take('main', baton)).toThrow(code('STREAM_EXPIRED'));
+  });
+
+  it('refuse the repeat of a request that has closed them', async () => {
+    const stream = open();
+    const baton = streams.baton(stream);
+    await streams.end(stream);
+    expect(() => take('main', baton)).toThrow(code('BATON_INVALID'));
+    expect(take('main', baton)).toBe(null);
   });
 
   it('expire at rest, and tell so', async () => {
     const stream = open();
+    stream.sqls.store(1, 'select 1');
     const baton = streams.baton(stream);
     streams.rest(stream);
     await timers.pass(DEFAULT_SESSION_LIMITS.streamIdleMs);
@@ -147,8 +173,8 @@ describe('HttpStreams', () => {
     expect(younger.stream.isOpen).toBe(true);
     next();
     expect(next).toThrow(code('OVERLOADED'));
-    expect(take('main', batons[0]!, own).stream).toBe(inTransaction.stream);
-    expect(() => take('main', batons[1]!, own)).toThrow(code('STREAM_EXPIRED'));
+    expect(take('main', batons[0]!, own)?.stream).toBe(inTransaction.stream);
+    expect(take('main', batons[1]!, own)).toBe(null);
     await few.closeAll();
   });
 
