@@ -53,7 +53,10 @@ export async function runProgram(
         break;
     }
   };
-  const { lsn, isAutocommit } = await stream.run({ steps, onEvent, consistency });
+  const onRestart = (): void => {
+    outcomes.length = 0;
+  };
+  const { lsn, isAutocommit } = await stream.run({ steps, onEvent, onRestart, consistency });
   return { steps: outcomes, lsn, isAutocommit };
 }
 

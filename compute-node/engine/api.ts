@@ -120,6 +120,11 @@ export interface RunOptions {
    * the batch.
    */
   readonly onReconnect?: () => void;
+  /**
+   * Discards all events so far, because the batch runs again elsewhere. Absent: events may have reached the
+   * client, so a batch that has produced any is not retried.
+   */
+  readonly onRestart?: (() => void) | undefined;
 }
 
 export interface StatementDescription {

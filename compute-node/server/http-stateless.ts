@@ -81,6 +81,7 @@ export async function handleLegacy(
       const result = await stream.run({
         steps: legacySteps(statements),
         onEvent: collector.onEvent,
+        onRestart: collector.onRestart,
         consistency,
         signal: stopper.signal,
       });

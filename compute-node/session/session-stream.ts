@@ -43,6 +43,7 @@ export interface SessionStreamOptions {
 export interface ProgramRequest {
   readonly steps: readonly Step[];
   readonly onEvent: RunOptions['onEvent'];
+  readonly onRestart?: RunOptions['onRestart'];
   readonly consistency: Consistency;
   /** Stops the whole program, not only the running statement. */
   readonly signal?: AbortSignal;
@@ -281,7 +282,7 @@ export class SessionStream {
   }
 
   async #run(request: ProgramRequest): Promise<ProgramResult> {
-    const { steps, onEvent, consistency, signal } = request;
+    const { steps, onEvent, onRestart, consistency, signal } = request;
     const wait = request.beforeStart?.() ?? null;
     if (wait !== null) {
       await wait;
@@ -295,6 +296,7 @@ export class SessionStream {
     const result = await this.#guarded(steps, (connection, onReconnect) =>
       connection.run(steps, {
         onEvent: noting,
+        onRestart,
         onReconnect,
         ...runOptions(this.#needsStrongRead ? STRONG : consistency, signal),
       }),

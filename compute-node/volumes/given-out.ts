@@ -1,4 +1,4 @@
-/** What a program's client has been given: while that is nothing, the program can be begun anew elsewhere. */
+/** Tracks whether output of a batch may have reached its client. Until then the batch can be retried elsewhere. */
 import type { ProgramEvent, RunOptions } from '../engine/api.ts';
 
 /** Chunks of rows, each bounded in bytes, that are gathered at the most. What is larger streams. */
@@ -13,15 +13,18 @@ export interface GivingOptions {
 
 export class GivenOut {
   readonly #onEvent: RunOptions['onEvent'];
+  readonly #onRestart: RunOptions['onRestart'];
   readonly #withheld: ReadonlySet<string> | undefined;
   #gathered: ProgramEvent[] | null;
   #chunks = 0;
+  /** Output was passed on that cannot be discarded. */
   hasGiven = false;
   /** It has failed by what is not its own fault; its client was told nothing. */
   isWithheld = false;
 
-  constructor(onEvent: RunOptions['onEvent'], { withheld, gathers = false }: GivingOptions = {}) {
+  constructor({ onEvent, onRestart }: RunOptions, { withheld, gathers = false }: GivingOptions = {}) {
     this.#onEvent = onEvent;
+    this.#onRestart = onRestart;
     this.#withheld = withheld;
     this.#gathered = gathers ? [] : null;
   }
@@ -36,9 +39,14 @@ export class GivenOut {
       if (event.kind === 'rows') this.#chunks += 1;
       return this.#chunks > MAX_GATHERED_CHUNKS ? this.flush() : undefined;
     }
-    this.hasGiven = true;
+    this.hasGiven = this.#onRestart === undefined;
     return this.#onEvent(event);
   };
+
+  /** Before a retry. */
+  discard(): void {
+    this.#onRestart?.();
+  }
 
   /** Gives out what was gathered; what comes later is given out at once. */
   async flush(): Promise<void> {

@@ -5,7 +5,7 @@
  * Invariants
  * 1. A program is judged whole, by its text, before anything of it is prepared. What is not plainly a read
  *    runs at the holder, and so does everything in a transaction, or on a connection that has a state.
- * 2. A program is begun anew only where nothing of it was given out, and nothing of it can have lasted.
+ * 2. A batch is retried only if none of its output has reached the client, and none of it can have committed.
  * 3. What a connection has seen it sees again, wherever it reads next.
  */
 import type { Role } from '../../src/access/roles.ts';
@@ -170,7 +170,9 @@ export class RoutedConnection implements EngineConnection {
       this.#places.follower(this.#name) ??
       (this.#isNearby ? await this.#places.whenFollowed(this.#name) : null);
     const result = follower === null ? null : await this.#readAt(follower, steps, options);
-    return result ?? this.#runAtHolder(steps, options, false);
+    if (result !== null) return result;
+    options.onRestart?.();
+    return this.#runAtHolder(steps, options, false);
   }
 
   /** null: nothing was given out, and the holder is to be asked. */
@@ -185,7 +187,7 @@ export class RoutedConnection implements EngineConnection {
     const wanted = Math.max(newest, minLsn, this.#seenLsn) as Lsn;
     if (!(await follower.log.reaches(wanted, CATCH_UP_MS))) return null;
     const isBatch = isReadBatch(steps);
-    const output = new GivenOut(options.onEvent, { withheld: FOLLOWERS_TROUBLE, gathers: isBatch });
+    const output = new GivenOut(options, { withheld: FOLLOWERS_TROUBLE, gathers: isBatch });
     let isAtRest = !isBatch;
     try {
       const connection = await this.#readingAt(follower);
@@ -226,7 +228,7 @@ export class RoutedConnection implements EngineConnection {
   }
 
   #runAtHolder(steps: readonly Step[], options: RunOptions, isBound: boolean): Promise<ProgramResult> {
-    const output = new GivenOut(options.onEvent);
+    const output = new GivenOut(options);
     const given = { ...options, onEvent: output.onEvent };
     const call = async (connection: EngineConnection): Promise<ProgramResult> => {
       this.#reportReplacement(options);
@@ -255,6 +257,7 @@ export class RoutedConnection implements EngineConnection {
           if (connection.hasEnded && this.#holder?.isHere === false) this.#places.hasMoved(this.#name, null);
           throw error;
         }
+        program.output?.discard();
         if (attempt > 1) await this.#places.rest();
         // Older releases send outdated hints. After one hint, the storage nodes are asked for the primary.
         this.#leaveHolder(connection, attempt === 1 && error instanceof NotBegun ? error.next : null);

@@ -70,6 +70,15 @@ export class ResultCollector<T extends Part> {
     }
   };
 
+  readonly onRestart = (): void => {
+    this.#results.length = 0;
+    this.#errors.length = 0;
+    this.#result = null;
+    this.#doneBytes = 0;
+    this.#firstFailure = null;
+    this.#hasWritten = false;
+  };
+
   /** The result of a program of one step. `isAutocommit`: how the program has left its connection. */
   stmtResult(isAutocommit: boolean): T {
     this.#throwRefusal(isAutocommit);

@@ -131,6 +131,11 @@ export class LegacyCollector {
     }
   };
 
+  readonly onRestart = (): void => {
+    this.#texts.length = 0;
+    this.#bytes = 0;
+  };
+
   body(count: number): Text {
     if (this.#refusal !== null) throw this.#refusal;
     const texts = Array.from({ length: count }, (_, i) => this.#texts[i] ?? 'null');

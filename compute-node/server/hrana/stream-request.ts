@@ -99,6 +99,7 @@ async function performExecute<T extends Part>(
     .run({
       steps: [{ statement, condition: null }],
       onEvent: collector.onEvent,
+      onRestart: collector.onRestart,
       consistency: context.consistency,
       beforeStart: context.beforeStart,
     })
@@ -123,6 +124,7 @@ async function performBatch<T extends Part>(
     .run({
       steps,
       onEvent: collector.onEvent,
+      onRestart: collector.onRestart,
       consistency: context.consistency,
       signal: stopper.signal,
       beforeStart: context.beforeStart,

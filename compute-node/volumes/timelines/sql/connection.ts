@@ -184,6 +184,8 @@ export class TimelineConnection implements EngineConnection {
     const inner = await this.#connected(options);
     const result = await inner.run(piece, {
       ...options,
+      // A restart would discard the results of earlier pieces.
+      onRestart: undefined,
       onEvent: (event) => {
         if (event.kind === 'rows') return options.onEvent(event);
         if (event.kind === 'step-end') came[event.step] = 'ok';

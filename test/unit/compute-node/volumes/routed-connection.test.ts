@@ -3,7 +3,7 @@
  * nobody goes back behind what they have seen.
  */
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { ProgramResult, RunOptions, Step } from '../../../../compute-node/engine/api.ts';
 import { outcomeUnknown } from '../../../../compute-node/engine/outcome.ts';
 import type { Peer } from '../../../../compute-node/peers/messages.ts';
@@ -213,5 +213,46 @@ describe('hints about the next primary', () => {
     const routed = await RoutedConnection.open(places as unknown as VolumePlaces, new ManualClock(), 'app');
     await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NOBODY });
     expect([refusals, volume.written]).toEqual([2, ['INSERT 1']]);
+  });
+});
+
+describe.each(['read replica', 'primary'])('a read that the %s gives up after its first rows', (place) => {
+  async function interrupted(): Promise<RoutedConnection> {
+    const volume = new Volume([]);
+    const failing = {
+      isAutocommit: true,
+      close: async () => undefined,
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => {
+        await onEvent({ kind: 'rows', rows: [['first attempt']] });
+        throw new TidemarkError('DEPOSED', 'the volume has moved');
+      },
+    } as unknown as HolderConnection['connection'];
+    if (place === 'primary') {
+      vi.spyOn(volume, 'connect').mockResolvedValueOnce({ connection: failing, isHere: true });
+    } else {
+      volume.follower = () =>
+        ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+    }
+    return open(volume);
+  }
+
+  it('runs again if the rows were only buffered', async () => {
+    let events: unknown[] = [];
+    await (await interrupted()).run(steps('SELECT 1'), {
+      consistency: 'snapshot',
+      onEvent: (event) => void events.push(event),
+      onRestart: () => {
+        events = [];
+      },
+    });
+    expect(events).toEqual([{ kind: 'rows', rows: [[0n]] }]);
+  });
+
+  it('fails if they were sent', async () => {
+    const running = (await interrupted()).run(steps('SELECT 1'), {
+      consistency: 'snapshot',
+      onEvent: NOBODY,
+    });
+    await expect(running).rejects.toMatchObject({ code: 'DEPOSED' });
   });
 });
