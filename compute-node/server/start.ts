@@ -31,6 +31,7 @@ import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';
 import { refuseSocket } from './ws-server.ts';
+import { DRAIN_MS } from '../volumes/hand-overs.ts';
 import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';
@@ -257,7 +258,11 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       isReady = false;
       probe?.close();
       waitsFor = 'the end';
-      if (handsOver) await ready.leave();
+      if (handsOver) {
+        await ready.leave();
+        // What is open now runs at other compute nodes, or at a primary that has no successor.
+        await sessions.drain(DRAIN_MS);
+      }
       await server.close();
       await ready.close();
       keySource?.close();

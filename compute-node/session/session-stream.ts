@@ -95,6 +95,11 @@ export class SessionStream {
     return !this.#isBusy && (this.#connection?.isAutocommit ?? true);
   }
 
+  /** A transaction is open, and can still commit. */
+  get hasLiveTransaction(): boolean {
+    return this.#connection?.isAutocommit === false && !this.#connection.hasEnded;
+  }
+
   /** No request, transaction, temporary table or setting would be lost with this stream. */
   get hasNothingToLose(): boolean {
     const hasState = this.#lostState !== null || this.#connection?.hasState === true;

@@ -8,6 +8,9 @@ import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
 
+/** Between two checks for open transactions. */
+const DRAIN_POLL_MS = 5;
+
 export class Sessions {
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
@@ -51,6 +54,18 @@ export class Sessions {
     });
     this.#streams.add(stream);
     return stream;
+  }
+
+  /** Resolves when no stream has a transaction that can still commit, or after `timeoutMs`. */
+  async drain(timeoutMs: number): Promise<void> {
+    let isLate = false;
+    const deadline = this.timers.after(timeoutMs, () => {
+      isLate = true;
+    });
+    while (!isLate && [...this.#streams].some((stream) => stream.hasLiveTransaction)) {
+      await new Promise<void>((resolve) => this.timers.after(DRAIN_POLL_MS, resolve));
+    }
+    deadline.cancel();
   }
 
   async closeAll(): Promise<void> {

@@ -14,7 +14,7 @@ import { nameOfLife } from '../cluster/compute-life.ts';
 import type { OpenVolumes } from './open.ts';
 
 /** Longer transactions are told to begin again, at the next holder. */
-const DRAIN_MS = 2_000;
+export const DRAIN_MS = 2_000;
 
 export interface HandOversOptions {
   /** Of this compute node. */

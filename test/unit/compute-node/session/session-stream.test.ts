@@ -333,3 +333,19 @@ describe('a BEGIN that does not run', () => {
     expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
   });
 });
+
+describe('draining', () => {
+  it.each(['commit', 'timeout'])('waits for an open transaction until its %s', async (end) => {
+    const stream = open();
+    await run(stream, 'begin');
+    let isDrained = false;
+    const draining = sessions.drain(2_000).then(() => {
+      isDrained = true;
+    });
+    await timers.pass(100);
+    expect(isDrained).toBe(false);
+    if (end === 'commit') await run(stream, 'commit');
+    await timers.pass(end === 'commit' ? 100 : 2_000);
+    await draining;
+  });
+});
