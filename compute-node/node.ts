@@ -60,6 +60,7 @@ import { type HowRouted, RoutedConnection } from './volumes/routed-connection.ts
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpHolderAccess } from './volumes/timelines/holder-access.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
+import { MOVED, whileMoving } from './cluster/io/while-moving.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
 /** Of a connection for questions to another compute node: it ends here long before it does there. */
@@ -267,20 +268,22 @@ export class ComputeNode {
   }
 
   /** The volume's members, at the compute node that holds it; opened here when none does. */
-  async members(name: string): Promise<MembersAccess> {
-    try {
-      const { log } = await this.volume(name);
-      return localMembers(
-        () => log.members,
-        (place) => leadName(this.#directory, name, place),
-      );
-    } catch (error) {
-      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      const holder = await this.#volumes.holder(await this.#volumes.lookup(name));
-      // Gone in between: whoever asks again finds it free.
-      if (holder === null) throw error;
-      return remoteMembers(holder, name, this.#credentials);
-    }
+  members(name: string): Promise<MembersAccess> {
+    return whileMoving({ clock: nodeClock, timers: nodeTimers }, MOVED, async () => {
+      try {
+        const { log } = await this.volume(name);
+        return localMembers(
+          () => log.members,
+          (place) => leadName(this.#directory, name, place),
+        );
+      } catch (error) {
+        if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
+        const holder = await this.#volumes.holder(await this.#volumes.lookup(name));
+        // The primary has closed the volume meanwhile: the retry opens it here.
+        if (holder === null) throw error;
+        return remoteMembers(holder, name, this.#credentials);
+      }
+    });
   }
 
   /**

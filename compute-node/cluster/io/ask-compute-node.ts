@@ -21,8 +21,9 @@ export interface Credentials {
 export interface Question {
   /** Begins with `/-/`. */
   readonly path: string;
-  /** null: a GET. */
   readonly body: object | null;
+  /** Absent: POST, or GET without a body. */
+  readonly method?: 'DELETE';
   readonly credentials: Credentials;
   readonly timeoutMs: number;
 }
@@ -30,14 +31,14 @@ export interface Question {
 /** Rejects with what the other says, UNAVAILABLE when it says nothing. */
 export async function askComputeNode(
   { computeId, url }: Pick<VolumeHolder, 'computeId' | 'url'>,
-  { path, body, credentials, timeoutMs }: Question,
+  { path, body, method, credentials, timeoutMs }: Question,
 ): Promise<unknown> {
   let response: IncomingMessage;
   let answer: unknown;
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     const request = credentials.agents.request(new URL(`${url}${path}`), {
-      method: body === null ? 'GET' : 'POST',
+      method: method ?? (body === null ? 'GET' : 'POST'),
       headers: {
         [MEANT_HEADER]: encodeURIComponent(computeId),
         ...(body === null ? {} : { 'content-type': 'application/json' }),

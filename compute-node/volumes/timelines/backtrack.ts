@@ -20,6 +20,7 @@ import { KeyedTurns } from '../../cluster/io/turns.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
+import { MOVED, whileMoving } from '../../cluster/io/while-moving.ts';
 import type { Backtracked } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { MomentResolver } from './moment-resolver.ts';
@@ -42,14 +43,16 @@ export class Backtracks {
     this.#resolver = resolver;
   }
 
-  async backtrack(name: string, to: Moment): Promise<Backtracked> {
-    try {
-      await this.#context.volumes.get(name);
-    } catch (error) {
-      if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      return this.#atHolder(name, to, error);
-    }
-    return this.#turns.take(name, () => this.#backtrack(name, to));
+  backtrack(name: string, to: Moment): Promise<Backtracked> {
+    return whileMoving(this.#context, MOVED, async () => {
+      try {
+        await this.#context.volumes.get(name);
+      } catch (error) {
+        if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
+        return this.#atHolder(name, to, error);
+      }
+      return this.#turns.take(name, () => this.#backtrack(name, to));
+    });
   }
 
   /** Resolves when what was begun here is over. */
@@ -98,7 +101,7 @@ export class Backtracks {
   async #atHolder(name: string, to: Moment, held: TidemarkError): Promise<Backtracked> {
     const { holders, volumes } = this.#context;
     const holder = await volumes.holder(await volumes.lookup(name));
-    // Gone in between: whoever asks again finds it free.
+    // The primary has closed the volume meanwhile: the retry opens it here.
     if (holder === null) throw held;
     return holders.backtrack(holder, name, to);
   }

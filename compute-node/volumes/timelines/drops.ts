@@ -23,8 +23,11 @@ import { decodeManifest, decodeRetention, encodeRetention } from '../../../src/r
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { VolumeHeld } from '../../cluster/io/holder.ts';
+import type { VolumeHolder } from '../../cluster/io/holder.ts';
+import { pause } from '../../cluster/io/pause.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
+import type { OpenedVolume } from '../registry.ts';
+import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/while-moving.ts';
 import type { TimelineContext } from './context.ts';
 import { keyPrefix } from './opened-pasts.ts';
 import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
@@ -32,6 +35,9 @@ import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
 const SWEEP_INTERVAL_MS = 30_000;
 const ORPHAN_AGE_MS = 120_000;
 const CALL_TIMEOUT_MS = 2_000;
+/** A connection closes shortly after its client got the last response. A drop waits this long for that. */
+const CLOSING_MS = 500;
+const CLOSING_POLL_MS = 10;
 /** Nothing is kept but what is pinned. */
 const END_OF_HISTORY = Number.MAX_SAFE_INTEGER as Lsn;
 
@@ -72,7 +78,10 @@ export class Drops {
   async drop(name: string, { force = false }: { readonly force?: boolean } = {}): Promise<{ name: string }> {
     const { backups, directory, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
-    if (!force) await this.#refuseIfInUse(named);
+    if (!force && (await this.#dropAtPrimary(named))) {
+      await volumes.endPasts(keyPrefix(named.volume), volumeDropped(name));
+      return { name };
+    }
     await backups?.beforeDrop(name);
     await directory.takeName(named);
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
@@ -201,19 +210,44 @@ export class Drops {
     if ((await this.#retentionOf(named)).isDropped) await this.clearAway(named);
   }
 
-  async #refuseIfInUse(named: NamedVolume): Promise<void> {
+  /**
+   * Only the primary knows the volume's connections. True: another node is the primary, and has dropped it.
+   * False: this node is to drop it. Rejects IN_USE.
+   */
+  async #dropAtPrimary(named: NamedVolume): Promise<boolean> {
     const { name } = named;
-    const { volumes } = this.#context;
-    const opened = await volumes.peek(name)?.catch(() => null);
-    if (opened != null) {
-      const { connections } = opened.engine.status();
-      if (connections > 0) throw inUse(name, `${connections} connections to it are open here`);
-      return;
+    const { volumes, holders } = this.#context;
+    let asked: VolumeHolder | null = null;
+    try {
+      return await whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+        // The request may have succeeded although its response was lost.
+        if (asked !== null && !(await this.#isNamed(named))) return true;
+        const opened = await volumes.peek(name)?.catch(() => null);
+        if (opened != null) {
+          await this.#refuseIfConnected(opened);
+          return false;
+        }
+        const holder = await volumes.holderElsewhere(named);
+        if (holder === null) return false;
+        asked = holder;
+        await holders.drop(holder, name);
+        return true;
+      });
+    } catch (error) {
+      const holder = asked as VolumeHolder | null;
+      if (holder === null || !isTidemarkError(error, 'UNAVAILABLE')) throw error;
+      const why = `its primary, compute node ${holder.computeId} at ${holder.url}, does not respond`;
+      throw inUse(name, why);
     }
-    const holder = await volumes.holderElsewhere(named);
-    if (holder === null) return;
-    const why = `compute node ${holder.computeId} at ${holder.url} holds it`;
-    throw inUse(name, why, new VolumeHeld(name, holder));
+  }
+
+  async #refuseIfConnected({ name, engine }: OpenedVolume): Promise<void> {
+    for (let waitedMs = 0; ; waitedMs += CLOSING_POLL_MS) {
+      const { connections } = engine.status();
+      if (connections === 0) return;
+      if (waitedMs >= CLOSING_MS) throw inUse(name, `${connections} connections to it are open`);
+      await pause(this.#context.timers, CLOSING_POLL_MS);
+    }
   }
 
   /**
@@ -306,9 +340,8 @@ export class Drops {
   }
 }
 
-function inUse(name: string, why: string, cause?: VolumeHeld): TidemarkError {
+function inUse(name: string, why: string): TidemarkError {
   return new TidemarkError('IN_USE', `volume '${name}' is in use: ${why}`, {
-    cause,
     nextStep: 'Close what uses it, or drop it by force: what is open then ends with VOLUME_DROPPED.',
   });
 }

@@ -29,6 +29,7 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { type FoundCommit, type CommitBounds, findCommit } from '../../log/read/io/find-commit.ts';
 import { isOrigin } from '../../cluster/manifests.ts';
 import type { OpenedVolume } from '../registry.ts';
+import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/while-moving.ts';
 import type { ResolvedMoment } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { ToldMoment } from './holder-access.ts';
@@ -57,9 +58,6 @@ export interface KnownVolume {
 
 type Find = Extract<MomentPlan, { kind: 'find' }>;
 
-/** Lost the volume in the middle of it: whoever has it now is asked. */
-const MAX_ATTEMPTS = 3;
-
 export class MomentResolver {
   readonly #context: TimelineContext;
 
@@ -69,15 +67,11 @@ export class MomentResolver {
 
   /** `moment` null: now. Rejects as Timelines.resolve does. */
   async resolve(name: string, moment: Moment | null, agoFrom: AgoFrom = 'instant'): Promise<ResolvedPoint> {
-    for (let attempt = 1; ; attempt += 1) {
+    return whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
       const opening = this.#context.volumes.peek(name);
-      try {
-        if (opening !== null) return await this.#fromWriter(await opening, moment, agoFrom);
-        return await this.#fromRegisters(name, moment, agoFrom);
-      } catch (error) {
-        if (attempt === MAX_ATTEMPTS || !mayBeElsewhereNow(error, opening !== null)) throw error;
-      }
-    }
+      if (opening !== null) return this.#fromWriter(await opening, moment, agoFrom);
+      return this.#fromRegisters(name, moment, agoFrom);
+    });
   }
 
   /** For other compute nodes: only what this one has open. */
@@ -283,12 +277,6 @@ export class MomentResolver {
       tailOf(pg, bounds.throughLsn),
     );
   }
-}
-
-/** The volume changed hands, or was closed here, in the middle of it. */
-function mayBeElsewhereNow(error: unknown, wasHere: boolean): boolean {
-  if (isTidemarkError(error, 'DEPOSED') || isTidemarkError(error, 'VOLUME_HELD')) return true;
-  return wasHere && isTidemarkError(error, 'UNAVAILABLE');
 }
 
 /** Nothing was written by who asks, so no outcome of theirs is unknown. */

@@ -496,6 +496,7 @@ export class SimComputeNode implements PeerDoor {
       resolve: (holder, name, moment, agoFrom) =>
         ask(holder, (timelines) => timelines.resolveHeld(name, moment, agoFrom)),
       backtrack: (holder, name, to) => ask(holder, (timelines) => timelines.backtrack(name, to)),
+      drop: (holder, name) => ask(holder, async (timelines) => void (await timelines.drop(name))),
       flushBackup: (holder, name) =>
         ask(
           holder,
