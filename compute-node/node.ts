@@ -56,7 +56,7 @@ import { OpenVolumes } from './volumes/open.ts';
 import { VolumePlaces } from './volumes/places.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
-import { type HowRouted, RoutedConnection } from './volumes/routed-connection.ts';
+import { type HowRouted, onlyHere, RoutedConnection } from './volumes/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpHolderAccess } from './volumes/timelines/holder-access.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
@@ -299,6 +299,11 @@ export class ComputeNode {
    */
   connect(name: string, how?: HowRouted): Promise<EngineConnection> {
     return RoutedConnection.open(this.#places, nodeClock, name, how);
+  }
+
+  /** A connection to a point in time, which calls `connect` again if that is closed to make room. */
+  reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection> {
+    return RoutedConnection.open(onlyHere(connect), nodeClock, name);
   }
 
   /**

@@ -7,6 +7,7 @@ import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Random, Timer, Timers } from '../../src/env/env.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
+import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import { surveyVolume, type VolumeHolder } from '../cluster/io/holder.ts';
@@ -74,6 +75,7 @@ export class OpenVolumes {
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#open(() => this.#takeOverByName(name), onEnded),
       maxOpenVolumes,
+      canReopen: ({ log }) => hasWriteQuorum(log),
       logger,
     });
     this.#idleTimers = [timers.every(IDLE_PASTS_INTERVAL_MS, () => this.#registry.closeIdlePasts())];
@@ -120,7 +122,7 @@ export class OpenVolumes {
   async visit(name: string, work: () => Promise<void>): Promise<void> {
     const opened = await this.get(name);
     await work();
-    if (this.#registry.isAskedForOnce(opened)) await this.#closeUnused(name);
+    if (this.#registry.isAskedForOnce(opened) && hasWriteQuorum(opened.log)) await this.#closeUnused(name);
   }
 
   /** Open, or being opened: without asking anyone. */
@@ -327,6 +329,13 @@ export class OpenVolumes {
       logger,
     });
   }
+}
+
+/** Of every protection group, as far as the writer's connections tell. */
+function hasWriteQuorum(log: AdministeredLog): boolean {
+  const usable = log.status().nodes.filter(({ connected, refusal }) => connected && refusal === null);
+  const nodeIds = new Set(usable.map(({ nodeId }) => nodeId));
+  return log.members.pgs.every((pg) => QuorumSet.of(pg).isWriteQuorum((node) => nodeIds.has(node)));
 }
 
 /** Among the moments, whose keys begin with a volume's id. */

@@ -10,7 +10,10 @@
  * 2. A volume whose term is over, or whose engine broke, is forgotten at once: the next use opens it anew,
  *    from what is durable.
  * 3. An engine is closed before its log client, so that nothing is handed over to a closed log.
- * 4. Volumes and moments together are bounded: each holds an engine worker and a page cache.
+ * 4. Volumes and moments together are bounded: each holds an engine worker and a page cache. To make room, one
+ *    without connections is closed, or else one whose connections are all idle and have no state.
+ * 5. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
+ *    storage nodes, but a takeover needs four.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -39,6 +42,8 @@ export interface VolumeRegistryOptions {
   readonly open: (name: string, onEnded: OnEnded) => Promise<OpenedVolume>;
   /** Each open volume holds an engine worker and a page cache. */
   readonly maxOpenVolumes: number;
+  /** Invariant 5. Absent: every volume can. */
+  readonly canReopen?: (volume: OpenedVolume) => boolean;
   readonly logger: Logger;
 }
 
@@ -167,7 +172,7 @@ export class VolumeRegistry {
       const { statements } = opened.engine.status();
       if (activity === null || activity.statements !== statements || !opened.engine.isAtRest) {
         entry.activity = { statements, atMs: nowMs };
-      } else if (activity.atMs <= sinceMs) {
+      } else if (activity.atMs <= sinceMs && this.#canReopen(opened)) {
         idle.push(name);
       }
     }
@@ -221,6 +226,8 @@ export class VolumeRegistry {
     entry.lastUsed = ++this.#uses;
     entry.timesAskedFor += 1;
     entry.wasIdle = false;
+    // The caller is about to use it.
+    entry.activity = null;
     entry.holds += holds;
     return entry;
   }
@@ -261,15 +268,8 @@ export class VolumeRegistry {
 
   async #makeRoom(): Promise<void> {
     while (this.#volumes.size + this.#pasts.size >= this.#options.maxOpenVolumes) {
-      const idleVolume = longestIdle(this.#volumes);
-      const idlePast = longestIdle(this.#pasts);
-      if (idlePast !== null && idlePast.entry.lastUsed < (idleVolume?.entry.lastUsed ?? Number.MAX_VALUE)) {
-        this.#startClosing(this.#pasts, idlePast.key, idlePast.entry);
-        await this.#closing.get(idlePast.key);
-      } else if (idleVolume !== null) {
-        this.#startClosing(this.#volumes, idleVolume.key, idleVolume.entry);
-        await this.#closing.get(idleVolume.key);
-      } else {
+      const closing = this.#evict(isUnused) ?? this.#evict(isAtRest, evicted);
+      if (closing === null) {
         throw new TidemarkError(
           'OVERLOADED',
           `${this.#volumes.size} volumes and ${this.#pasts.size} moments are open and in use on this compute node`,
@@ -278,7 +278,31 @@ export class VolumeRegistry {
           },
         );
       }
+      await closing;
     }
+  }
+
+  /** Closes the least recently used volume or point in time that passes the test. null: there is none. */
+  #evict(
+    isIdle: (entry: OpenEntry<OpenedPast>) => boolean,
+    reason?: () => TidemarkError,
+  ): Promise<void> | null {
+    const volume = longestIdle(this.#volumes, (entry) => isIdle(entry) && this.#canReopen(entry.opened));
+    const past = longestIdle(this.#pasts, isIdle);
+    const isPast = past !== null && past.entry.lastUsed < (volume?.entry.lastUsed ?? Number.MAX_VALUE);
+    const chosen = isPast ? past : volume;
+    if (chosen === null) return null;
+    this.#startClosing<OpenedPast>(
+      isPast ? this.#pasts : this.#volumes,
+      chosen.key,
+      chosen.entry,
+      reason?.(),
+    );
+    return this.#closing.get(chosen.key) ?? Promise.resolve();
+  }
+
+  #canReopen(volume: OpenedVolume | null): boolean {
+    return volume !== null && (this.#options.canReopen?.(volume) ?? true);
   }
 
   #onEnded<T extends OpenedPast>(entries: Entries<T>, key: string, entry: OpenEntry<T>, reason: Error): void {
@@ -323,12 +347,24 @@ function isUnused({ opened, holds }: OpenEntry<OpenedPast>): boolean {
   return connections === 0 && transfers === 0;
 }
 
+function isAtRest({ opened, holds }: OpenEntry<OpenedPast>): boolean {
+  return opened !== null && holds === 0 && opened.engine.isAtRest;
+}
+
+/** DEPOSED makes an idle connection reopen the volume with its next statement. */
+function evicted(): TidemarkError {
+  return new TidemarkError('DEPOSED', 'the volume was closed to make room for another (--max-open-volumes)', {
+    nextStep: 'Send the request again: the volume is opened when it is used.',
+  });
+}
+
 function longestIdle<T extends OpenedPast>(
   entries: Entries<T>,
+  isIdle: (entry: OpenEntry<T>) => boolean,
 ): { readonly key: string; readonly entry: OpenEntry<T> } | null {
   let idle: { readonly key: string; readonly entry: OpenEntry<T> } | null = null;
   for (const [key, entry] of entries) {
-    if (isUnused(entry) && entry.lastUsed < (idle?.entry.lastUsed ?? Number.MAX_VALUE)) idle = { key, entry };
+    if (entry.lastUsed < (idle?.entry.lastUsed ?? Number.MAX_VALUE) && isIdle(entry)) idle = { key, entry };
   }
   return idle;
 }

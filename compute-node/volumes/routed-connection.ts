@@ -46,6 +46,23 @@ export interface HowRouted {
   readonly role: Role;
 }
 
+export type Places = Pick<
+  VolumePlaces,
+  'connect' | 'hasMoved' | 'rest' | 'holderOf' | 'follower' | 'whenFollowed'
+>;
+
+/** For a point in time, which is always read at this node and may be closed while its connections are idle. */
+export function onlyHere(connect: () => Promise<EngineConnection>): Places {
+  return {
+    connect: async () => ({ connection: await connect(), isHere: true }),
+    hasMoved: () => undefined,
+    rest: async () => undefined,
+    holderOf: () => null,
+    follower: () => null,
+    whenFollowed: async () => null,
+  };
+}
+
 type Consistency = Omit<RunOptions, 'onEvent'>;
 
 interface RoutedProgram {
@@ -58,7 +75,7 @@ interface RoutedProgram {
 }
 
 export class RoutedConnection implements EngineConnection {
-  readonly #places: VolumePlaces;
+  readonly #places: Places;
   readonly #clock: Clock;
   readonly #name: string;
   /** Its client wants to read here, and asks the holder for nothing else. */
@@ -73,7 +90,7 @@ export class RoutedConnection implements EngineConnection {
   #isClosed = false;
 
   static async open(
-    places: VolumePlaces,
+    places: Places,
     clock: Clock,
     name: string,
     how: HowRouted = { isNearby: false, role: 'admin' },
@@ -84,7 +101,7 @@ export class RoutedConnection implements EngineConnection {
   }
 
   private constructor(
-    places: VolumePlaces,
+    places: Places,
     clock: Clock,
     name: string,
     { isNearby, role }: HowRouted,

@@ -8,12 +8,15 @@ import { splitMoment } from '../../../../src/timeline/moment.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { ANYHOW, type HowToConnect, type VolumeSessions } from '../../../session/volume-sessions.ts';
 import { noRole } from '../../../session/errors.ts';
+import { volumeDropped } from '../../../log/write/writer-errors.ts';
+import type { OpenedMoment } from '../api.ts';
 import { TimelineConnection } from './connection.ts';
 import type { TimelinesOnNode } from '../timelines.ts';
 
 export interface SessionSource {
   readonly timelines: TimelinesOnNode;
   connect(name: string, how: { readonly isNearby: boolean; readonly role: Role }): Promise<EngineConnection>;
+  reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection>;
 }
 
 export async function sessionsOf(
@@ -33,16 +36,22 @@ export async function sessionsOf(
       connect: () => TimelineConnection.open(connect, { timelines, volume: name, moment, grants }),
     };
   }
-  const { engine, point, release } = await timelines.open(name, moment);
-  const context = { timelines, volume: name, moment: { kind: 'lsn', lsn: point.lsn } as const, grants };
+  let held: OpenedMoment | null = await timelines.open(name, moment);
+  const { point } = held;
+  const resolved = { kind: 'lsn', lsn: point.lsn } as const;
+  const connectHere = async (): Promise<EngineConnection> => {
+    const opened = held ?? (await timelines.open(name, resolved));
+    held = null;
+    try {
+      if (opened.point.volume !== point.volume) throw volumeDropped(name);
+      return await opened.engine.connect({ readonly: true, role });
+    } finally {
+      opened.release();
+    }
+  };
+  const connect = () => node.reconnecting(name, connectHere);
   return {
     name: `${name}@lsn:${point.lsn}`,
-    connect: async () => {
-      try {
-        return await TimelineConnection.open(() => engine.connect({ readonly: true, role }), context);
-      } finally {
-        release();
-      }
-    },
+    connect: () => TimelineConnection.open(connect, { timelines, volume: name, moment: resolved, grants }),
   };
 }

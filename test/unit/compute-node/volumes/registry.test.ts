@@ -160,3 +160,40 @@ function pastOf(name: string, closed: string[]): OpenedPast {
     log: { close: async () => {} } as unknown as AdministeredLog,
   };
 }
+
+describe('volumes that are closed although they have connections', () => {
+  function connected(canReopen: (name: string) => boolean) {
+    const closed: string[] = [];
+    const registry = new VolumeRegistry({
+      maxOpenVolumes: 3,
+      logger: silentLogger,
+      canReopen: ({ name }) => canReopen(name),
+      open: async (name) => {
+        const engine = {
+          isAtRest: !name.startsWith('busy'),
+          status: () => ({ connections: name === 'unused' ? 0 : 1, transfers: 0, statements: 0 }),
+          close: async (reason?: TidemarkError) => void closed.push(`${name} ${reason?.code}`),
+        };
+        return { name, engine, log: { close: async () => undefined } } as unknown as OpenedVolume;
+      },
+    });
+    return { registry, closed };
+  }
+
+  it('are those whose connections are all idle, after those without any', async () => {
+    const { registry, closed } = connected(() => true);
+    for (const name of ['busy', 'idle', 'unused', 'busy 2', 'busy 3']) await registry.get(name);
+    expect(closed).toEqual(['unused undefined', 'idle DEPOSED']);
+    await expect(registry.get('next')).rejects.toMatchObject({ code: 'OVERLOADED' });
+  });
+
+  it('are never those that could not be opened again, or that a caller has just asked for', async () => {
+    const { registry, closed } = connected((name) => name !== 'without quorum');
+    for (const name of ['without quorum', 'idle', 'wanted']) await registry.get(name);
+    registry.idleSince(0, 0);
+    await registry.get('wanted');
+    expect(registry.idleSince(10, 20)).toEqual(['idle']);
+    await registry.get('next');
+    expect(closed).toEqual(['idle DEPOSED']);
+  });
+});
