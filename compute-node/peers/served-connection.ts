@@ -163,9 +163,10 @@ export class ServedConnection {
 
   #state(): ConnectionState {
     const connection = this.#connection;
-    if (connection === null || connection.hasEnded)
-      return { ...NOTHING_OPEN, isAutocommit: connection?.isAutocommit ?? true };
+    if (connection === null) return NOTHING_OPEN;
     const { isAutocommit, hasState, holdsWriterLock, holdsUpWriters } = connection;
+    // The session has to report the transaction and the state that ended with the engine.
+    if (connection.hasEnded) return { ...NOTHING_OPEN, isAutocommit, hasState };
     return { isAutocommit, hasState, holdsWriterLock, holdsUpWriters };
   }
 

@@ -1,0 +1,239 @@
+/**
+ * Real clients on two compute nodes, while volumes fail over, close as idle and go back in time: no part of a
+ * lost transaction commits, session state is right or refused, and every node answers.
+ */
+import { type Client, createClient } from '@libsql/client';
+import { openWs } from '@libsql/hrana-client';
+import { sql } from 'drizzle-orm';
+import { drizzle } from 'drizzle-orm/libsql';
+import Database from 'libsql';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { DRAIN_MS } from '../../compute-node/volumes/hand-overs.ts';
+import { postJson } from '../support/hrana-server.ts';
+import { RealCluster } from '../support/real-cluster.ts';
+
+const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
+const SLOW = { timeout: 60_000 };
+const SCHEMA = `CREATE TABLE t (id INTEGER PRIMARY KEY, n);
+  CREATE TRIGGER nine BEFORE INSERT ON t WHEN new.n = 9 BEGIN SELECT RAISE(ROLLBACK, 'no'); END`;
+
+let cluster: RealCluster;
+let volumes = 0;
+
+beforeAll(async () => {
+  cluster = await RealCluster.start({ environment: { TIDEMARK_IDLE_CLOSE_MS: '500' } });
+  await cluster.startCompute(SECOND);
+});
+
+afterAll(async () => {
+  const crashes = cluster?.crashes;
+  await cluster?.destroy();
+  expect(crashes).toEqual([]);
+});
+
+function clientOf(node: string, volume: string, scheme = 'http'): Client {
+  const client = createClient({ url: `${cluster.url(node).replace('http', scheme)}/${volume}/` });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function admin(node: string, path: string, body: object): Promise<void> {
+  const answer = await postJson(`${cluster.url(node)}/-/${path}`, body);
+  expect(answer.status, JSON.stringify(answer.body)).toBeLessThan(300);
+}
+
+/** Opened at the first node. */
+async function newVolume(): Promise<string> {
+  volumes += 1;
+  const name = `shop-${volumes}`;
+  await admin(FIRST, 'volumes', { name });
+  await clientOf(FIRST, name).executeMultiple(SCHEMA);
+  return name;
+}
+
+const failOver = (volume: string) => admin(FIRST, `volumes/${volume}/failover`, {});
+
+async function untilClosed(volume: string): Promise<void> {
+  const isOpen = async (): Promise<boolean> => {
+    const { nodes } = (await (await fetch(`${cluster.url(FIRST)}/-/topology`)).json()) as {
+      nodes: { volumes: { name: string; role: string }[] }[];
+    };
+    return nodes.some((node) => node.volumes.some(({ name, role }) => name === volume && role === 'holder'));
+  };
+  await expect.poll(isOpen, SLOW).toBe(false);
+}
+
+async function kept(volume: string, node: string = FIRST): Promise<unknown[]> {
+  return (await clientOf(node, volume).execute('SELECT n FROM t')).rows.map(({ n }) => n);
+}
+
+/** Sends each statement before the previous one is answered. Returns the error codes. */
+async function pipelined(send: (text: string) => PromiseLike<unknown>, texts: readonly string[]) {
+  const codes: PromiseLike<string>[] = [];
+  for (const text of texts) {
+    codes.push(
+      send(text).then(
+        () => 'ok',
+        ({ code, cause }) => code ?? cause.code,
+      ),
+    );
+    await new Promise(setImmediate);
+  }
+  return Promise.all(codes);
+}
+
+const insert = (n: number | string): string => `INSERT INTO t (n) VALUES (${n})`;
+const REST = [insert(2), 'SAVEPOINT nested', insert(3), 'RELEASE nested', insert(4)];
+const WAYS = [FIRST, SECOND].flatMap((node) => ['http', 'ws'].map((scheme) => [node, scheme] as const));
+
+describe('the rest of a lost transaction', () => {
+  it('is refused after a failover, with TRANSACTION_LOST from the first statement on', async () => {
+    await Promise.all(
+      WAYS.map(async ([node, scheme]) => {
+        const volume = await newVolume();
+        const transaction = await clientOf(node, volume, scheme).transaction('write');
+        await transaction.execute(insert(1));
+        await failOver(volume);
+        expect(await pipelined((text) => transaction.execute(text), REST)).toEqual(
+          REST.map(() => 'TRANSACTION_LOST'),
+        );
+        await expect(transaction.executeMultiple(insert(5))).rejects.toMatchObject({
+          code: 'TRANSACTION_LOST',
+        });
+        await transaction.rollback();
+        expect(await kept(volume)).toEqual([]);
+      }),
+    );
+  });
+
+  it('is refused after RAISE(ROLLBACK), even if the volume is closed and reopened in between', async () => {
+    await Promise.all(
+      WAYS.map(async ([node, scheme]) => {
+        const volume = await newVolume();
+        const transaction = await clientOf(node, volume, scheme).transaction('write');
+        await transaction.executeMultiple(insert(1));
+        const send = (text: string) => transaction.execute(text);
+        expect(await pipelined(send, [insert(9), insert(2)])).toEqual([
+          'SQLITE_CONSTRAINT',
+          'TRANSACTION_LOST',
+        ]);
+        await untilClosed(volume);
+        expect(await pipelined(send, REST)).toEqual(REST.map(() => 'TRANSACTION_LOST'));
+        await expect(transaction.commit()).rejects.toMatchObject({ code: 'TRANSACTION_LOST' });
+        expect(await kept(volume)).toEqual([]);
+      }),
+    );
+  });
+
+  it('is refused after a backtrack under Drizzle', async () => {
+    const volume = await newVolume();
+    await admin(SECOND, `volumes/${volume}/snapshots`, { name: 'empty' });
+    await drizzle(clientOf(SECOND, volume))
+      .transaction(async (transaction) => {
+        await transaction.run(sql.raw(insert(1)));
+        await admin(SECOND, `volumes/${volume}/backtrack`, { to: 'empty' });
+        const codes = await pipelined((text) => transaction.run(sql.raw(text)), REST);
+        expect(codes).toEqual(['BACKTRACKED', ...REST.slice(1).map(() => 'TRANSACTION_LOST')]);
+      })
+      .then(
+        () => expect.unreachable('the commit succeeded'),
+        (error: unknown) => expect(error).toMatchObject({ code: 'TRANSACTION_LOST' }),
+      );
+    expect(await kept(volume)).toEqual([]);
+  });
+
+  it('is refused for the native client, which continues after ROLLBACK', async () => {
+    const volume = await newVolume();
+    const db = new Database(`${cluster.url(SECOND)}/${volume}/`);
+    db.exec('BEGIN');
+    db.exec(insert(1));
+    await failOver(volume);
+    for (const n of [2, 3, 4]) expect(() => db.prepare(insert(n)).run()).toThrow('TRANSACTION_LOST');
+    db.exec('ROLLBACK');
+    db.exec(insert(5));
+    expect(await kept(volume)).toEqual([5]);
+  });
+});
+
+describe.each([FIRST, SECOND])('session state at %s', (node) => {
+  async function streamOf(volume: string) {
+    const socket = openWs(`${cluster.url(node).replace('http', 'ws')}/${volume}/`);
+    onTestFinished(() => socket.close());
+    await socket.getVersion();
+    return socket.openStream();
+  }
+
+  it('refuses write counts after an idle close, until the next write', async () => {
+    const volume = await newVolume();
+    const stream = await streamOf(volume);
+    await stream.run(insert(1));
+    await untilClosed(volume);
+    const refusal = { message: expect.stringContaining('last_insert_rowid() was lost') };
+    await expect(stream.run(insert('last_insert_rowid()'))).rejects.toMatchObject(refusal);
+    await expect(stream.sequence(insert('last_insert_rowid()'))).rejects.toMatchObject(refusal);
+    await stream.query("SELECT * FROM pragma_table_info('t')");
+    await stream.sequence(`${insert(5)}; ${insert('last_insert_rowid()')}`);
+    expect(await kept(volume)).toEqual([1, 5, 2]);
+  });
+
+  it('reports lost settings even if a ROLLBACK is the first to meet the failover', async () => {
+    const volume = await newVolume();
+    const stream = await streamOf(volume);
+    await stream.sequence('PRAGMA foreign_keys = OFF; BEGIN');
+    await failOver(volume);
+    await stream.run('ROLLBACK');
+    await expect(stream.run(insert(1))).rejects.toThrow('PRAGMA settings of this connection are gone');
+    await stream.run(insert(2));
+    expect(await kept(volume)).toEqual([2]);
+  });
+});
+
+describe('every compute node', () => {
+  it('answers after a failover and an idle close', async () => {
+    const volume = await newVolume();
+    await clientOf(SECOND, volume).execute(insert(1));
+    await failOver(volume);
+    await clientOf(FIRST, volume).execute(insert(2));
+    await untilClosed(volume);
+    expect([await kept(volume, FIRST), await kept(volume, SECOND)]).toEqual([
+      [1, 2],
+      [1, 2],
+    ]);
+  });
+
+  it("drops another node's volume, unless it has connections", async () => {
+    const volume = await newVolume();
+    const transaction = await clientOf(FIRST, volume).transaction('write');
+    await transaction.execute(insert(1));
+    const drop = () => clientOf(SECOND, 'main').execute(`DROP VOLUME ${volume}`);
+    await expect(drop()).rejects.toMatchObject({ code: 'IN_USE' });
+    await transaction.commit();
+    await drop();
+    await expect(kept(volume)).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
+  });
+
+  it('lets forwarded transactions end when it stops, and idle native clients continue after its restart', async () => {
+    const volume = await newVolume();
+    const db = new Database(`${cluster.url(SECOND)}/${volume}/`);
+    // An open transaction keeps the volume at the first node.
+    const pin = await clientOf(FIRST, volume).transaction('read');
+    await pin.execute('SELECT n FROM t');
+    expect(db.prepare('SELECT n FROM t').all()).toEqual([]);
+    const transaction = await clientOf(SECOND, volume, 'ws').transaction('write');
+    await transaction.execute(insert(1));
+    const signaledMs = performance.now();
+    const stopped = cluster.signal(SECOND, 'SIGTERM');
+    const isReady = () =>
+      fetch(`${cluster.url(SECOND)}/readyz`).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    await expect.poll(isReady, SLOW).toBe(false);
+    // On a very busy machine the commit may come too late, but the node must have waited for it.
+    await transaction.commit().catch(() => expect(performance.now() - signaledMs).toBeGreaterThan(DRAIN_MS));
+    await stopped;
+    pin.close();
+    await cluster.startCompute(SECOND);
+    expect(db.prepare('SELECT n FROM t').all()).toEqual((await kept(volume)).map((n) => ({ n })));
+  });
+});
