@@ -135,8 +135,12 @@ function outcomeText(merge: ToldMerge, into: string, isDryRun: boolean, { green,
 
 function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, dim }: Style): string {
   if (conflict.parent !== undefined) {
-    const row = `${printableLine(conflict.table ?? '')} rowid ${valueText(conflict.key[0] ?? null)}`;
-    return `  ${yellow(row)}  refers to a row of ${printableLine(conflict.parent)} that is not there\n`;
+    const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
+    const parent = printableLine(conflict.parent);
+    const problem = conflict.isReassigned
+      ? `would refer to a different row of ${parent}, which has the same key on the other side`
+      : `refers to a row of ${parent} that is not there`;
+    return `  ${yellow(printableLine(`${conflict.table} ${key.join(', ')}`))}  ${problem}\n`;
   }
   if (conflict.table === null) return `  ${yellow('references would be left without their row')}\n`;
   const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
@@ -194,7 +198,8 @@ export function valueText(value: ToldValue): string {
   if ('integer' in value) return value.integer;
   if ('real' in value) return value.real;
   const hex = Buffer.from(value.blob, 'base64').toString('hex');
-  return hex.length <= MAX_VALUE_CHARS ? `x'${hex}'` : `x'${cut(hex)}' (${hex.length / 2} bytes)`;
+  const literal = value.isText ? `CAST(x'${cut(hex)}' AS TEXT)` : `x'${cut(hex)}'`;
+  return hex.length <= MAX_VALUE_CHARS ? literal : `${literal} (${hex.length / 2} bytes)`;
 }
 
 function cut(text: string): string {

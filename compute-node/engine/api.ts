@@ -20,6 +20,8 @@ export interface Statement {
   /** Named arguments; a name may carry its prefix (:, @, $) or not. */
   readonly namedArgs: readonly { readonly name: string; readonly value: SqlValue }[];
   readonly wantRows: boolean;
+  /** Text in its arguments and rows may be any bytes (exact-text.ts). Absent: other text than UTF-8 is refused. */
+  readonly hasExactText?: boolean;
 }
 
 /** Conditions over the outcomes of earlier steps of the same program (Hrana's batch conditions). */

@@ -6,6 +6,7 @@
 import type { Transferable } from 'node:worker_threads';
 import { isNativeAccelerationEnabled, Packr, RESET_BUFFER_MODE } from 'msgpackr';
 import type { Statement } from './api.ts';
+import { hasEscapedBytes } from './exact-text.ts';
 import { MESSAGE_SHAPES } from './message-shapes.ts';
 import type { FromWorker, ProgramSource, ToWorker } from './worker-messages.ts';
 
@@ -13,7 +14,8 @@ type Message = ToWorker | FromWorker;
 
 /**
  * A turn's messages, packed; or as they are, where packing would mean copying megabytes thrice, or would
- * change a value: msgpackr drops the sign of a negative zero and, where it has no native part, the byte
+ * change a value: msgpackr replaces lone surrogates (exact-text.ts), drops the sign of a negative zero
+ * and, where it has no native part, the byte
  * order mark that a longer text begins with (TextDecoder does).
  */
 export type Posted<M extends Message> = Uint8Array | readonly M[];
@@ -51,7 +53,11 @@ function goesAsItIs(message: Message): boolean {
     case 'mtr':
       return message.changes.length > MAX_PACKED_BYTES;
     case 'output':
-      return message.bytes > MAX_PACKED_BYTES || message.hasNegativeZero === true;
+      return (
+        message.bytes > MAX_PACKED_BYTES ||
+        message.hasUnpackableValue === true ||
+        (message.done?.changeset?.conflictCount ?? 0) > 0
+      );
     case 'run':
       return isLargeSource(message.source);
     case 'read':
@@ -74,7 +80,9 @@ function isLargeStatement(statement: Statement): boolean {
   return statementLength(statement) > MAX_PACKED_BYTES;
 }
 
-function statementLength({ sql, args, namedArgs }: Statement): number {
+function statementLength({ sql, args, namedArgs, hasExactText }: Statement): number {
+  if (hasExactText === true && args.some((value) => typeof value === 'string' && hasEscapedBytes(value)))
+    return Number.POSITIVE_INFINITY;
   let length = sql.length;
   for (const value of args) length += lengthOf(value);
   for (const { value } of namedArgs) length += lengthOf(value);

@@ -18,7 +18,7 @@ export const MESSAGE_SHAPES: readonly string[] = [
   'kind conds',
   // What comes of them.
   'kind connection run cpl changes inLine',
-  'kind connection run events lsn seenLsn needsConfirmation bytes hasNegativeZero done',
+  'kind connection run events lsn seenLsn needsConfirmation bytes hasUnpackableValue done',
   'kind step columns',
   'name declaredType',
   'kind rows',

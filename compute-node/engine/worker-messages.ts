@@ -233,8 +233,8 @@ export type FromWorker =
       readonly needsConfirmation: boolean;
       /** Size of the events for flow control. */
       readonly bytes: number;
-      /** Among the values of its rows; absent: there are none. */
-      readonly hasNegativeZero?: boolean;
+      /** Its rows have a negative zero or exact text, which packing would change. Absent: they do not. */
+      readonly hasUnpackableValue?: boolean;
       /** On the program's last output. */
       readonly done: ProgramDone | null;
     }

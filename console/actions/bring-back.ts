@@ -42,5 +42,5 @@ function toldSql(value: ToldValue): string {
   if ('integer' in value) return value.integer;
   if ('real' in value) return value.real.replace('Infinity', '9e999');
   const bytes = Array.from(atob(value.blob), (char) => char.charCodeAt(0).toString(16).padStart(2, '0'));
-  return `x'${bytes.join('')}'`;
+  return value.isText ? `CAST(x'${bytes.join('')}' AS TEXT)` : `x'${bytes.join('')}'`;
 }

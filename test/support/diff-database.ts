@@ -49,7 +49,7 @@ export class PlainDatabase {
     );
     if (rc !== 0) throw new Error(`${lib.string(lib.c.sqlite3_errmsg(this.db))}: ${sql.slice(0, 200)}`);
     const prepared = new PreparedStatement(lib, lib.pointer(lib.out), 'other');
-    prepared.bind({ args, namedArgs: [] });
+    prepared.bind({ args, namedArgs: [], hasExactText: true });
     const rows: Row[] = [];
     let code = lib.c.sqlite3_step(prepared.pointer);
     for (; code === ROW; code = lib.c.sqlite3_step(prepared.pointer)) rows.push(prepared.row());

@@ -8,6 +8,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ChangesetConflict, ConflictPolicy, SqlValue } from '../api.ts';
+import { decodeExactText } from '../exact-text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey: 5 } as const;
@@ -138,19 +139,15 @@ export class ChangesetApplier {
     readonly isKey: readonly boolean[];
   } {
     const lib = this.#lib;
-    const out = lib.allocate(16);
-    try {
-      lib.c.sqlite3changeset_op(change, out, out + 4, out + 8, 0);
-      const table = lib.string(lib.pointer(out)) ?? '';
-      const columns = lib.pointer(out + 4);
-      const operation = lib.pointer(out + 8);
-      lib.c.sqlite3changeset_pk(change, out, 0);
-      const keyAt = lib.pointer(out);
-      const isKey = Array.from({ length: columns }, (_, index) => lib.heap[keyAt + index] !== 0);
-      return { operation, table, columns, isKey };
-    } finally {
-      lib.c.sqlite3_free(out);
-    }
+    const { out } = lib;
+    lib.c.sqlite3changeset_op(change, out, out + 4, out + 8, 0);
+    const table = lib.string(lib.pointer(out)) ?? '';
+    const columns = lib.pointer(out + 4);
+    const operation = lib.pointer(out + 8);
+    lib.c.sqlite3changeset_pk(change, out, 0);
+    const keyAt = lib.pointer(out);
+    const isKey = Array.from({ length: columns }, (_, index) => lib.heap[keyAt + index] !== 0);
+    return { operation, table, columns, isKey };
   }
 
   /** undefined: the change says nothing of the column. */
@@ -160,14 +157,10 @@ export class ChangesetApplier {
     index: number,
   ): SqlValue | undefined {
     const lib = this.#lib;
-    const out = lib.allocate(4);
-    try {
-      if (read(change, index, out) !== 0) return undefined;
-      const value = lib.pointer(out);
-      return value === 0 ? undefined : this.#sqlValue(value);
-    } finally {
-      lib.c.sqlite3_free(out);
-    }
+    const { out } = lib;
+    if (read(change, index, out) !== 0) return undefined;
+    const value = lib.pointer(out);
+    return value === 0 ? undefined : this.#sqlValue(value);
   }
 
   #sqlValue(value: Pointer): SqlValue {
@@ -180,7 +173,7 @@ export class ChangesetApplier {
         return c.sqlite3_value_double(value);
       case VALUE_TYPE.text: {
         const at = c.sqlite3_value_text(value);
-        return lib.text(at, c.sqlite3_value_bytes(value));
+        return decodeExactText(lib.bytes(at, c.sqlite3_value_bytes(value)));
       }
       case VALUE_TYPE.blob: {
         const at = c.sqlite3_value_blob(value);

@@ -8,6 +8,7 @@
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import type { ProgramEvent, SqlValue } from '../api.ts';
+import { hasEscapedBytes } from '../exact-text.ts';
 import { type FromWorker, MAX_UNGIVEN_BYTES, type ProgramDone } from '../worker-messages.ts';
 
 const PIECE_BYTES = 64 * KIB;
@@ -23,12 +24,12 @@ export class Output {
   #bytes = 0;
   #ungivenBytes = 0;
   #isUncovered = false;
-  #hasNegativeZero = false;
+  #hasUnpackableValue = false;
   // At the mark.
   #markedEvents = 0;
   #markedBytes = 0;
   #wasUncovered = false;
-  #hadNegativeZero = false;
+  #hadUnpackableValue = false;
 
   constructor(post: (message: FromWorker) => void, connection: number, run: number) {
     this.#post = post;
@@ -49,7 +50,8 @@ export class Output {
     this.#rows.push(row);
     for (const value of row) {
       this.#bytes += VALUE_BYTES + sizeOf(value);
-      if (value === 0 && Object.is(value, -0)) this.#hasNegativeZero = true;
+      if (typeof value === 'string' ? hasEscapedBytes(value) : Object.is(value, -0))
+        this.#hasUnpackableValue = true;
     }
     this.#isUncovered = true;
   }
@@ -74,7 +76,7 @@ export class Output {
     this.#markedEvents = this.#events.length;
     this.#markedBytes = this.#bytes;
     this.#wasUncovered = this.#isUncovered;
-    this.#hadNegativeZero = this.#hasNegativeZero;
+    this.#hadUnpackableValue = this.#hasUnpackableValue;
   }
 
   /** What came since the mark, and was not posted, is said by another. */
@@ -83,7 +85,7 @@ export class Output {
     this.#events.length = this.#markedEvents;
     this.#bytes = this.#markedBytes;
     this.#isUncovered = this.#wasUncovered;
-    this.#hasNegativeZero = this.#hadNegativeZero;
+    this.#hasUnpackableValue = this.#hadUnpackableValue;
   }
 
   /** Collected and not posted. */
@@ -116,14 +118,14 @@ export class Output {
       seenLsn,
       needsConfirmation: this.#isUncovered,
       bytes,
-      hasNegativeZero: this.#hasNegativeZero,
+      hasUnpackableValue: this.#hasUnpackableValue,
       done,
     });
     this.#ungivenBytes += bytes;
     this.#events = [];
     this.#bytes = 0;
     this.#isUncovered = false;
-    this.#hasNegativeZero = false;
+    this.#hasUnpackableValue = false;
   }
 
   #closeRows(): void {

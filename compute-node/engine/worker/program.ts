@@ -281,7 +281,7 @@ export class Program {
   /** `mayLeave`: a read that takes long may end with OUTLASTED instead. */
   *#runHere(
     index: number,
-    { sql, args, namedArgs, wantRows }: Statement,
+    { sql, args, namedArgs, wantRows, hasExactText = false }: Statement,
     handle: SqlHandle,
     mayLeave: boolean,
   ): Work {
@@ -292,7 +292,7 @@ export class Program {
     try {
       const before = handle.totalChanges;
       const commitBefore = handle.lastCommit;
-      statement.bind({ args, namedArgs });
+      statement.bind({ args, namedArgs, hasExactText });
       const begin = (): void =>
         this.output.event({ kind: 'step-begin', step: index, columns: statement.columns() });
       const rows = yield* this.#execute(handle, statement, { wantRows, mayLeave, begin });

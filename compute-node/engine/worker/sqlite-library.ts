@@ -261,6 +261,12 @@ export class SqliteLibrary {
     return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text), length, this.#freeFunction);
   }
 
+  bindTextBytes(stmt: Pointer, index: number, bytes: Uint8Array): number {
+    const at = this.allocate(bytes.length);
+    this.heap.set(bytes, at);
+    return this.c.sqlite3_bind_text(stmt, index, at, bytes.length, this.#freeFunction);
+  }
+
   bindBlob(stmt: Pointer, index: number, blob: Uint8Array): number {
     if (blob.length === 0) return this.c.sqlite3_bind_zeroblob(stmt, index, 0);
     if (blob.length <= SCRATCH_BYTES) {

@@ -4,6 +4,7 @@
  */
 import { MIB, sizeText } from '../../../src/base/limits.ts';
 import type { Column, SqlValue, Statement } from '../api.ts';
+import { decodeExactText, encodeExactText, hasEscapedBytes } from '../exact-text.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
 import type { StatementKind } from './sql-text.ts';
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
@@ -37,6 +38,7 @@ export class PreparedStatement {
   #columnsPreparedAt = 0;
   /** Of the texts and blobs in the row that is being read. */
   #rowBytes = 0;
+  #hasExactText = false;
 
   constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
     this.#lib = lib;
@@ -70,7 +72,12 @@ export class PreparedStatement {
    * A named parameter takes its named argument, else the positional one at its index (as libSQL's server has
    * it).
    */
-  bind({ args, namedArgs }: Pick<Statement, 'args' | 'namedArgs'>): void {
+  bind({
+    args,
+    namedArgs,
+    hasExactText = false,
+  }: Pick<Statement, 'args' | 'namedArgs' | 'hasExactText'>): void {
+    this.#hasExactText = hasExactText;
     const { parameters } = this;
     if (args.length + namedArgs.length > parameters.length) {
       throw failure(
@@ -122,7 +129,9 @@ export class PreparedStatement {
     const lib = this.#lib;
     switch (typeof value) {
       case 'string':
-        return lib.bindText(this.pointer, index, value);
+        return this.#hasExactText && hasEscapedBytes(value)
+          ? lib.bindTextBytes(this.pointer, index, encodeExactText(value))
+          : lib.bindText(this.pointer, index, value);
       case 'number':
         return lib.c.sqlite3_bind_double(this.pointer, index, value);
       case 'bigint':
@@ -137,7 +146,7 @@ export class PreparedStatement {
   }
 
   #checkedText(index: number, bytes: Uint8Array): string {
-    const text = textOf(bytes);
+    const text = this.#hasExactText ? decodeExactText(bytes) : textOf(bytes);
     if (text !== null) return text;
     throw failure('NOT_UTF8', `column ${this.columns()[index]?.name ?? index} has text that is not UTF-8`, {
       nextStep: 'read its bytes with CAST(… AS BLOB); to mend it, write it back as UTF-8',

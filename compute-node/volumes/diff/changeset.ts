@@ -13,6 +13,7 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqlValue } from '../../engine/api.ts';
+import { encodeExactText } from '../../engine/exact-text.ts';
 import type { ComparedTable, RowChange } from './rows.ts';
 import { isSameValue } from './rows.ts';
 import type { Row } from './side.ts';
@@ -135,7 +136,7 @@ function valueParts(value: SqlValue | undefined): readonly Uint8Array[] {
     return [bytes];
   }
   const isText = typeof value === 'string';
-  const body = isText ? Buffer.from(value, 'utf8') : value;
+  const body = isText ? encodeExactText(value) : value;
   return [Uint8Array.of(isText ? TYPE.text : TYPE.blob), varintBytes(body.length), body];
 }
 

@@ -47,7 +47,7 @@ export class EngineSide implements DiffSide {
   }
 }
 
-/** The rows of each statement; stops at the first that fails. */
+/** The rows of each statement, with exact text (exact-text.ts); stops at the first that fails. */
 export async function runQueries(
   connection: EngineConnection,
   statements: readonly Query[],
@@ -62,7 +62,7 @@ export async function runQueries(
   };
   const steps = statements.map(({ sql, args }, index): Step => {
     const condition = index === 0 ? null : ({ kind: 'ok', step: index - 1 } as const);
-    return { statement: { sql, args, namedArgs: [], wantRows: true }, condition };
+    return { statement: { sql, args, namedArgs: [], wantRows: true, hasExactText: true }, condition };
   });
   await connection.run(steps, { onEvent, consistency: 'strong' });
   if (failure !== null) throw failure;

@@ -7,6 +7,7 @@
  * 1. All of it is applied, or nothing is: a merge that is not applied rolls its transaction back.
  * 2. Nothing is applied that the schema there does not fit (merge-fit.ts), nor to a virtual table's own
  *    tables that both changed.
+ * 3. No policy attaches a row to another parent than the one that it referred to (reassigned-rows.ts).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -15,9 +16,12 @@ import { commonPoint } from '../../../src/timeline/ancestry.ts';
 import {
   type ChangesetConflict,
   type ConflictPolicy,
+  type Engine,
+  type EngineConnection,
   type MergeConnection,
   SqlFailure,
 } from '../../engine/api.ts';
+import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import type { ResolvedPoint } from '../timelines/moment-resolver.ts';
 import { ChangesetWriter, changesetColumns } from './changeset.ts';
 import type { Differences } from './differences.ts';
@@ -27,6 +31,12 @@ import { type DanglingRow, danglingRows, without } from './dangling-rows.ts';
 import { refuseMisfits } from './merge-fit.ts';
 import { mergeNumbers } from './merge-numbers.ts';
 import type { NumberChange } from './numbers.ts';
+import {
+  type ContestedReference,
+  type ReassignedRow,
+  contestedReferences,
+  reassignedRows,
+} from './reassigned-rows.ts';
 import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from './rows.ts';
 import { type Schema, type SchemaChange, readSchema } from './schema.ts';
 import type { DiffSide, Row } from './side.ts';
@@ -58,6 +68,8 @@ export interface MergeConflict extends ChangesetConflict {
   readonly columns: readonly string[];
   /** Of a foreign key: where the row that it refers to would be. */
   readonly parent?: string;
+  /** Of a foreign key: `parent` would have a row with that key, but it would be the other side's. */
+  readonly isReassigned?: true;
 }
 
 export interface MergeOutcome {
@@ -109,9 +121,11 @@ export async function merge(differences: Differences, request: MergeRequest): Pr
   const changes = await changesBetween(differences, lineage, base, theirs, policy);
   const connection = await engine.connectToMerge();
   try {
-    const outcome = await apply(connection, changes, request, () =>
-      refuseVirtual(differences, lineage, base, changes, into),
-    );
+    const outcome = await apply(connection, changes, request, {
+      refuseVirtual: () => refuseVirtual(differences, lineage, base, changes, into),
+      findReassigned: (references) =>
+        findReassigned(references, policy, { differences, theirs, engine, merged: sideOf(connection) }),
+    });
     return { ...outcome, policy, base: { volume: base.name, lsn: base.point.lsn } };
   } finally {
     await connection.close();
@@ -214,20 +228,55 @@ async function refuseVirtual(
   }
 }
 
+/** The merge holds the writer lock, so a second transaction reads `into` as it was before the merge. */
+async function findReassigned(
+  references: readonly ContestedReference[],
+  policy: ConflictPolicy,
+  {
+    differences,
+    theirs,
+    engine,
+    merged,
+  }: { differences: Differences; theirs: ResolvedPoint; engine: Engine; merged: DiffSide },
+): Promise<readonly ReassignedRow[]> {
+  const { side: theirSide, close } = await differences.openSide(theirs);
+  let before: EngineConnection | null = null;
+  try {
+    before = await engine.connect({ readonly: true });
+    await before.runScript('BEGIN', STRONG);
+    const [kept, discarded] = policy === 'theirs' ? [theirSide, sideOf(before)] : [sideOf(before), theirSide];
+    const rows: (readonly ReassignedRow[])[] = [];
+    for (const reference of references)
+      rows.push(await reassignedRows(reference, { kept, discarded, merged }));
+    return rows.flat();
+  } finally {
+    await Promise.all([before?.close(), close()]);
+  }
+}
+
+/** What a merge verifies while it holds the writer lock. */
+interface MergeChecks {
+  refuseVirtual(): Promise<void>;
+  findReassigned(references: readonly ContestedReference[]): Promise<readonly ReassignedRow[]>;
+}
+
+/** Of the rows that would get another parent. */
+const MAX_LISTED = 1_000;
+
 type Applied = Omit<MergeOutcome, 'policy' | 'base'>;
 
 async function apply(
   connection: MergeConnection,
   changes: MergeChanges,
   { policy, dryRun, into }: MergeRequest,
-  refuseAlone: () => Promise<void>,
+  checks: MergeChecks,
 ): Promise<Applied> {
   // References are checked whatever clients do: a merge must not leave rows without those they refer to.
   await connection.runScript('PRAGMA foreign_keys = ON', STRONG);
   await connection.runScript('BEGIN IMMEDIATE', STRONG);
   let isOver = false;
   try {
-    await refuseAlone();
+    await checks.refuseVirtual();
     const side = sideOf(connection);
     const schema = await readSchema(side);
     const wanted = neededSchema(changes.schema, schema, into);
@@ -237,7 +286,10 @@ async function apply(
     refuseMisfits(changes.tables.keys(), present.tables, made, into);
     const rows = await applyChanges(connection, changes, policy);
     const numbers = await mergeNumbers(side, present, changes.numbers, policy);
-    const unsettled = rows.unsettled + (policy === 'abort' ? numbers.conflicts.length : 0);
+    const contested = policy === 'abort' ? [] : await contestedReferences(side, present, rows.conflicts);
+    const reassigned = contested.length === 0 ? [] : await checks.findReassigned(contested);
+    const unsettled =
+      rows.unsettled + reassigned.length + (policy === 'abort' ? numbers.conflicts.length : 0);
     const isDangling = rows.conflicts.some(({ kind }) => kind === 'foreign-key');
     const dangling = isDangling ? await danglingRows(side) : [];
     const isApplied = !dryRun && unsettled === 0;
@@ -259,8 +311,8 @@ async function apply(
       tables: [...changes.tables].map(([{ name }, counts]) => ({ table: name, ...counts })),
       schema: wanted.map(({ kind, object: { type, name } }) => ({ kind, type, name })),
       numbers: numbers.set,
-      conflicts,
-      conflictCount: rows.conflictCount + more,
+      conflicts: [...conflicts, ...reassigned.slice(0, MAX_LISTED).map(reassignedConflict)],
+      conflictCount: rows.conflictCount + more + reassigned.length,
       unsettled: unsettled + Math.max(0, broken.length - 1),
       lsn: isApplied ? lsn : null,
     };
@@ -287,9 +339,21 @@ function danglingConflict(conflict: MergeConflict, { table, rowid, parent }: Dan
   return { ...conflict, table, keyColumns: ['rowid'], key: [rowid], parent };
 }
 
+function reassignedConflict(row: ReassignedRow): MergeConflict {
+  return {
+    kind: 'foreign-key',
+    ...row,
+    isReassigned: true,
+    operation: null,
+    columns: [],
+    ours: null,
+    theirs: null,
+  };
+}
+
 const STRONG = { consistency: 'strong' } as const;
 
-function sideOf(connection: MergeConnection): DiffSide {
+function sideOf(connection: EngineConnection): DiffSide {
   return {
     query: (statements) => runQueries(connection, statements),
     readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'an open transaction has no pages yet')),
@@ -308,7 +372,16 @@ function neededSchema(
       ({ type, name }) => type === object.type && name.toLowerCase() === object.name.toLowerCase(),
     );
     if (change.kind === 'dropped' ? there === undefined : there?.sql === object.sql) return false;
-    if (change.kind === 'created' && there === undefined) return true;
+    if (change.kind === 'created' && there === undefined) {
+      if (!hasEscapedBytes(object.sql)) return true;
+      throw new TidemarkError(
+        'UNSUPPORTED',
+        `the definition of ${object.type} '${object.name}' is not UTF-8`,
+        {
+          nextStep: 'Create it again with UTF-8 text, then merge.',
+        },
+      );
+    }
     throw new TidemarkError('MERGE_CONFLICT', `${object.type} '${object.name}' was ${change.kind}`, {
       nextStep: `Change the schema of '${into}' the same way first, and merge then.`,
     });

@@ -4,9 +4,9 @@
  *
  * Text stays in bytes, so that it compares as SQLite compares it; this build of SQLite writes UTF-8 alone.
  */
-import { isUtf8 } from 'node:buffer';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
+import { decodeExactText, encodeExactText } from '../../engine/exact-text.ts';
 import { varint } from './btree-cells.ts';
 
 export type RawValue =
@@ -86,22 +86,13 @@ function compareValues(a: RawValue, b: RawValue, collation: string): number {
   return 0;
 }
 
-/** As bound to a statement. Throws UNSUPPORTED for text that would be bound as another. */
+/** As bound to a statement. */
 export function toSqlValue(value: RawValue): SqlValue {
   switch (value.kind) {
     case 'null':
       return null;
     case 'text':
-      if (!isUtf8(value.bytes)) {
-        throw new TidemarkError(
-          'UNSUPPORTED',
-          'a key has text that is not UTF-8: its row cannot be compared',
-          {
-            nextStep: 'Write the key back as UTF-8; CAST(… AS BLOB) shows its bytes.',
-          },
-        );
-      }
-      return Buffer.from(value.bytes.buffer, value.bytes.byteOffset, value.bytes.byteLength).toString('utf8');
+      return decodeExactText(value.bytes);
     case 'blob':
       return value.bytes;
     default:
@@ -113,7 +104,7 @@ export function toRawValue(value: SqlValue): RawValue {
   if (value === null) return { kind: 'null' };
   if (typeof value === 'bigint') return { kind: 'integer', value };
   if (typeof value === 'number') return { kind: 'real', value };
-  if (typeof value === 'string') return { kind: 'text', bytes: Buffer.from(value, 'utf8') };
+  if (typeof value === 'string') return { kind: 'text', bytes: encodeExactText(value) };
   return { kind: 'blob', bytes: value };
 }
 

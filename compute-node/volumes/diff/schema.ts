@@ -2,6 +2,8 @@
  * The schema of one side: which tables there are, how their rows are told apart, where their trees begin; and
  * how two schemas differ.
  */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { quoted } from '../../engine/sql-names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 import type { KeyColumn } from './record.ts';
@@ -131,6 +133,7 @@ async function readShapes(
         defaultSql: row[4] === null || row[4] === undefined ? null : text(row[4]),
         keyPlace: Number(row[5]),
       }));
+    refuseUnwritableNames([name, ...columns.map((column) => column.name)]);
     const keyColumns = columns
       .filter(({ keyPlace }) => keyPlace > 0)
       .sort((a, b) => a.keyPlace - b.keyPlace)
@@ -144,6 +147,19 @@ async function readShapes(
     shapes.set(name, { columns, tree, keyColumns });
   }
   return shapes;
+}
+
+/** Statements are UTF-8, and SQLite would read a quoted name that it does not know as a string. */
+function refuseUnwritableNames(names: readonly string[]): void {
+  const name = names.find(hasEscapedBytes);
+  if (name === undefined) return;
+  throw new TidemarkError(
+    'UNSUPPORTED',
+    `the name '${name.toWellFormed()}' of a table or a column is not UTF-8`,
+    {
+      nextStep: 'Export the volume, rename it with the program that created it, and import the file again.',
+    },
+  );
 }
 
 function rowidName(taken: ReadonlySet<string>, key: string | undefined): string | null {

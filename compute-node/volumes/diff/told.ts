@@ -1,9 +1,11 @@
 /**
  * Differences, merges and rows brought back as JSON: what the administration interface answers. Integers
  * that a JSON number cannot hold exactly are `{"integer": "…"}`, blobs `{"blob": "base64"}`, reals that it
- * has no word for, or loses, `{"real": "Infinity"}`.
+ * has no word for, or loses, `{"real": "Infinity"}`. Text that is not UTF-8 is
+ * `{"blob": "base64", "isText": true}`.
  */
 import type { SqlValue } from '../../engine/api.ts';
+import { encodeExactText, hasEscapedBytes } from '../../engine/exact-text.ts';
 import type { DiffEvent } from './diff.ts';
 import type { NumberChange } from './numbers.ts';
 import type { Row } from './side.ts';
@@ -14,7 +16,7 @@ export type ToldValue =
   | string
   | { readonly integer: string }
   | { readonly real: string }
-  | { readonly blob: string };
+  | { readonly blob: string; readonly isText?: true };
 
 export type ToldRow = readonly ToldValue[];
 
@@ -55,8 +57,15 @@ export function toldDiffEvent(event: DiffEvent): ToldDiffEvent {
   switch (event.kind) {
     case 'schema': {
       const { kind, object } = event.change;
-      const before = event.change.kind === 'altered' ? event.change.before.sql : null;
-      return { kind: 'schema', change: kind, type: object.type, name: object.name, sql: object.sql, before };
+      const before = event.change.kind === 'altered' ? event.change.before.sql.toWellFormed() : null;
+      return {
+        kind: 'schema',
+        change: kind,
+        type: object.type,
+        name: object.name.toWellFormed(),
+        sql: object.sql.toWellFormed(),
+        before,
+      };
     }
     case 'number':
       return { kind: 'number', ...toldNumber(event.change) };
@@ -97,5 +106,7 @@ function toldValue(value: SqlValue): ToldValue {
     if (Object.is(value, -0)) return { real: '-0' };
     return Number.isFinite(value) ? value : { real: String(value) };
   }
+  if (typeof value === 'string' && hasEscapedBytes(value))
+    return { blob: Buffer.from(encodeExactText(value)).toString('base64'), isText: true };
   return value instanceof Uint8Array ? { blob: Buffer.from(value).toString('base64') } : value;
 }

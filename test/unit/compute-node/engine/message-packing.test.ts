@@ -95,7 +95,7 @@ describe('messages between main thread and SQL worker', () => {
   it('keep the sign of a negative zero', () => {
     const [run] = post([runOf(1, -0)]).received as readonly Extract<ToWorker, { kind: 'run' }>[];
     expect(run!.source).toMatchObject({ steps: [{ statement: { args: [1, -0] } }] });
-    const output = { ...outputOf([[-0]]), hasNegativeZero: true } as FromWorker;
+    const output = { ...outputOf([[-0]]), hasUnpackableValue: true } as FromWorker;
     expect(post([output]).received).toStrictEqual([output]);
   });
 

@@ -47,7 +47,7 @@ describe('writers in line', () => {
         lsn: toLsn(7),
         needsConfirmation: false,
         bytes: 0,
-        hasNegativeZero: false,
+        hasUnpackableValue: false,
         done,
       },
       async () => {},
