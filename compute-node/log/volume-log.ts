@@ -138,6 +138,10 @@ export interface VolumePast {
   announce(): Promise<void>;
   /** The retention register was changed by somebody else than the writer. */
   noteRetention(committed: RetentionValue): void;
+  /** `lsn` was durable `windowMs` ago. */
+  noteWindowStart(lsn: Lsn, windowMs: number): void;
+  /** The LSN and stamp of what the volume showed at that time; null if it did not exist yet. */
+  stateAt(micros: number): Promise<{ readonly lsn: Lsn; readonly micros: number } | null>;
 }
 
 /** The nodes that keep a volume, and how they change. */

@@ -61,7 +61,7 @@ export class Background {
     if (!segment.isInForce) return;
     if (ctx.diskRoom !== 'gone' && isRoundDue(segment, limits, nowMs))
       this.#begin(segment, 'coalescing', this.#coalescing(segment));
-    if (!segment.chains.long.isEmpty && !work.isRunning('freshening'))
+    if (!segment.isDropped && !segment.chains.long.isEmpty && !work.isRunning('freshening'))
       this.#begin(segment, 'freshening', freshenPages(ctx, segment));
     if (isCollectionDue(collectEnv, segment)) {
       work.collectNotBefore(nowMs + limits.collectIntervalMs);

@@ -14,13 +14,14 @@ import type { StoreWriter } from './store-writer.ts';
 /** It is quiet when less than this was written in so long. */
 const QUIET_BYTES = 256 * KIB;
 const QUIET_MS = 2_000;
-/** Under load for so long the oldest have been merged away anyway. */
-const MAX_RANGES = 256;
+/** Enough for 256 GiB of pages. Under load for so long the oldest have been merged away anyway. */
+const MAX_RANGES = 65_536;
 
 export class Reclaimer {
   readonly #reclaim: (range: KvRange) => Promise<void>;
   readonly #storeWriter: Pick<StoreWriter, 'whileIdle'>;
-  #ranges: KvRange[] = [];
+  /** By their keys, oldest first: a range that is added again is compacted once. */
+  readonly #ranges = new Map<string, KvRange>();
   #isRunning = false;
   #isQuiet = false;
   #writtenBytes = 0;
@@ -32,7 +33,11 @@ export class Reclaimer {
   }
 
   add(ranges: readonly KvRange[]): void {
-    this.#ranges = [...this.#ranges, ...ranges].slice(-MAX_RANGES);
+    for (const range of ranges) this.#ranges.set(nameOf(range), range);
+    for (const oldest of this.#ranges.keys()) {
+      if (this.#ranges.size <= MAX_RANGES) break;
+      this.#ranges.delete(oldest);
+    }
   }
 
   noteWritten(sizeBytes: number): void {
@@ -47,14 +52,20 @@ export class Reclaimer {
       this.#writtenBytes = 0;
       this.#countedSinceMs = nowMs;
     }
-    const [range] = this.#ranges;
+    const [range] = this.#ranges.values();
     if (range === undefined || !this.#isQuiet || this.#isRunning) return;
     this.#isRunning = true;
     try {
-      if (await this.#storeWriter.whileIdle(() => this.#reclaim(range)))
-        this.#ranges = this.#ranges.filter((other) => other !== range);
+      await this.#storeWriter.whileIdle(() => {
+        this.#ranges.delete(nameOf(range));
+        return this.#reclaim(range);
+      });
     } finally {
       this.#isRunning = false;
     }
   }
+}
+
+function nameOf({ gte, lt }: KvRange): string {
+  return `${gte.join()}-${lt.join()}`;
 }

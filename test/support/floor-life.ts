@@ -75,11 +75,11 @@ export class FloorLife {
       name: { format: 1, name: 'main', volume: VOLUME, registerMembers: NODES, registerGeneration: 0 },
       retention,
       openedAtLsn: this.#vdl,
-      nowMs: OPENED_MS,
+      now: { monotonicMs: OPENED_MS, wallMicros: OPENED_MS * 1_000 },
       logger: silentLogger,
-      newestAt: async (micros) => {
+      stateAt: async (micros) => {
         if (this.#random.chance(0.2)) throw new TidemarkError('NO_QUORUM', 'nobody can say');
-        return this.#vdlAt(micros / 1_000);
+        return { lsn: this.#vdlAt(micros / 1_000), micros };
       },
       onCommitted: () => {},
       onDropped: () => {},

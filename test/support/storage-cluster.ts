@@ -4,7 +4,7 @@
  * in any order that a driver could produce. Links can be cut, nodes crashed and started anew.
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
-import type { KvEntry, Now } from '../../src/env/env.ts';
+import type { KvEntry, KvRange, Now } from '../../src/env/env.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ExchangeMemoryReply } from '../../src/messages/memory.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../src/messages/methods.ts';
@@ -86,6 +86,8 @@ const MAX_TASKS = 200_000;
 
 export class StorageCluster {
   readonly logs: LogLine[] = [];
+  /** Key ranges whose space a node asked its store to reclaim. */
+  readonly reclaimed: KvRange[] = [];
   /** Calls between nodes so far, by method. */
   readonly callCounts = new Map<string, number>();
   nowMs = 1_000;
@@ -349,6 +351,8 @@ export class StorageCluster {
         });
         return;
       case 'reclaim':
+        this.reclaimed.push(...effect.ranges);
+        return;
       case 'nodes':
         return;
       case 'fatal':

@@ -34,7 +34,7 @@ export class FloorWindow {
   onDurable(vdl: Lsn, nowMs: number, windowMs: number): void {
     const spacingMs = Math.max(MIN_SPACING_MS, windowMs / MAX_SAMPLES);
     assert(vdl >= this.#newest.lsn, `VDL ${vdl} below the sample ${this.#newest.lsn}`);
-    if (nowMs - this.#newest.atMs < spacingMs) return;
+    if (vdl === this.#newest.lsn || nowMs - this.#newest.atMs < spacingMs) return;
     this.#newest = { atMs: nowMs, lsn: vdl };
     this.#samples.push(this.#newest);
   }
@@ -47,7 +47,11 @@ export class FloorWindow {
   /** What the volume showed at a time before this writer opened it. */
   learn(lsn: Lsn, atMs: number): void {
     assert(!this.covers(atMs), 'learned is only what samples do not tell');
-    this.#samples = [{ atMs, lsn }, ...this.#samples.filter((sample) => sample.atMs >= this.#openedAtMs)];
+    if (this.#samples.some((sample) => sample.atMs <= atMs && sample.lsn >= lsn)) return;
+    const later = this.#samples.filter(
+      (sample) => this.covers(sample.atMs) || (sample.atMs > atMs && sample.lsn > lsn),
+    );
+    this.#samples = [{ atMs, lsn }, ...later];
   }
 
   /**

@@ -54,6 +54,7 @@ interface Nameless {
 export class Drops {
   readonly #context: TimelineContext;
   readonly #orphanAgeMs: number;
+  readonly #onUnpinned: (parent: NamedVolume) => void;
   /** Volumes that have been seen without a name. */
   readonly #nameless = new Map<VolumeId, Nameless>();
   /** Dropped and not pinned, as far as known here; the value that says so. Nothing changes that any more. */
@@ -61,7 +62,13 @@ export class Drops {
   #timer: Timer | null = null;
   #sweeping: Promise<void> | null = null;
 
-  constructor(context: TimelineContext, orphanAgeMs = ORPHAN_AGE_MS) {
+  /** `onUnpinned`: that volume has lost the pin of a clone. */
+  constructor(
+    context: TimelineContext,
+    orphanAgeMs = ORPHAN_AGE_MS,
+    onUnpinned: (parent: NamedVolume) => void = () => {},
+  ) {
+    this.#onUnpinned = onUnpinned;
     this.#context = context;
     this.#orphanAgeMs = orphanAgeMs;
   }
@@ -318,6 +325,7 @@ export class Drops {
     const parent = await records.read(parentId);
     if (parent === null) return null;
     await unpin(registers, parent, clonePin(named.volume));
+    this.#onUnpinned(parent);
     return parent;
   }
 

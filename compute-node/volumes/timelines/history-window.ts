@@ -8,6 +8,7 @@ import { type Lsn, toPgIndex } from '../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { MomentResolver } from './moment-resolver.ts';
@@ -19,8 +20,11 @@ const MS_PER_HOUR = 3_600_000;
 export class HistoryWindows {
   readonly #context: TimelineContext;
   readonly #resolver: MomentResolver;
+  readonly #onReleased: (named: NamedVolume) => void;
 
-  constructor(context: TimelineContext, resolver: MomentResolver) {
+  /** `onReleased`: some of the volume's history may have become collectable. */
+  constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
+    this.#onReleased = onReleased;
     this.#context = context;
     this.#resolver = resolver;
   }
@@ -52,6 +56,7 @@ export class HistoryWindows {
     );
     const opened = await this.#context.volumes.peek(name)?.catch(() => null);
     opened?.log.past.noteRetention(committed);
+    this.#onReleased(named);
     return this.read(name);
   }
 

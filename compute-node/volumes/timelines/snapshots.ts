@@ -6,6 +6,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
 import { type Moment, parseMoment } from '../../../src/timeline/moment.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { Snapshot } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
@@ -18,8 +19,11 @@ const LIST_CONCURRENCY = 8;
 export class Snapshots {
   readonly #context: TimelineContext;
   readonly #resolver: MomentResolver;
+  readonly #onReleased: (named: NamedVolume) => void;
 
-  constructor(context: TimelineContext, resolver: MomentResolver) {
+  /** `onReleased`: some of the volume's history may have become collectable. */
+  constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
+    this.#onReleased = onReleased;
     this.#context = context;
     this.#resolver = resolver;
   }
@@ -47,6 +51,7 @@ export class Snapshots {
       );
       return pins.length === current.pins.length ? null : { ...current, pins };
     });
+    this.#onReleased(resolved.named);
     return described(volume, snapshot, resolved);
   }
 

@@ -18,6 +18,7 @@ import { type CloneSource, cloneVolume } from './clone.ts';
 import type { TimelineContext } from './context.ts';
 import { Drops } from './drops.ts';
 import { type Commits, type CommitsWish, Histories, type Timeline } from './history.ts';
+import { HistoryExpiry } from './history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
 import type { ToldMoment } from './holder-access.ts';
 import { MomentResolver, type ResolvedPoint } from './moment-resolver.ts';
@@ -38,6 +39,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #settings: SettingsOfVolumes;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
+  readonly #expiry: HistoryExpiry;
 
   /** `orphanAgeMs`: for how long a volume without a name may be one that is being made. */
   constructor(context: TimelineContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
@@ -45,12 +47,14 @@ export class TimelinesOnNode implements Timelines {
     this.#resolver = new MomentResolver(context);
     this.#pasts = new OpenedPasts(context);
     this.#recent = new RecentMoments(context.clock);
-    this.#snapshots = new Snapshots(context, this.#resolver);
-    this.#windows = new HistoryWindows(context, this.#resolver);
+    this.#expiry = new HistoryExpiry(context);
+    const onReleased = (named: NamedVolume): void => this.#expiry.checkSoon(named);
+    this.#snapshots = new Snapshots(context, this.#resolver, onReleased);
+    this.#windows = new HistoryWindows(context, this.#resolver, onReleased);
     this.#histories = new Histories(context, this.#resolver);
     this.#settings = new SettingsOfVolumes(context);
     this.#backtracks = new Backtracks(context, this.#resolver);
-    this.#drops = new Drops(context, orphanAgeMs);
+    this.#drops = new Drops(context, orphanAgeMs, onReleased);
     this.#drops.start();
   }
 
@@ -144,6 +148,7 @@ export class TimelinesOnNode implements Timelines {
   }
 
   async close(): Promise<void> {
+    this.#expiry.stop();
     await Promise.all([this.#drops.stop(), this.#backtracks.stop()]);
     this.#pasts.close();
   }

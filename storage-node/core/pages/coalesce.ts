@@ -83,7 +83,8 @@ export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number
   for (const page of takeLeftMemory(env, segment)) if (!pages.has(page)) pages.set(page, PageStretch.NONE);
   const heads = yield* findHeads(env, segment, run, [...pages.keys()], fromLsn);
   const round = new RoundPages(env, segment, pages, heads, isDeep);
-  yield* round.makeImages(run, endLsn);
+  // The newest pages of a dropped volume have no reader, and their history may be collected.
+  if (!segment.isDropped) yield* round.makeImages(run, endLsn);
   // Leftovers first: a later put of the batch may renew a key.
   const ops = yield* leftovers(segment, [...pages.keys()], fromLsn);
   yield* round.addOps(ops);

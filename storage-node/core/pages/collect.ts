@@ -5,7 +5,9 @@
  *
  * Where to look is known from garbage marks: whenever coalescing writes such an image over earlier history of
  * a page, it leaves a mark with the image's LSN. Once the floor has passed it, the page is looked at and the
- * mark goes.
+ * mark goes. No mark leads to history that outlived its marks, so all pages are swept when a pin goes, when
+ * a branch that a backtrack abandoned leaves the window, and when the volume is dropped: of a dropped volume
+ * only what its clones' pins need stays.
  *
  * For one page: each retained run has a lowest read point that is still valid; what that one starts from, its
  * newest visible image that is not to be thinned out, is the oldest thing the run needs, and from there on
@@ -24,6 +26,7 @@
  *    from there.
  * 4. No log goes before it lasts that no round needs it: the newest rounds a crash may take, and what was
  *    deleted of the log stays deleted, since that is another part of the store.
+ * 5. No history goes before the retention value that releases it is in the journal.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -31,16 +34,18 @@ import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
-import { type VisibleStretch, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
+import { isKept } from '../../../src/timeline/kept.ts';
+import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
-import { BUNDLE, after, parseGarbageKey, parsePageKey } from '../seam/keys.ts';
+import { BUNDLE, LAST_PAGE, after, parseGarbageKey, parsePageKey } from '../seam/keys.ts';
 import type { CoreLimits } from '../seam/limits.ts';
 import { peersOf } from '../segment/manifests.ts';
 import {
   type Entries,
   type Portion,
   type Program,
+  journaled,
   readPortion,
   readRange,
   writeStore,
@@ -67,14 +72,22 @@ const CHUNKS_PER_STEP = 64;
  * MiB for it.
  */
 const RECLAIM_BYTES = 16 * MIB;
+/** Batches of keys that one pass sweeps: repairs wait for the end of a pass. */
+const SWEEP_BATCHES = 128;
 
 export function isCollectionDue(env: CollectEnv, segment: Segment): boolean {
   if (segment.isQuarantined || !segment.work.mayCollect(env.nowMs)) return false;
-  const floor = collectableFloor(segment);
-  if (floor > segment.collected + 1) return true;
+  if (isHistoryDue(segment)) return true;
   // Most often no round has been forgotten since, whatever the peers hold.
   const { spareThrough, collected } = segment.log;
   return spareThrough > collected && collectableChunks(env, segment) > collected;
+}
+
+function isHistoryDue(segment: Segment): boolean {
+  const { collected, collection, retention } = segment;
+  const floor = collectableFloor(segment);
+  if (floor !== collected + 1) return floor > collected + 1;
+  return floor > 1 && (collection.retention !== retention || collection.sweepFrom !== null);
 }
 
 /** What is not in page form yet is not collected: a pass ends below it and the next one goes on. */
@@ -105,7 +118,7 @@ export function isWaitedFor(
 /** One pass up to the floor, and to the end of the log that is needed no more, as they are now. */
 export function* collect(env: CollectEnv, segment: Segment): Program<void> {
   const floor = collectableFloor(segment);
-  if (segment.retention !== null && floor > segment.collected + 1)
+  if (segment.retention !== null && isHistoryDue(segment))
     yield* collectHistory(env, segment, segment.retention, floor);
   yield* collectChunks(env, segment, collectableChunks(env, segment));
   segment.check();
@@ -114,16 +127,31 @@ export function* collect(env: CollectEnv, segment: Segment): Program<void> {
 function* collectHistory(
   env: CollectEnv,
   segment: Segment,
-  { pins }: RetentionValue,
+  retention: RetentionValue,
   floor: Lsn,
 ): Program<void> {
-  const points = {
-    oldestOfRuns: oldestReadPoints(segment, segment.runs, floor),
-    pins: pins
-      .filter((pin) => pin.point.volume === segment.volume)
-      .map((pin) => needOf(segment, segment.runs, pin.point)),
+  const { collection, runs, volume } = segment;
+  const pins = retention.pins.map(({ point }) => point).filter((point) => point.volume === volume);
+  // A segment that lacks a pin's run or records cannot tell yet what that pin needs.
+  const isOnlyPinned =
+    retention.dropped &&
+    pins.every(({ run, lsn }) => runById(runs, run) !== null && lsn <= segment.pagesThrough);
+  const needs = {
+    oldestOfRuns: isOnlyPinned ? [] : oldestReadPoints(segment, runs, floor),
+    pins: pins.map((point) => needOf(segment, runs, point)),
   };
-  yield* collectPages(env, segment, points, floor);
+  collection.noteHolds({
+    pins: pins.map(({ lsn }) => lsn).filter((lsn) => lsn < floor),
+    abandonedThrough: isOnlyPinned ? floor : abandonedThrough(runs, floor),
+  });
+  yield* journaled();
+  yield* collectMarked(env, segment, needs, floor);
+  yield* sweep(env, segment, needs, floor);
+  const ranges = collection
+    .takeReclaimable()
+    .map(({ first, last }) => segment.keys.pagesBetween(first, last));
+  if (ranges.length > 0) env.reclaim(ranges);
+  if (isOnlyPinned || !retention.dropped) collection.retention = retention;
   yield* collectCommits(segment, floor, env.limits.collectBatch);
   yield* collectChanges(segment, floor, env.limits.collectBatch);
   segment.noteCollected(floor);
@@ -147,21 +175,48 @@ function needOf(segment: Segment, runs: readonly Run[], point: Pick<ReadPoint, '
 /** The lowest read point at or above the floor of every run that still has one. */
 function oldestReadPoints(segment: Segment, runs: readonly Run[], floor: Lsn): Need[] {
   return runs
-    .filter((run) => run.lastLsn === null || run.lastLsn >= floor || hasChildAt(runs, run))
+    .filter(
+      (run) =>
+        run.lastLsn === null ||
+        isKept(runs, { floor, pins: [] }, { volume: segment.volume, run: run.id, lsn: run.lastLsn }),
+    )
     .map((run) => {
       const lowest = Math.max(floor, run.firstLsn - 1);
       return needOf(segment, runs, { run: run.id, lsn: Math.min(lowest, run.lastLsn ?? lowest) as Lsn });
     });
 }
 
-/** A run whose end is where another goes on is read at as long as that one is (src/timeline/kept.ts). */
-function hasChildAt(runs: readonly Run[], run: Run): boolean {
-  return runs.some(
-    (next) => next.parent !== null && next.parent.run === run.id && next.parent.lsn === run.lastLsn,
+/** The end of the newest run below the floor that a backtrack has left. */
+function abandonedThrough(runs: readonly Run[], floor: Lsn): Lsn {
+  const abandoned = runs.findLast(
+    ({ lastLsn }, index) => lastLsn !== null && lastLsn < floor && runs[index + 1]?.parent?.lsn !== lastLsn,
   );
+  return abandoned?.lastLsn ?? NO_LSN;
 }
 
-function* collectPages(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Program<void> {
+/** Continues the sweep. It reads keys, and values only of pages that may have something to delete. */
+function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Program<void> {
+  const { collection, keys, volume } = segment;
+  const limit = env.limits.collectBatch;
+  const headPath = needs.oldestOfRuns.at(-1)?.path ?? [];
+  for (let batch = 0; batch < SWEEP_BATCHES && collection.sweepFrom !== null; batch += 1) {
+    const range = { ...keys.pagesBetween(collection.sweepFrom, LAST_PAGE), isKeysOnly: true, limit };
+    const entries = (yield* readRange(range)).map(({ key }) => parsePageKey(key));
+    const last = entries.length < limit ? undefined : entries.at(-1);
+    const candidates = entries.filter(({ page, lsn, kind }, index) => {
+      if (lsn >= floor) return false;
+      const replacesOlder = kind !== BUNDLE && entries[index - 1]?.page === page;
+      return replacesOlder || page === last?.page || !isVisible(headPath, volume, lsn);
+    });
+    const ops: KvOp[] = [];
+    for (const page of new Set(candidates.map(({ page }) => page)))
+      ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
+    yield* writeStore(ops);
+    collection.sweepFrom = last === undefined ? null : ((last.page + 1) as PageNumber);
+  }
+}
+
+function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Program<void> {
   for (;;) {
     const marks = yield* readRange({ ...segment.keys.garbageBelow(floor), limit: env.limits.collectBatch });
     if (marks.length === 0) return;
@@ -209,7 +264,9 @@ function* collectPage(
     range = portion.rest;
   }
   const gone = unneeded(segment, entries, needs, floor);
-  for (const { sizeBytes } of gone) segment.storedPages.grow(-sizeBytes);
+  const goneBytes = gone.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  segment.storedPages.grow(-goneBytes);
+  if (goneBytes > 0) segment.collection.noteDeleted(page, goneBytes);
   return gone.map((entry) => ({ type: 'del', key: entry.key }));
 }
 

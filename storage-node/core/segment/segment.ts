@@ -11,6 +11,7 @@
  *     log          what the store has of the log     stored-log.ts        pages/coalesce, pages/collect
  *     storedPages  what is in page form              stored-pages.ts      pages/, members/hydration
  *     chains       which pages have long histories   page-chains.ts       pages/
+ *     collection   what is left to sweep, to compact collection-state.ts  pages/collect
  *     doubts       which pages are not to be read    page-doubts.ts       node, scrub/repair
  *     hydration    how far pages are copied          hydration-state.ts   members/hydration, /gossip
  *     filling      which pages its maker has sent    filling-state.ts     members/filling
@@ -37,12 +38,14 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../.
 import type { Run } from '../../../src/log/run.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
+import { isKept } from '../../../src/timeline/kept.ts';
 import { admits, headRun } from '../../../src/timeline/visibility.ts';
 import type { DurableOp } from '../seam/effects.ts';
 import { SegmentKeys } from '../seam/keys.ts';
 import { encodeEpoch, encodeLsns, encodeText } from '../seam/values.ts';
 import { type Admission, sift } from './admission.ts';
 import { BackgroundWork } from './background-work.ts';
+import { CollectionState } from './collection-state.ts';
 import { FillingState } from './filling-state.ts';
 import { GossipTurns } from './gossip-turns.ts';
 import { SegmentGuards } from './guards.ts';
@@ -71,6 +74,7 @@ export class Segment {
 
   readonly log = new StoredLog();
   readonly storedPages = new StoredPages();
+  readonly collection = new CollectionState();
   readonly chains: PageChains;
   readonly doubts: PageDoubts;
   readonly filling = new FillingState();
@@ -323,13 +327,14 @@ export class Segment {
   }
 
   /**
-   * A committed retention value. Of two with one floor either will do: no pin below a committed floor can be
-   * new. One that says dropped is the last word but for pins that go.
+   * A committed retention value. No pin below a committed floor can be new, so of two values with one floor
+   * the one that has such a pin is older, and its history may be gone; otherwise either will do. One that says dropped is the last word but for pins that go.
    */
   learnRetention(value: RetentionValue, bytes: Uint8Array): DurableOp[] {
     if (this.#retention !== null && value.floor < this.#retention.floor) return [];
     if (this.#retention?.dropped === true && !value.dropped) return [];
     if (this.#retention !== null && sameBytes(this.#retentionBytes, bytes)) return [];
+    if (this.#bringsPinBack(value)) return [];
     this.#retention = value;
     this.#retentionBytes = bytes;
     const told: DurableOp = { kind: 'home', key: this.keys.retention, value: bytes };
@@ -529,6 +534,11 @@ export class Segment {
       installed === null || compareEpochs(installed, this.#promised) <= 0,
       `${name}: installed above its promise`,
     );
+  }
+
+  #bringsPinBack({ floor, pins }: RetentionValue): boolean {
+    const known = this.#retention;
+    return known?.floor === floor && pins.some(({ point }) => !isKept(this.runs, known, point));
   }
 
   #endQuarantineIfFilled(): readonly DurableOp[] {

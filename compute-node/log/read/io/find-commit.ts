@@ -8,6 +8,7 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../.
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
+import { foundPoint, planTime } from '../../../../src/timeline/resolve-moment.ts';
 import { closingTail, runById } from '../../../../src/timeline/visibility.ts';
 import { type AskOptions, askSegment } from './ask-segment.ts';
 
@@ -55,6 +56,24 @@ export async function findCommit(
     if (commit === null) return newest;
     return newest === null || commit.lsn > newest.lsn ? commit : newest;
   }, null);
+}
+
+/**
+ * What the volume showed at a time: the newest commit stamped by then, or else the start of the run that was
+ * the head. null if the volume did not exist yet.
+ */
+export async function stateAt(
+  options: AskOptions,
+  manifest: ManifestValue,
+  durableLsn: Lsn,
+  micros: number,
+  tailOf: (pg: PgIndex, at: Lsn) => Lsn = (_pg, at) => at,
+): Promise<FoundCommit | null> {
+  const bounds = planTime(manifest.runs, durableLsn, micros);
+  if (bounds === null) return null;
+  const commit = await findCommit(options, manifest, bounds, (pg) => tailOf(pg, bounds.throughLsn));
+  const openedAtMicros = runById(manifest.runs, bounds.run)?.openedAtMicros ?? 0;
+  return commit ?? { lsn: foundPoint(manifest, bounds, null).lsn, micros: openedAtMicros };
 }
 
 async function askPg(

@@ -4,7 +4,7 @@
  * answered one that carried it.
  *
  * Where the window begins is known from the VDLs that this writer has seen; of the time before its term the
- * storage nodes are asked.
+ * storage nodes are asked, by the time of window-clock.ts.
  *
  * Invariants
  * 1. The floor is never above the window's start, nor above a read point that somebody here still reads at.
@@ -18,6 +18,8 @@ import { decodeRetention, encodeRetention } from '../../../../src/register/codec
 import { placeOf, type RegisterPlace } from '../../../../src/register/place.ts';
 import type { NameValue, RetentionValue } from '../../../../src/register/values.ts';
 import { LiveReadPoints } from '../live-read-points.ts';
+import type { FoundCommit } from '../../read/io/find-commit.ts';
+import { WindowClock } from '../window-clock.ts';
 import { FloorWindow } from '../writer-floor.ts';
 import type { Registers } from '../../../cluster/io/registers.ts';
 
@@ -27,7 +29,6 @@ const MAX_PAUSE_MS = 60_000;
 const PAUSES_PER_WINDOW = 10;
 /** Who reads tells so more often than that. A window that is shorter lasts no longer for that. */
 export const READER_EXPIRY_MS = 30_000;
-const MICROS_PER_MS = 1_000;
 
 const NOTHING_NEW = new Uint8Array(0);
 
@@ -36,9 +37,11 @@ export class FloorKeeper {
   readonly #name: NameValue;
   readonly #logger: Logger;
   readonly #window: FloorWindow;
-  readonly #openedAtMs: number;
+  readonly #opened: Now;
   readonly #readers = new LiveReadPoints();
-  readonly #newestAt: (micros: number) => Promise<Lsn>;
+  readonly #stateAt: (micros: number) => Promise<FoundCommit | null>;
+  #clock: WindowClock | null = null;
+  #vdl: Lsn;
   #place: RegisterPlace;
   readonly #onCommitted: (bytes: Uint8Array) => void;
   readonly #onDropped: () => void;
@@ -58,10 +61,10 @@ export class FloorKeeper {
     readonly retention: RetentionValue;
     /** What readers see as the newest at opening. */
     readonly openedAtLsn: Lsn;
-    readonly nowMs: number;
+    readonly now: Now;
     readonly logger: Logger;
     /** What the volume showed at a time before the opening. */
-    readonly newestAt: (micros: number) => Promise<Lsn>;
+    readonly stateAt: (micros: number) => Promise<FoundCommit | null>;
     readonly onCommitted: (bytes: Uint8Array) => void;
     readonly onDropped: () => void;
   }) {
@@ -70,13 +73,15 @@ export class FloorKeeper {
     this.#place = placeOf(options.name);
     this.#retention = options.retention;
     this.#logger = options.logger;
-    this.#openedAtMs = options.nowMs;
-    this.#window = new FloorWindow(options.openedAtLsn, options.nowMs);
-    this.#newestAt = options.newestAt;
+    const nowMs = options.now.monotonicMs;
+    this.#opened = options.now;
+    this.#vdl = options.openedAtLsn;
+    this.#window = new FloorWindow(options.openedAtLsn, nowMs);
+    this.#stateAt = options.stateAt;
     this.#onCommitted = options.onCommitted;
     this.#onDropped = options.onDropped;
-    this.#lookedAtMs = options.nowMs;
-    this.#dueAtMs = options.nowMs + this.#pauseMs();
+    this.#lookedAtMs = nowMs;
+    this.#dueAtMs = nowMs + this.#pauseMs();
   }
 
   /** The volume's registers have moved: the old place leads there, too, while its nodes last. */
@@ -89,7 +94,13 @@ export class FloorKeeper {
   }
 
   onDurable(vdl: Lsn, nowMs: number): void {
+    this.#vdl = vdl;
     this.#window.onDurable(vdl, nowMs, this.#retention.windowMs);
+  }
+
+  /** `lsn` was durable at that time, which may lie before the opening. */
+  noteDurableAt(lsn: Lsn, atMs: number): void {
+    if (!this.#window.covers(atMs)) this.#window.learn(lsn, atMs);
   }
 
   /** Of the engine. */
@@ -123,13 +134,15 @@ export class FloorKeeper {
   /** Raises the floor when it is time and there is something to raise. */
   async tick(now: Now): Promise<void> {
     const nowMs = now.monotonicMs;
+    // The last commits of a burst came too soon after a sample to get one of their own.
+    this.onDurable(this.#vdl, nowMs);
     if (this.#isRaising || nowMs < this.#dueAtMs) return;
     this.#dueAtMs = nowMs + this.#pauseMs();
     this.#isRaising = true;
     try {
       await this.#lookIfDue(nowMs);
       const { windowMs } = this.#retention;
-      if (nowMs - this.#openedAtMs < Math.min(READER_EXPIRY_MS, windowMs)) return;
+      if (nowMs - this.#opened.monotonicMs < Math.min(READER_EXPIRY_MS, windowMs)) return;
       if (!this.#window.covers(nowMs - windowMs)) await this.#learnStart(now, windowMs);
       const wanted = this.#window.floorAt(nowMs, windowMs, this.#readers.lowest(nowMs));
       if (wanted !== null && wanted > this.#retention.floor) await this.#raise(nowMs);
@@ -153,9 +166,11 @@ export class FloorKeeper {
     else this.noteWindow(windowMs, nowMs);
   }
 
-  async #learnStart({ monotonicMs, wallMicros }: Now, windowMs: number): Promise<void> {
-    const lsn = await this.#newestAt(wallMicros - windowMs * MICROS_PER_MS);
-    this.#window.learn(lsn, monotonicMs - windowMs);
+  async #learnStart(now: Now, windowMs: number): Promise<void> {
+    const stampAt = async (micros: number) => (await this.#stateAt(micros))?.micros ?? null;
+    this.#clock ??= await WindowClock.of(this.#opened, stampAt);
+    const state = await this.#stateAt(this.#clock.windowStartMicros(now, windowMs));
+    if (state !== null) this.#window.learn(state.lsn, now.monotonicMs - windowMs);
   }
 
   async #raise(nowMs: number): Promise<void> {

@@ -160,9 +160,9 @@ class WrittenLog implements AdministeredLog {
       name,
       retention: takenOver.retention,
       openedAtLsn: takenOver.closedAtLsn,
-      nowMs: this.#nowMs(),
+      now: clock.now(),
       logger,
-      newestAt: (micros) => this.past.newestAt(micros),
+      stateAt: (micros) => this.past.stateAt(micros),
       onCommitted: (bytes) => this.#writer.setRetention(bytes),
       onDropped: () => this.#end(volumeDropped(this.name)),
     });

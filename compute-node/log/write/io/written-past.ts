@@ -1,11 +1,10 @@
 /** What naming moments of an open volume takes, by its writer, which knows more than the registers do. */
 import type { Clock, Timers } from '../../../../src/env/env.ts';
-import { type Lsn, NO_LSN, type PgIndex } from '../../../../src/log/lsn.ts';
+import type { Lsn, PgIndex } from '../../../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
-import { foundPoint, planTime } from '../../../../src/timeline/resolve-moment.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
-import { findCommit } from '../../read/io/find-commit.ts';
+import { type FoundCommit, stateAt } from '../../read/io/find-commit.ts';
 import type { VolumePast } from '../../volume-log.ts';
 import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
@@ -55,17 +54,16 @@ export class WrittenPast implements VolumePast {
     this.#options.floor.noteWindow(windowMs, this.#nowMs());
   }
 
-  /** What a reader saw as the newest at a time of the past. */
-  async newestAt(micros: number): Promise<Lsn> {
+  noteWindowStart(lsn: Lsn, windowMs: number): void {
+    this.#options.floor.noteDurableAt(lsn, this.#nowMs() - windowMs);
+  }
+
+  stateAt(micros: number): Promise<FoundCommit | null> {
     const { writer, links, clock, timers } = this.#options;
-    const { manifest } = writer;
-    const bounds = planTime(manifest.runs, writer.vdl, micros);
-    if (bounds === null) return NO_LSN;
     const { clients, clusterId } = links;
-    const commit = await findCommit({ clients, clusterId, clock, timers }, manifest, bounds, (pg) =>
-      writer.requiredScl(pg, bounds.throughLsn),
+    return stateAt({ clients, clusterId, clock, timers }, writer.manifest, writer.vdl, micros, (pg, at) =>
+      writer.requiredScl(pg, at),
     );
-    return foundPoint(manifest, bounds, commit?.lsn ?? null).lsn;
   }
 
   #nowMs(): number {

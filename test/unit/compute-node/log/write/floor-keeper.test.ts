@@ -12,11 +12,11 @@ import { decodeRetention, encodeRetention } from '../../../../../src/register/co
 import type { RetentionValue } from '../../../../../src/register/values.ts';
 
 const HOUR_MS = 3_600_000;
-const OPENED_MS = 1_000;
+const OPENED_MS = 0;
 const OPENED_WALL_MICROS = 1_700_000_000_000_000;
 
 /** A writer that opened at LSN 1,000; before that one LSN was written per second. */
-function opened(fields: Partial<RetentionValue> = {}) {
+function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
   let retention: RetentionValue = {
     format: 1,
     volume: 'vol' as VolumeId,
@@ -48,12 +48,13 @@ function opened(fields: Partial<RetentionValue> = {}) {
     },
     retention,
     openedAtLsn: 1_000 as Lsn,
-    nowMs: OPENED_MS,
+    now: { monotonicMs: OPENED_MS, wallMicros: OPENED_WALL_MICROS + aheadAtOpeningMs * 1_000 },
     logger: silentLogger,
-    newestAt: async (micros) => {
+    stateAt: async (micros) => {
       asked.push(micros);
       if (failure !== null) throw failure;
-      return Math.max(0, 1_000 + Math.floor((micros - OPENED_WALL_MICROS) / 1_000_000)) as Lsn;
+      const seconds = Math.min(0, Math.floor((micros - OPENED_WALL_MICROS) / 1_000_000));
+      return { lsn: Math.max(0, 1_000 + seconds) as Lsn, micros: OPENED_WALL_MICROS + seconds * 1_000_000 };
     },
     onCommitted: () => {},
     onDropped: () => {
@@ -61,8 +62,8 @@ function opened(fields: Partial<RetentionValue> = {}) {
     },
   });
   /** So long after the opening. */
-  const tick = async (sinceMs: number): Promise<number> => {
-    const wallMicros = OPENED_WALL_MICROS + sinceMs * 1_000;
+  const tick = async (sinceMs: number, aheadMs = aheadAtOpeningMs): Promise<number> => {
+    const wallMicros = OPENED_WALL_MICROS + (sinceMs + aheadMs) * 1_000;
     await keeper.tick({ monotonicMs: OPENED_MS + sinceMs, wallMicros });
     return retention.floor;
   };
@@ -82,13 +83,38 @@ describe('the retention floor', () => {
     keeper.reportReadPoint(1_000 as Lsn);
     expect(await tick(60_000)).toBe(1_000 - 540);
     expect(await tick(120_000)).toBe(1_000 - 480);
-    expect(asked.length).toBe(2);
+    expect(asked.length).toBe(3);
     // From then on by what this writer has seen itself.
     keeper.onDurable(2_000 as Lsn, OPENED_MS + 300_000);
     keeper.reportReadPoint(2_000 as Lsn);
     expect(await tick(600_000)).toBe(1_000);
     expect(await tick(900_000)).toBe(2_000);
-    expect(asked.length).toBe(2);
+    expect(asked.length).toBe(3);
+  });
+
+  it('does not follow a clock that is far ahead, from the start or from later on', async () => {
+    const aheadMs = 400 * 24 * HOUR_MS;
+    for (const { keeper, tick } of [opened({ windowMs: 600_000 }, aheadMs), opened({ windowMs: 600_000 })]) {
+      keeper.reportReadPoint(1_000 as Lsn);
+      expect(await tick(60_000, aheadMs)).toBe(1_000 - 540);
+      expect(await tick(120_000, aheadMs)).toBe(1_000 - 480);
+    }
+  });
+
+  it('lags with a clock that is behind, unless the compute node saw the window begin', async () => {
+    const { keeper, tick } = opened({ windowMs: 600_000 }, -HOUR_MS);
+    keeper.reportReadPoint(1_000 as Lsn);
+    expect(await tick(60_000)).toBe(0);
+    keeper.noteDurableAt(400 as Lsn, OPENED_MS - 590_000);
+    keeper.noteDurableAt(900 as Lsn, OPENED_MS - 590_000);
+    expect(await tick(120_000)).toBe(900);
+  });
+
+  it('reaches the last commits of a burst although no commit follows', async () => {
+    const { keeper, tick } = opened({ windowMs: 0 });
+    for (let i = 1; i <= 5; i += 1) keeper.onDurable((1_000 + i) as Lsn, OPENED_MS + i);
+    keeper.reportReadPoint(1_005 as Lsn);
+    expect(await tick(2_000)).toBe(1_005);
   });
 
   it('follows a window that somebody else has set, and the writer hears of a volume that somebody else has dropped', async () => {

@@ -7,7 +7,7 @@ import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts'
 import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { HeartbeatVolume } from '../../../../../src/messages/heartbeats.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
-import { parseKey } from '../../../../../storage-node/core/seam/keys.ts';
+import { KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/seam/keys.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 
@@ -114,6 +114,32 @@ describe('a dropped volume', () => {
     cluster.advance(1_000);
     const kept = [...cluster.disk(A).entries()].filter(([key]) => parseKey(key)?.volume === volume.volume);
     expect(kept).toEqual([]);
+  });
+
+  test('keeps only the pages that its clones need, and a scrub takes the rest for no damage', () => {
+    const { cluster, volume, everywhere, dropped, tell } = setUp();
+    const at = { run: 0 as RunId, lsn: 21 as Lsn };
+    const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
+    everywhere(clone);
+    const later = [7, 8, 1, 2].map((page) => volume.write(page, page, { image: true }));
+    for (const { nodeId } of TEST_NODES) {
+      cluster.ask(nodeId, 'append', volume.append(later, { vdl: volume.lastLsn }));
+      tell(nodeId, dropped([{ name: 'clone:clone000', point: { volume: volume.volume, ...at } }]));
+    }
+    cluster.advance(12_000);
+    const kept = [...cluster.disk(A).entries()]
+      .filter(([key]) => key[0] === KIND.page && parseKey(key)?.volume === volume.volume)
+      .map(([key]) => parsePageKey(key).lsn);
+    expect(kept.filter((lsn) => lsn > at.lsn && lsn < volume.lastLsn)).toEqual([]);
+    cluster.ask(A, 'scrub', { clusterId: TEST_CLUSTER, start: true, onlyVolume: '' });
+    cluster.advance(5_000);
+    expect(cluster.logs.filter(({ level }) => level !== 'info' && level !== 'debug')).toEqual([]);
+    const { pages } = cluster.ask(A, 'readPages', clone.readPages([1, 2, 3, 4, 5, 6], { lsn: at.lsn }));
+    expect(pages.map(({ data }) => Buffer.from(data))).toEqual(
+      [1, 2, 3, 4, 5, 6].map((page) =>
+        Buffer.from(clone.replay({ volume: clone.volume, ...at }, page) ?? []),
+      ),
+    );
   });
 
   test('is learnt from the others by a node that was away when they were told, or is put back to a disk of before', () => {

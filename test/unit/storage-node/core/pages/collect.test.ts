@@ -141,6 +141,65 @@ describe('collection', () => {
     expect(Buffer.compare(reply.pages[0]?.data as Uint8Array, expected)).toBe(0);
   });
 
+  test('goes on after a take-over: the end of the earlier run holds nothing once the floor has passed it', () => {
+    const { cluster, volume, append, raise, pageLsns, isRight } = grown();
+    append(12);
+    volume.takeOver('w2');
+    raise(0);
+    for (let i = 0; i < 10; i += 1) append(12);
+    const before = pageLsns().length;
+    raise(volume.lastLsn);
+    expect(pageLsns().length).toBeLessThan(before / 2);
+    expect(isRight(volume.lastLsn, 1)).toBe(true);
+    expect(cluster.core(NODE)?.isIntact).toBe(true);
+  });
+
+  test.each([false, true])(
+    'takes what a pin kept once it is gone (restart: %s), and refuses it from then on',
+    (restarts) => {
+      const { cluster, volume, append, raise, pageLsns, isRight } = grown();
+      for (let i = 0; i < 10; i += 1) append(12);
+      const pins = [{ name: 'p', point: { volume: volume.volume, run: 0 as RunId, lsn: 20 as Lsn } }];
+      raise(100, pins);
+      expect(isRight(20)).toBe(true);
+      if (restarts) {
+        cluster.restart(NODE);
+        cluster.pump();
+      }
+      raise(100);
+      expect(Math.min(...pageLsns())).toBeGreaterThan(20);
+      // The earlier value arrives late.
+      raise(100, pins);
+      expect(isRight(20)).toBe('GONE');
+      for (let lsn = 100; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
+    },
+  );
+
+  test('takes the pages of an abandoned branch when it leaves the window, and has their space reclaimed', () => {
+    const cluster = new StorageCluster({ limits: LIMITS, nodes: TEST_NODES.slice(0, 1) });
+    const volume = new TestVolume('vol00000', { pgPages: 512 });
+    const pages = () => [...cluster.disk(NODE).entries()].filter(([key]) => key[0] === KIND.page).length;
+    const raise = (floor: number) => {
+      cluster.ask(NODE, 'install', volume.install(0, volume.retention(floor)));
+      cluster.advance(1_000);
+    };
+    const write = (first: number, length: number) => {
+      const records = Array.from({ length }, (_, i) => volume.write(first + i, i));
+      cluster.ask(NODE, 'append', volume.append(records, { vdl: volume.lastLsn }));
+    };
+    raise(0);
+    for (const first of [1, 101, 201]) write(first, 100);
+    volume.takeOver('w2', volume.lastLsn, { run: 0 as RunId, lsn: 10 as Lsn });
+    raise(0);
+    write(1, 2);
+    raise(300);
+    expect([pages(), cluster.reclaimed]).toEqual([302, []]);
+    raise(volume.lastLsn);
+    expect(pages()).toBe(12);
+    const [range] = cluster.reclaimed;
+    expect([range?.gte[0], cluster.reclaimed.length]).toEqual([KIND.page, 1]);
+  });
+
   test('keeps the log that a peer may still need', () => {
     const { cluster, append, raise, chunkLsns, pageLsns } = grown();
     const slow = TEST_NODES[5]?.nodeId as NodeId;

@@ -1,0 +1,53 @@
+/**
+ * What garbage collection (pages/collect.ts) keeps in memory between its passes over one segment: whether all
+ * pages must be swept, and where deleted entries still take disk space.
+ */
+import { MIB } from '../../../src/base/limits.ts';
+import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
+import type { RetentionValue } from '../../../src/register/values.ts';
+
+/** The store compacts this many neighbouring pages at a time: 4 MiB without their history. */
+const PAGES_PER_RANGE = 1_024;
+/** A range is compacted once this much of it was deleted. */
+const RECLAIM_BYTES = 1 * MIB;
+
+/** What keeps history below the floor, apart from the current pages. */
+export interface Holds {
+  readonly pins: readonly Lsn[];
+  /** Everything up to this LSN that only an abandoned branch showed can be deleted. */
+  readonly abandonedThrough: Lsn;
+}
+
+export class CollectionState {
+  /** The value that the last pass has fully acted on. */
+  retention: RetentionValue | null = null;
+  /** The first page that the sweep has not visited; null: no sweep is due. */
+  sweepFrom: PageNumber | null = null;
+  #holds: Holds | null = null;
+  readonly #deletedBytes = new Map<number, number>();
+
+  /** Starts a sweep when a hold has ended, and after a start, which cannot know whether one has. */
+  noteHolds(holds: Holds): void {
+    const before = this.#holds;
+    const pins = new Set(holds.pins);
+    this.#holds = holds;
+    const isSame =
+      before?.abandonedThrough === holds.abandonedThrough && before.pins.every((lsn) => pins.has(lsn));
+    if (!isSame) this.sweepFrom = 0 as PageNumber;
+  }
+
+  noteDeleted(page: PageNumber, bytes: number): void {
+    const range = Math.floor(page / PAGES_PER_RANGE);
+    this.#deletedBytes.set(range, (this.#deletedBytes.get(range) ?? 0) + bytes);
+  }
+
+  /** Returns the page ranges that are worth compacting, and forgets them. */
+  takeReclaimable(): readonly { readonly first: PageNumber; readonly last: PageNumber }[] {
+    const ranges = [...this.#deletedBytes].filter(([, bytes]) => bytes >= RECLAIM_BYTES);
+    for (const [range] of ranges) this.#deletedBytes.delete(range);
+    return ranges.map(([range]) => ({
+      first: (range * PAGES_PER_RANGE) as PageNumber,
+      last: ((range + 1) * PAGES_PER_RANGE - 1) as PageNumber,
+    }));
+  }
+}
