@@ -59,6 +59,7 @@ import type { OpenedVolume } from './volumes/registry.ts';
 import { type HowRouted, onlyHere, RoutedConnection } from './volumes/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpHolderAccess } from './volumes/timelines/holder-access.ts';
+import { PageEraser } from './volumes/timelines/page-eraser.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
 import { MOVED, whileMoving } from './cluster/io/while-moving.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
@@ -82,6 +83,7 @@ export class ComputeNode {
   readonly #places: VolumePlaces;
   readonly #failovers: PlannedFailovers;
   readonly #computeNodes: ComputeNodes;
+  readonly #eraser: PageEraser;
   readonly life: string;
   /** For other compute nodes. */
   readonly peerDoor: PeerDoor;
@@ -255,6 +257,7 @@ export class ComputeNode {
     this.backup = destination === null ? null : { destination, volumes: destination.start(parts) };
     const context: TimelineContext = { ...parts, backups: this.backup?.volumes };
     this.timelines = new TimelinesOnNode(context);
+    this.#eraser = new PageEraser(context);
     this.filler = new VolumeFillerOnNode({
       ...environment,
       directory,
@@ -504,6 +507,7 @@ export class ComputeNode {
 
   /** Hardens what was handed over (bounded), gives leases back, disconnects. */
   async close(): Promise<void> {
+    this.#eraser.stop();
     await this.filler.close();
     await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);

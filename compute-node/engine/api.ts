@@ -277,6 +277,11 @@ export interface Engine {
     source: ImportSource,
     onProgress?: (progress: TransferProgress) => void,
   ): Promise<{ readonly pages: number; readonly lsn: Lsn }>;
+  /**
+   * Overwrites with zeros those of the pages that lie beyond the database's end, in one commit. Resolves with
+   * false, and changes nothing, while the volume is in use.
+   */
+  erasePages(pages: readonly number[]): Promise<boolean>;
   status(): EngineStatus;
   /** Nobody would miss it: nothing runs, no transaction is open, no connection has a state. */
   readonly isAtRest: boolean;

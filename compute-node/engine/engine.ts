@@ -96,6 +96,8 @@ class VolumeEngine implements Engine {
   readonly #exports = new Set<{ readonly at: Lsn }>();
   readonly #leave: (() => void)[] = [];
   readonly #link: ConnectionLink;
+  /** Callers of `erasePages` that wait, in order. */
+  readonly #erasing: ((isDone: boolean) => void)[] = [];
   #enforcesForeignKeys: boolean;
   #lastConnection = 0;
   #lastSlot = 0;
@@ -250,6 +252,13 @@ class VolumeEngine implements Engine {
     const { readonlyReason } = this.#options;
     if (readonlyReason !== undefined) throw new TidemarkError('UNSUPPORTED', readonlyReason);
     return this.#import.run(source, onProgress);
+  }
+
+  async erasePages(pages: readonly number[]): Promise<boolean> {
+    this.#refuseEnded();
+    if (this.#options.readonlyReason !== undefined || this.#draining !== null) return false;
+    this.#send({ kind: 'erase', pages });
+    return new Promise((resolve) => this.#erasing.push(resolve));
   }
 
   status(): EngineStatus {
@@ -410,6 +419,9 @@ class VolumeEngine implements Engine {
       case 'import-ended':
         this.#import.receive(message);
         return;
+      case 'erased':
+        this.#erasing.shift()?.(message.isDone);
+        return;
       case 'fetch':
       case 'failed':
         // Between the thread and its EngineThread.
@@ -483,6 +495,7 @@ class VolumeEngine implements Engine {
     for (const leave of this.#leave) leave();
     for (const connection of [...this.#connections.values()]) connection.end(reason);
     this.#import.abandon(reason);
+    for (const resolve of this.#erasing.splice(0)) resolve(false);
     this.#onBroken(reason);
     // Together: one that ends may hold a lock of the shared pages.
     this.#readers.close();

@@ -189,6 +189,8 @@ export type ToWorker =
   | { readonly kind: 'import-begin' }
   /** The import is over, done or not; everything up to `headLsn` is durable. */
   | { readonly kind: 'import-end'; readonly headLsn: Lsn }
+  /** Overwrites with zeros those of the pages that lie beyond the database's end. */
+  | { readonly kind: 'erase'; readonly pages: readonly number[] }
   /** The volume was closed. Last message about it. */
   | { readonly kind: 'retire' };
 
@@ -255,6 +257,7 @@ export type FromWorker =
       readonly schemaCookie: number;
     }
   | { readonly kind: 'import-ended' }
+  | { readonly kind: 'erased'; readonly isDone: boolean }
   /** Nothing of the volume is left, and the thread may get another one; false: it is to be ended. */
   | { readonly kind: 'retired'; readonly isReusable: boolean }
   /** A bug or an unusable state: nothing the worker says afterwards counts. */

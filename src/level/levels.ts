@@ -13,6 +13,8 @@ export const LEVELS = {
   dividedStores: 3,
   /** New volumes are filled with pages (compute-node/volumes/filling). */
   filling: 4,
+  /** Storage nodes store a page of zeros without its bytes (storage-node/core/seam/values.ts). */
+  zeroPages: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

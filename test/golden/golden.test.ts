@@ -13,6 +13,7 @@ import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
 import { LEVEL_2_CASES, LEVEL_4_CASES } from './register-cases.ts';
+import { level5Cases } from './store-cases.ts';
 
 interface Level {
   readonly folder: string;
@@ -37,6 +38,7 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_4_CASES,
     frozen: 'cd096fd7e16e440421f289577cf8250ae72d985cad24545aacd1fd54ea41a6d0',
   },
+  { folder: 'v5', cases: level5Cases(), frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -183,3 +183,16 @@ export function keyCases(): GoldenCase[] {
     },
   ];
 }
+
+export function level5Cases(): GoldenCase[] {
+  const key = keys.image(PAGE, toLsn(LSN + 1));
+  const prevLsn = toLsn(LSN);
+  return [
+    {
+      name: 'store-image-zero',
+      encode: () => values.encodeZeroImage(key, prevLsn),
+      decode: (bytes) => values.decodeImage(key, bytes),
+      value: { isRecord: true, isKept: true, prevLsn, sinceKeptBytes: 0, data: pageOf(0).fill(0) },
+    },
+  ];
+}

@@ -130,6 +130,10 @@ export class MemoryEngine implements Engine {
     yield capi.sqlite3_js_db_export(this.#anchor);
   }
 
+  async erasePages(): Promise<boolean> {
+    return true;
+  }
+
   async importDatabase(): Promise<never> {
     throw new TidemarkError('UNSUPPORTED', 'not in memory');
   }

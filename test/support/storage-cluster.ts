@@ -31,6 +31,8 @@ export interface ClusterOptions {
   readonly chance?: () => number;
   readonly limits?: Partial<CoreLimits>;
   readonly leaseTermMs?: number;
+  /** That the nodes act at; the highest when not given. */
+  readonly level?: number;
   readonly ringEntries?: number;
   readonly nodes?: readonly ClusterNode[];
   /** Those that everybody knows from the start; all when not given. */
@@ -291,6 +293,7 @@ export class StorageCluster {
       limits,
       crc32: nodeCrc32,
       buildVersion: 'test',
+      level: this.options.level,
     });
     const incarnationSeed = `${node.nodeId}.${node.starts}`;
     this.step(node, { kind: 'start', recovery: { ...recovery, storeDoubts }, incarnationSeed });

@@ -19,7 +19,7 @@ import {
   toLsn,
 } from '../../src/log/lsn.ts';
 import { applyChange, diffPage } from '../../src/log/page-diff.ts';
-import type { RedoRecord } from '../../src/log/record.ts';
+import type { PageChange, RedoRecord } from '../../src/log/record.ts';
 import { encodeManifest, encodeRetention } from '../../src/register/codec.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../src/log/run.ts';
@@ -125,7 +125,18 @@ export class TestVolume {
     }
     const change = diffPage(pageNumber, base, next);
     if (change === null) throw new Error('a write changes something');
-    const pg = pgOfPage(pageNumber, this.pgPages);
+    return this.record(change, isCpl);
+  }
+
+  erase(page: number): TestRecord {
+    return this.record(
+      { page: page as PageNumber, kind: 'image', body: new Uint8Array(PAGE_SIZE_BYTES) },
+      true,
+    );
+  }
+
+  private record(change: PageChange, isCpl: boolean): TestRecord {
+    const pg = pgOfPage(change.page, this.pgPages);
     const lsn = toLsn(this.nextLsn++);
     const record = sealRecord(
       {

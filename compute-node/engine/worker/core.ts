@@ -20,6 +20,7 @@ import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from '../worker-
 import { ChangesetApplier } from './apply-changeset.ts';
 import { ChangeCounts } from './change-counts.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
+import { erasePages } from './erase-pages.ts';
 import { HandlePool } from './handle-pool.ts';
 import type { Host } from './host.ts';
 import { beginImport } from './import-lock.ts';
@@ -281,6 +282,9 @@ export class EngineCore {
       case 'import-end':
         this.#endImport(message.headLsn);
         return;
+      case 'erase':
+        this.#post({ kind: 'erased', isDone: this.#erase(message.pages) });
+        return;
       case 'retire':
         this.#retire();
         return;
@@ -495,6 +499,17 @@ export class EngineCore {
     connection.task = this.#scheduler.start(work, () => {
       connection.task = null;
     });
+  }
+
+  /** Waits for nothing: returns false while clients or an import use the volume. */
+  #erase(pages: readonly number[]): boolean {
+    if (this.#writerLock.owner !== null || this.#isNested || !this.#isWritable()) return false;
+    const kind = { readonly: false, role: 'schema' } as const;
+    const connection = new Connection(this.#connectionEnvironment, IMPORT_CONNECTION, 0, kind);
+    this.#writerLock.acquire(connection, this.#host.nowMs());
+    const isDone = erasePages(this.#volume, pages);
+    this.#writerLock.release(connection, this.#host.nowMs());
+    return isDone;
   }
 
   #endImport(headLsn: Lsn): void {

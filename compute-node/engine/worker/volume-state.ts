@@ -68,6 +68,11 @@ export class VolumeState implements VolumeView {
     return lowest;
   }
 
+  /** A connection has a read point. */
+  get isBeingRead(): boolean {
+    return this.#readers.size > 0;
+  }
+
   head(): Lsn {
     return this.#isWrittenElsewhere ? this.vdl() : this.#head;
   }

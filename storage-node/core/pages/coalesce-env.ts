@@ -7,6 +7,8 @@ import type { Segment } from '../segment/segment.ts';
 import { type Level, levelsOf, PageDamage, type PageReadEnv } from './page-read.ts';
 
 export interface CoalesceEnv extends PageReadEnv {
+  /** That the node acts at (src/level/levels.ts). */
+  readonly level: number;
   readonly segments: Pick<SegmentTable, 'kept'>;
   doubtPages(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
 }

@@ -3,7 +3,9 @@
  * of them afterwards.
  */
 import type { KvOp } from '../../../src/env/env.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { isAllZeros } from '../../../src/log/page-diff.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { pause, type Program } from '../seam/program.ts';
@@ -235,7 +237,10 @@ export class RoundPages {
   ): void {
     const { keys } = this.#segment;
     const key = keys.image(page, lsn);
-    ops.push({ type: 'put', key, value: this.#env.values.encodeImage(key, image) });
+    const { level, values } = this.#env;
+    const isZero = level >= LEVELS.zeroPages && image.isRecord && isAllZeros(image.data);
+    const value = isZero ? values.encodeZeroImage(key, image.prevLsn) : values.encodeImage(key, image);
+    ops.push({ type: 'put', key, value });
     const hasHistory =
       (this.#heads.get(page) ?? NO_HEAD).newestLsn !== NO_LSN || lsn !== this.#pages.get(page)?.firstLsn;
     if (hasHistory && (image.isRecord || image.isKept))

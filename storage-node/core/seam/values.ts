@@ -14,6 +14,8 @@ import type { PageCursor } from '../../../src/messages/pages.ts';
 
 const BUNDLE_FORMAT: Format = { what: 'page bundle', tag: 0x41, version: 1 };
 const IMAGE_FORMAT: Format = { what: 'page image', tag: 0x42, version: 1 };
+/** An image of zeros, without its bytes: from level `zeroPages` on. */
+const ZERO_IMAGE_FORMAT: Format = { ...IMAGE_FORMAT, version: 2 };
 const PROGRESS_FORMAT: Format = { what: 'segment progress', tag: 0x43, version: 1 };
 const ROUND_FORMAT: Format = { what: 'coalescing round', tag: 0x44, version: 1 };
 const COMMITS_FORMAT: Format = { what: 'commit index entry', tag: 0x45, version: 1 };
@@ -149,6 +151,11 @@ export class ValueCodec {
     return sealEnvelope(IMAGE_FORMAT, fields, this.#boundTo(key));
   }
 
+  /** An image record of zeros. */
+  encodeZeroImage(key: Uint8Array, prevLsn: Lsn): Uint8Array {
+    return sealEnvelope(ZERO_IMAGE_FORMAT, [prevLsn], this.#boundTo(key));
+  }
+
   /**
    * As `encodeImage` makes them, of many pages that differ in nothing but their bytes: one buffer for all,
    * and nothing copied twice. `data`: a page for each key.
@@ -175,6 +182,17 @@ export class ValueCodec {
   }
 
   decodeImage(key: Uint8Array, value: Uint8Array): PageImage {
+    if (value[0] === ZERO_IMAGE_FORMAT.version) {
+      const [prev] = arrayField(openEnvelope(ZERO_IMAGE_FORMAT, value, this.#boundTo(key)), IMAGE_FORMAT);
+      const prevLsn = numberField(prev, IMAGE_FORMAT) as Lsn;
+      return {
+        isRecord: true,
+        isKept: true,
+        prevLsn,
+        sinceKeptBytes: 0,
+        data: new Uint8Array(PAGE_SIZE_BYTES),
+      };
+    }
     const fields = arrayField(openEnvelope(IMAGE_FORMAT, value, this.#boundTo(key)), IMAGE_FORMAT);
     const flags = numberField(fields[0], IMAGE_FORMAT);
     const data = bytesField(fields[3], IMAGE_FORMAT);

@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { MIB } from '../../../../../src/base/limits.ts';
+import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import { KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/seam/keys.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
-import { TestVolume } from '../../../../support/storage-volume.ts';
+import { type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
 
 const NODE = 'az1-a' as NodeId;
 const LIMITS = {
@@ -198,6 +199,29 @@ describe('collection', () => {
     expect(pages()).toBe(12);
     const [range] = cluster.reclaimed;
     expect([range?.gte[0], cluster.reclaimed.length]).toEqual([KIND.page, 1]);
+  });
+
+  test.each([
+    [LEVELS.zeroPages - 1, true],
+    [LEVELS.zeroPages, false],
+  ])('leaves of an erased page, at level %d, an image that a delta can follow', (level, hasBytes) => {
+    const cluster = new StorageCluster({ limits: LIMITS, nodes: TEST_NODES.slice(0, 1), level });
+    const volume = new TestVolume('vol00000', { pgPages: 4 });
+    const append = (made: TestRecord) => {
+      cluster.ask(NODE, 'append', volume.append([made], { vdl: volume.lastLsn }));
+      cluster.advance(1_000);
+    };
+    cluster.ask(NODE, 'install', volume.install());
+    append(volume.write(1, 1));
+    append(volume.erase(1));
+    append(volume.write(1, 2));
+    cluster.ask(NODE, 'install', volume.install(0, volume.retention(3)));
+    cluster.advance(1_000);
+    const stored = [...cluster.disk(NODE).entries()].filter(([key]) => key[0] === KIND.page);
+    expect(stored.map(([, value]) => value.length > 4_096)).toEqual([hasBytes, false]);
+    const at = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
+    const [page] = cluster.ask(NODE, 'readPages', volume.readPages([1], at)).pages;
+    expect(Buffer.from(page?.data ?? [])).toEqual(Buffer.from(volume.replay(at, 1) ?? [1]));
   });
 
   test('keeps the log that a peer may still need', () => {

@@ -1,0 +1,48 @@
+/**
+ * Overwrites pages beyond the database's end with zeros, in one MTR (volumes/timelines/page-eraser.ts says
+ * why).
+ *
+ * Invariants
+ * 1. Only pages beyond the end of the newest state are erased, under the writer lock.
+ * 2. No connection is reading meanwhile: its transaction could not write any more after this commit.
+ */
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import { toPageNumber } from '../../../src/log/lsn.ts';
+import { databasePages } from '../sqlite-header.ts';
+import { ReadAhead } from './read-ahead.ts';
+import type { VolumeState } from './volume-state.ts';
+
+/** The caller holds the writer lock. Returns false if the pages cannot be erased now. */
+export function erasePages(volume: VolumeState, pages: readonly number[]): boolean {
+  const sizePages = volume.isBeingRead ? null : newestSize(volume);
+  if (sizePages === null) return false;
+  const changes = pages
+    .filter((page) => page > sizePages)
+    .map(
+      (page) =>
+        ({ page: toPageNumber(page), kind: 'image', body: volume.cache.takeFrame().fill(0) }) as const,
+    );
+  if (changes.length > 0)
+    volume.handOver(
+      changes,
+      changes.map(({ body }) => body),
+    );
+  return true;
+}
+
+/** null if page 1 cannot be read. */
+function newestSize(volume: VolumeState): number | null {
+  const reader = {
+    readAhead: new ReadAhead(0),
+    knownSizePages: 0,
+    isInterrupted: () => false,
+    noteVersion: () => {},
+    taken: { pages: 0, fetched: 0, waitedMs: 0 },
+  };
+  try {
+    return databasePages(volume.source.read(1, volume.head(), reader));
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
+    return null;
+  }
+}
