@@ -179,6 +179,10 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
     );
   }
   if (status.obstacle != null) lines.push(`  ${style.red(`no write can begin: ${status.obstacle.why}`)}`);
+  if (status.stampsAheadMs !== undefined) {
+    const warning = `Warning: commit stamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks; until then, name recent points in time by LSN or snapshot.`;
+    lines.push(`  ${style.yellow(warning)}`);
+  }
   lines.push(`  ${historyText(report, volume)}`);
   const rows = status.nodes.map((node) => [
     node.az,

@@ -4,6 +4,7 @@
  * layer, through `whenDurable` and `confirmReadable`.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
+import type { Now } from '../../src/env/env.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { Mtr } from '../../src/log/record.ts';
@@ -138,6 +139,8 @@ export interface VolumePast {
   announce(): Promise<void>;
   /** The retention register was changed by somebody else than the writer. */
   noteRetention(committed: RetentionValue): void;
+  /** The first time since the last call that the newest stamp was ahead of the clock; null if it was not. */
+  takeStampsAhead(): StampsAhead | null;
   /** `lsn` was durable `windowMs` ago. */
   noteWindowStart(lsn: Lsn, windowMs: number): void;
   /** The LSN and stamp of what the volume showed at that time; null if it did not exist yet. */
@@ -168,6 +171,11 @@ export interface VolumeMembers {
   moveRegisters(members: readonly NodeId[]): Promise<RegisterPlace>;
 }
 
+export interface StampsAhead {
+  readonly stampMicros: number;
+  readonly at: Now;
+}
+
 export interface VolumeLogStatus {
   readonly volume: VolumeId;
   readonly name: string;
@@ -177,6 +185,8 @@ export interface VolumeLogStatus {
   readonly headLsn: Lsn;
   readonly floor: Lsn;
   readonly hasReadLease: boolean;
+  /** How far the newest commit stamp is ahead of the clock. Absent while the clock is in order. */
+  readonly stampsAheadMs?: number;
   readonly pgCount: number;
   /** Redo sealed since the volume was opened here: what each of six segments is sent once. */
   readonly redoBytes: number;

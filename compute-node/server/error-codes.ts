@@ -186,6 +186,11 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     meaning: 'That moment has not been yet.',
     advice: 'Compare the clocks.',
   },
+  CLOCK_SKEW: {
+    status: 409,
+    meaning: 'A wrong clock stamped commits near that time, so the time may name the wrong state.',
+    advice: 'Name an LSN or a snapshot, and check the clocks of the compute nodes.',
+  },
   BEFORE_CREATION: {
     status: 400,
     meaning: 'The volume was made after that moment.',

@@ -16,6 +16,7 @@ import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
+import type { SkewedSpan } from '../timeline/clock-skew.ts';
 import {
   type ClusterNode,
   type ComputeNodeEntry,
@@ -34,6 +35,7 @@ const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
+const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
 /**
  * Read by every release there will be, so that each can say that it is too old: it never gets another
@@ -193,6 +195,23 @@ export function decodeSettings(bytes: Uint8Array): SettingsValue {
   };
   fields.end();
   return value;
+}
+
+export function encodeSkewedSpans(spans: readonly SkewedSpan[]): Uint8Array {
+  const entries = spans.map(({ afterMicros, beforeMicros }) => [afterMicros, beforeMicros]);
+  return sealEnvelope(SKEWED_SPANS, [entries], softCrc32);
+}
+
+export function decodeSkewedSpans(bytes: Uint8Array): readonly SkewedSpan[] {
+  const fields = new FieldReader(SKEWED_SPANS.what, openEnvelope(SKEWED_SPANS, bytes, softCrc32));
+  const spans = fields.list('span', (element, what) => {
+    const ends = new FieldReader(what, element);
+    const span = { afterMicros: ends.int('start', 0), beforeMicros: ends.int('end', 0) };
+    ends.end();
+    return span;
+  });
+  fields.end();
+  return spans;
 }
 
 /** What only the compute nodes of a cluster know. */

@@ -139,7 +139,7 @@ export function floorPoint({ volume, runs, retention }: KnownHistory): ReadPoint
   return { volume, run: run.id, lsn: Math.min(floor, run.lastLsn ?? floor) as Lsn };
 }
 
-function timeAgo(nowMicros: number, micros: number, from: AgoFrom): number {
+export function timeAgo(nowMicros: number, micros: number, from: AgoFrom): number {
   if (from === 'instant') return nowMicros - micros;
   return Math.floor(nowMicros / MICROS_PER_SECOND) * MICROS_PER_SECOND - micros;
 }

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { GOLDEN_CASES } from './cases.ts';
 import type { GoldenCase } from './golden-case.ts';
-import { LEVEL_2_CASES, LEVEL_4_CASES } from './register-cases.ts';
+import { LEVEL_2_CASES, LEVEL_4_CASES, LEVEL_5_CASES } from './register-cases.ts';
 import { level5Cases } from './store-cases.ts';
 
 interface Level {
@@ -38,7 +38,7 @@ const LEVELS: readonly Level[] = [
     cases: LEVEL_4_CASES,
     frozen: 'cd096fd7e16e440421f289577cf8250ae72d985cad24545aacd1fd54ea41a6d0',
   },
-  { folder: 'v5', cases: level5Cases(), frozen: null },
+  { folder: 'v5', cases: [...level5Cases(), ...LEVEL_5_CASES], frozen: null },
 ];
 const BYTES_PER_LINE = 32;
 const isUpdating = process.env.UPDATE_GOLDEN === '1';

@@ -12,6 +12,8 @@ import {
   decodeRetention,
   decodeSecret,
   decodeSettings,
+  decodeSkewedSpans,
+  encodeSkewedSpans,
   encodeCluster,
   encodeComputeNodes,
   encodeLevel,
@@ -102,6 +104,7 @@ const COMPUTE_NODES = [
   { life: 'compute-1~4k2h9vd0', url: 'http://10.0.0.1:8080', label: null, seenAtMicros: STAMP },
   { life: 'compute-2~09q8s7t1', url: 'https://db-2.example.com', label: 'reports', seenAtMicros: STAMP + 1 },
 ];
+const SKEWED_SPANS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_007_200_000_000 }];
 const SETTINGS: SettingsValue = { format: REGISTER_FORMAT, volume: VOLUME, foreignKeys: true };
 
 /**
@@ -227,3 +230,12 @@ export function registerCases(): GoldenCase[] {
     },
   ];
 }
+
+export const LEVEL_5_CASES: readonly GoldenCase[] = [
+  {
+    name: 'register-skewed-spans',
+    encode: () => encodeSkewedSpans(SKEWED_SPANS),
+    decode: decodeSkewedSpans,
+    value: SKEWED_SPANS,
+  },
+];

@@ -1,10 +1,13 @@
 /** What a backup knows of its volume beside the pages. Each change is a new object; the newest counts. */
 import type { Lsn } from '../../../src/log/lsn.ts';
+import type { SkewedSpan } from '../../../src/timeline/clock-skew.ts';
 
 /** What the volume's registers say. */
 export interface VolumeFacts {
   readonly foreignKeys: boolean;
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
+  /** Absent: no wrong clock was noticed. */
+  readonly skewedSpans?: readonly SkewedSpan[];
 }
 
 /** A trial restore. */

@@ -2,6 +2,7 @@
 import { type Bound, gapsOf, isWithin } from '../../../src/backup/catalogue.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
 import { formatMoment, formatTime, type Moment } from '../../../src/timeline/moment.ts';
 import type { Archive } from '../archive/archive.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
@@ -25,7 +26,7 @@ type FixedMoment = Exclude<Moment, { readonly kind: 'ago' }>;
 
 const SEE_LIST = '`tidemark backup list` shows what can be restored.';
 
-/** Rejects NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, BAD_REQUEST. */
+/** Rejects NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW, BAD_REQUEST. */
 export async function chooseState(
   archive: Archive,
   wish: RestoreWish,
@@ -38,7 +39,10 @@ export async function chooseState(
       : wish.moment;
   const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
   const then = moment?.kind === 'time' ? all.filter((survey) => wasThere(survey, moment.micros)) : all;
-  const outcomes = (then.length > 0 ? then : all).map((survey) => stateIn(survey, moment, nowMicros));
+  const isRelative = wish.moment?.kind === 'ago';
+  const outcomes = (then.length > 0 ? then : all).map(
+    (survey) => clockError(survey, moment, isRelative, nowMicros) ?? stateIn(survey, moment, nowMicros),
+  );
   const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, wish));
   // A snapshot or an LSN that only one of them has says which is meant.
@@ -58,6 +62,26 @@ function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean 
   const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
   return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
+}
+
+/** Why the time may name another state than clients saw then; null if it does not. */
+function clockError(
+  { archive, catalogue, label }: ArchiveSurvey,
+  moment: FixedMoment | null,
+  isRelative: boolean,
+  nowMicros: number,
+): TidemarkError | null {
+  if (moment?.kind !== 'time') return null;
+  const what = `the backup of '${archive.place.name}'`;
+  const newestMicros = catalogue.newest?.micros ?? 0;
+  if (stampLeadMicros(newestMicros, nowMicros) > 0) {
+    // A later stamp that the clock has passed shows that no commit of that time was stamped ahead.
+    const isBeforeRightStamp = catalogue.pieces
+      .flatMap(({ from, to }) => [from.micros, to.micros])
+      .some((stamp) => moment.micros <= stamp && stamp <= nowMicros);
+    if (isRelative || !isBeforeRightStamp) return clockBehindError(what, newestMicros, nowMicros);
+  }
+  return skewedTimeError(what, label?.skewedSpans ?? [], moment.micros);
 }
 
 function stateIn(

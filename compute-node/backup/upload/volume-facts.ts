@@ -9,15 +9,16 @@ import type { VolumeFacts } from '../archive/label.ts';
 
 /** Rejects VOLUME_DROPPED: a drop takes the snapshots away, and the backup is to keep them. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
-  const [{ pins, dropped }, { foreignKeys }] = await Promise.all([
+  const [{ pins, dropped }, { foreignKeys }, skewedSpans] = await Promise.all([
     readRetention(directory.registers, named),
     directory.settings.read(named.volume),
+    directory.skewedSpans.read(named.volume),
   ]);
   if (dropped) throw volumeDropped(named.name);
   const snapshots = pins
     .filter(({ name }) => name.startsWith(SNAPSHOT_PIN_PREFIX))
     .map(({ name, point }) => ({ name: name.slice(SNAPSHOT_PIN_PREFIX.length), lsn: point.lsn }));
-  return { foreignKeys, snapshots };
+  return { foreignKeys, snapshots, ...(skewedSpans.length === 0 ? {} : { skewedSpans }) };
 }
 
 export function namedOf({ name, volume, members }: AdministeredLog): NamedVolume {

@@ -40,6 +40,7 @@ import { ClusterIntroducer } from './directory-introducer.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
 import { makingTooSlow, VolumeRecords } from './volume-records.ts';
+import { SkewedSpanRegisters } from './skewed-spans.ts';
 import { VolumeSettingsRegisters } from './volume-settings.ts';
 
 const CALL_TIMEOUT_MS = 1_000;
@@ -63,6 +64,7 @@ export interface VolumeDirectory {
   readonly registers: Registers;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
+  readonly skewedSpans: SkewedSpanRegisters;
   /** Rejects BAD_NAME, VOLUME_EXISTS, NO_QUORUM. */
   createVolume(name: string, how?: NewVolume): Promise<NamedVolume>;
   /**
@@ -157,6 +159,7 @@ class RegisterDirectory implements VolumeDirectory {
   readonly #introducer: ClusterIntroducer;
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
+  readonly skewedSpans: SkewedSpanRegisters;
 
   constructor(
     options: DirectoryOptions,
@@ -176,6 +179,7 @@ class RegisterDirectory implements VolumeDirectory {
     const kept = { registers, clients, clusterId: view.value.clusterId, members };
     this.records = new VolumeRecords(kept);
     this.settings = new VolumeSettingsRegisters(kept);
+    this.skewedSpans = new SkewedSpanRegisters(kept);
   }
 
   get cluster(): ClusterValue {

@@ -86,7 +86,7 @@ export interface VolumeNode {
 
 export interface Timelines {
   /**
-   * Rejects IN_FUTURE, BEFORE_CREATION, GONE (outside the window, which it names), CUT (an LSN that does not
+   * Rejects IN_FUTURE, CLOCK_SKEW, BEFORE_CREATION, GONE (outside the window, which it names), CUT (an LSN that does not
    * exist; names the nearest moments), VOLUME_NOT_FOUND, SNAPSHOT_NOT_FOUND. `moment` null: now, which takes
    * the volume over when nobody has it open.
    */

@@ -9,8 +9,14 @@
  *    nobody.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
+import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
+import {
+  clockBehindError,
+  type SkewedSpan,
+  skewedTimeError,
+  stampLeadMicros,
+} from '../../../src/timeline/clock-skew.ts';
 import { isKept } from '../../../src/timeline/kept.ts';
 import type { Moment } from '../../../src/timeline/moment.ts';
 import {
@@ -22,11 +28,12 @@ import {
   type MomentPlan,
   planMoment,
   requireKept,
+  timeAgo,
 } from '../../../src/timeline/resolve-moment.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import { closingTail, headRun, runById } from '../../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { type FoundCommit, type CommitBounds, findCommit } from '../../log/read/io/find-commit.ts';
+import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../../log/read/io/find-commit.ts';
 import { isOrigin } from '../../cluster/manifests.ts';
 import type { OpenedVolume } from '../registry.ts';
 import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/while-moving.ts';
@@ -60,8 +67,13 @@ type Find = Extract<MomentPlan, { kind: 'find' }>;
 
 export class MomentResolver {
   readonly #context: TimelineContext;
+  readonly #spansOf: (volume: VolumeId) => Promise<readonly SkewedSpan[]>;
 
-  constructor(context: TimelineContext) {
+  constructor(
+    context: TimelineContext,
+    spansOf = (volume: VolumeId) => context.directory.skewedSpans.read(volume),
+  ) {
+    this.#spansOf = spansOf;
     this.#context = context;
   }
 
@@ -158,6 +170,7 @@ export class MomentResolver {
         nowMicros: Math.max(clock.now().wallMicros, lastCommitMicros),
       },
     };
+    await this.#requireRightClock(known, moment, agoFrom);
     const plan = planMoment(known.history, moment, agoFrom);
     if (plan.kind === 'find' && log.headLsn > log.vdl && (await this.#mayGrow(known, plan))) {
       await log.whenDurable(log.headLsn).catch((error: unknown) => {
@@ -173,12 +186,34 @@ export class MomentResolver {
     const { clock, holders, volumes } = this.#context;
     const named = await volumes.lookup(name);
     const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
+    await this.#requireRightClock(known, moment, agoFrom);
     const plan = planMoment(known.history, moment, agoFrom);
     // Before the first opening there are no segments, and whatever stands on this point would wait for them.
     if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
     const holder = await volumes.holder(named);
     if (holder === null) return this.#fromWriter(await volumes.get(name), moment, agoFrom);
     return this.#asTold(named, await holders.resolve(holder, name, moment, agoFrom));
+  }
+
+  /** Rejects CLOCK_SKEW where a time may name another state than clients saw then. */
+  async #requireRightClock(known: KnownVolume, moment: Moment | null, agoFrom: AgoFrom): Promise<void> {
+    if (moment?.kind !== 'time' && moment?.kind !== 'ago') return;
+    // The newest state, whatever its stamp is.
+    if (moment.kind === 'ago' && moment.micros === 0 && agoFrom === 'instant') return;
+    const { clients, clock, timers, directory } = this.#context;
+    const { name, volume, durableLsn, nowMicros } = known.history;
+    const what = `volume '${name}'`;
+    const { wallMicros } = clock.now();
+    if (stampLeadMicros(nowMicros, wallMicros) > 0) {
+      if (moment.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
+      // A later stamp that the clock has passed shows that no commit of that time was stamped ahead.
+      const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+      const lastRight = await stateAt(ask, known.manifest, durableLsn, wallMicros, known.tailOf);
+      if (moment.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
+    }
+    const micros = moment.kind === 'ago' ? timeAgo(nowMicros, moment.micros, agoFrom) : moment.micros;
+    const error = skewedTimeError(what, await this.#spansOf(volume), micros);
+    if (error !== null) throw error;
   }
 
   /** The holder may have moved on since the registers were looked at. */

@@ -14,6 +14,7 @@ import type {
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import { Backtracks } from './backtrack.ts';
+import { ClockWatch } from './clock-watch.ts';
 import { type CloneSource, cloneVolume } from './clone.ts';
 import type { TimelineContext } from './context.ts';
 import { Drops } from './drops.ts';
@@ -39,12 +40,14 @@ export class TimelinesOnNode implements Timelines {
   readonly #settings: SettingsOfVolumes;
   readonly #backtracks: Backtracks;
   readonly #drops: Drops;
+  readonly #clockWatch: ClockWatch;
   readonly #expiry: HistoryExpiry;
 
   /** `orphanAgeMs`: for how long a volume without a name may be one that is being made. */
   constructor(context: TimelineContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
     this.#context = context;
-    this.#resolver = new MomentResolver(context);
+    this.#clockWatch = new ClockWatch(context);
+    this.#resolver = new MomentResolver(context, (volume) => this.#clockWatch.spansOf(volume));
     this.#pasts = new OpenedPasts(context);
     this.#recent = new RecentMoments(context.clock);
     this.#expiry = new HistoryExpiry(context);
@@ -149,6 +152,7 @@ export class TimelinesOnNode implements Timelines {
 
   async close(): Promise<void> {
     this.#expiry.stop();
+    this.#clockWatch.stop();
     await Promise.all([this.#drops.stop(), this.#backtracks.stop()]);
     this.#pasts.close();
   }

@@ -226,7 +226,9 @@ class WrittenLog implements AdministeredLog {
 
   submit(mtr: Mtr, inLine = 0): SubmittedMtr {
     this.#checkIsOpen();
-    const submitted = this.#writer.submit(mtr, this.#options.clock.now(), inLine);
+    const now = this.#options.clock.now();
+    this.past.compareClock(now);
+    const submitted = this.#writer.submit(mtr, now, inLine);
     for (const listener of this.#submitListeners) listener(mtr, submitted);
     if (!this.#isFlushDue) {
       this.#isFlushDue = true;
@@ -300,6 +302,7 @@ class WrittenLog implements AdministeredLog {
       confirmation: this.#confirmation,
       cluster: this.#options.cluster(),
       links: this.#options.links,
+      wallMicros: this.#options.clock.now().wallMicros,
     });
   }
 

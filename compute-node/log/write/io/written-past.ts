@@ -1,11 +1,12 @@
 /** What naming moments of an open volume takes, by its writer, which knows more than the registers do. */
-import type { Clock, Timers } from '../../../../src/env/env.ts';
+import type { Clock, Now, Timers } from '../../../../src/env/env.ts';
 import type { Lsn, PgIndex } from '../../../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
+import { stampLeadMicros } from '../../../../src/timeline/clock-skew.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 import { type FoundCommit, stateAt } from '../../read/io/find-commit.ts';
-import type { VolumePast } from '../../volume-log.ts';
+import type { StampsAhead, VolumePast } from '../../volume-log.ts';
 import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
 import type { ToldNodes } from './told-nodes.ts';
@@ -24,6 +25,7 @@ export interface WrittenPastOptions {
 export class WrittenPast implements VolumePast {
   readonly registers: RegisterPlace;
   readonly #options: WrittenPastOptions;
+  #ahead: StampsAhead | null = null;
 
   constructor(options: WrittenPastOptions) {
     this.#options = options;
@@ -52,6 +54,19 @@ export class WrittenPast implements VolumePast {
 
   noteRetention({ windowMs }: RetentionValue): void {
     this.#options.floor.noteWindow(windowMs, this.#nowMs());
+  }
+
+  /** Before each commit: a clock may be wrong for only one of them. */
+  compareClock(at: Now): void {
+    const stampMicros = this.lastCommitMicros;
+    if (stampLeadMicros(stampMicros, at.wallMicros) > 0) this.#ahead ??= { stampMicros, at };
+  }
+
+  takeStampsAhead(): StampsAhead | null {
+    this.compareClock(this.#options.clock.now());
+    const ahead = this.#ahead;
+    this.#ahead = null;
+    return ahead;
   }
 
   noteWindowStart(lsn: Lsn, windowMs: number): void {

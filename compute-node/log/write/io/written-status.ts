@@ -1,5 +1,6 @@
 /** What an open volume tells of itself: how far its log is, and how each storage node keeps up. */
 import type { ClusterValue } from '../../../../src/register/values.ts';
+import { stampLeadMicros } from '../../../../src/timeline/clock-skew.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 import type { PageReader } from '../../read/io/page-reader.ts';
 import type { VolumeLogStatus } from '../../volume-log.ts';
@@ -14,6 +15,7 @@ interface Parts {
   readonly confirmation: ReadConfirmation;
   readonly cluster: ClusterValue;
   readonly links: StorageLinks;
+  readonly wallMicros: number;
 }
 
 export function statusOf(name: string, parts: Parts): VolumeLogStatus {
@@ -33,6 +35,7 @@ export function statusOf(name: string, parts: Parts): VolumeLogStatus {
       refusal: link.refusal && { code: link.refusal.code, message: link.refusal.message },
     };
   });
+  const leadMicros = stampLeadMicros(writer.lastCommitMicros, parts.wallMicros);
   return {
     volume: writer.volume,
     name,
@@ -42,6 +45,7 @@ export function statusOf(name: string, parts: Parts): VolumeLogStatus {
     headLsn: writer.headLsn,
     floor: floor.floor,
     hasReadLease: confirmation.hasLease,
+    ...(leadMicros === 0 ? {} : { stampsAheadMs: Math.round(leadMicros / 1_000) }),
     pgCount: writer.pgCount(),
     redoBytes: writer.redoBytes,
     obstacle: writer.isWritable ? null : writer.obstacle,

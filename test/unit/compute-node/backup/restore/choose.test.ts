@@ -34,6 +34,29 @@ function choose(archive: Archive, micros: number | null, id: string | null = nul
   );
 }
 
+it('refuses times that stamps ahead of the clock make uncertain', async () => {
+  const archive = await archiveOf({
+    a: [
+      [10, 20],
+      [20, 7_200_000_000],
+    ],
+  });
+  await expect(choose(archive, 15)).resolves.toMatchObject({ bound: { value: 15 } });
+  await expect(choose(archive, null)).resolves.toMatchObject({ bound: { by: 'lsn' } });
+  await expect(choose(archive, 21)).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
+  const ago = { name: 'main', id: null, moment: { kind: 'ago', micros: NOW - 15 } } as const;
+  await expect(chooseState(archive, ago, NOW)).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
+});
+
+it('refuses times inside a period that the label knows as wrongly stamped', async () => {
+  const archive = await archiveOf({ a: [[10, 900]] });
+  const label = { epoch: 1, sequence: 1, damaged: [], skewedSpans: [{ afterMicros: 20, beforeMicros: 500 }] };
+  await archive.at({ name: 'main', volume: 'a' as VolumeId, generation: 1 }).putLabel(label as never);
+  await expect(choose(archive, 100)).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
+  for (const value of [20, 500])
+    await expect(choose(archive, value)).resolves.toMatchObject({ bound: { value } });
+});
+
 it('names the moments nearby when one cannot be had', async () => {
   const archive = await archiveOf({
     a: [

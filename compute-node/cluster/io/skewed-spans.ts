@@ -1,0 +1,42 @@
+/**
+ * The periods in which a volume's commits were stamped by a wrong clock (src/timeline/clock-skew.ts), in a
+ * register beside its settings. Most volumes have none. Earlier releases store the register and never read it.
+ */
+import type { VolumeId } from '../../../src/log/lsn.ts';
+import { decodeSkewedSpans, encodeSkewedSpans } from '../../../src/register/codec.ts';
+import type { SkewedSpan } from '../../../src/timeline/clock-skew.ts';
+import type { VolumeRecordsOptions } from './volume-records.ts';
+
+const PREFIX = 'retention/clock-';
+/** Beyond this the two oldest become one. */
+const MAX_SPANS = 64;
+
+export class SkewedSpanRegisters {
+  readonly #options: VolumeRecordsOptions;
+
+  constructor(options: VolumeRecordsOptions) {
+    this.#options = options;
+  }
+
+  async read(volume: VolumeId): Promise<readonly SkewedSpan[]> {
+    const { registers, members } = this.#options;
+    const { value } = await registers.read(PREFIX + volume, members);
+    return value === null ? [] : decodeSkewedSpans(value);
+  }
+
+  /** Spans that overlap become one. */
+  async add(volume: VolumeId, span: SkewedSpan): Promise<void> {
+    const { registers, members } = this.#options;
+    await registers.change(PREFIX + volume, members, (bytes) => {
+      const all = [...(bytes === null ? [] : decodeSkewedSpans(bytes)), span];
+      const merged: SkewedSpan[] = [];
+      for (const [index, next] of all.sort((a, b) => a.afterMicros - b.afterMicros).entries()) {
+        const last = merged.at(-1);
+        const isTooMany = index === 1 && all.length > MAX_SPANS;
+        if (last === undefined || (last.beforeMicros <= next.afterMicros && !isTooMany)) merged.push(next);
+        else merged.splice(-1, 1, { ...last, beforeMicros: Math.max(last.beforeMicros, next.beforeMicros) });
+      }
+      return encodeSkewedSpans(merged);
+    });
+  }
+}
