@@ -139,6 +139,7 @@ function* collectHistory(
   const needs = {
     oldestOfRuns: isOnlyPinned ? [] : oldestReadPoints(segment, runs, floor),
     pins: pins.map((point) => needOf(segment, runs, point)),
+    visited: new Set<PageNumber>(),
   };
   collection.noteHolds({
     pins: pins.map(({ lsn }) => lsn).filter((lsn) => lsn < floor),
@@ -166,6 +167,8 @@ interface Need {
 interface Needs {
   readonly oldestOfRuns: readonly Need[];
   readonly pins: readonly Need[];
+  /** Pages that were collected by these needs already. */
+  readonly visited: Set<PageNumber>;
 }
 
 function needOf(segment: Segment, runs: readonly Run[], point: Pick<ReadPoint, 'run' | 'lsn'>): Need {
@@ -209,8 +212,7 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Pr
       return replacesOlder || page === last?.page || !isVisible(headPath, volume, lsn);
     });
     const ops: KvOp[] = [];
-    for (const page of new Set(candidates.map(({ page }) => page)))
-      ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
+    for (const { page } of candidates) ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
     yield* writeStore(ops);
     collection.sweepFrom = last === undefined ? null : ((last.page + 1) as PageNumber);
   }
@@ -220,7 +222,7 @@ function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: 
   for (;;) {
     const marks = yield* readRange({ ...segment.keys.garbageBelow(floor), limit: env.limits.collectBatch });
     if (marks.length === 0) return;
-    const pages = new Set(marks.map(({ key }) => parseGarbageKey(key).page));
+    const pages = marks.map(({ key }) => parseGarbageKey(key).page);
     const ops: KvOp[] = [];
     for (const page of pages) ops.push(...(yield* collectPage(env, segment, page, needs, floor)));
     for (const { key } of marks) ops.push({ type: 'del', key });
@@ -248,6 +250,9 @@ function* collectPage(
   needs: Needs,
   floor: Lsn,
 ): Program<KvOp[]> {
+  // A page has a mark for each of its images, and one visit per pass does for all of them.
+  if (needs.visited.has(page)) return [];
+  needs.visited.add(page);
   // Its marks may go: repair leaves new ones with what it copies.
   if (segment.doubts.covers(page)) return [];
   const entries: EntryExtent[] = [];
