@@ -16,7 +16,6 @@ import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { COPIES } from '../quorum/quorum.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
-import type { SkewedSpan } from '../timeline/clock-skew.ts';
 import {
   type ClusterNode,
   type ComputeNodeEntry,
@@ -27,6 +26,7 @@ import {
   REGISTER_FORMAT,
   type RetentionValue,
   type SettingsValue,
+  type SkewedSpan,
 } from './values.ts';
 
 const CLUSTER: Format = { what: 'cluster value', tag: 0x10, version: REGISTER_FORMAT };

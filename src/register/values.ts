@@ -101,3 +101,9 @@ export interface RetentionValue {
   readonly dropped: boolean;
   readonly pins: readonly { readonly name: string; readonly point: ReadPoint }[];
 }
+
+/** The times strictly between these two may name the wrong state: a wrong clock stamped them. */
+export interface SkewedSpan {
+  readonly afterMicros: number;
+  readonly beforeMicros: number;
+}

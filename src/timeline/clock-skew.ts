@@ -4,16 +4,11 @@
  * clients saw then. Such a time is refused; LSNs and snapshots are not affected.
  */
 import { TidemarkError } from '../base/errors.ts';
+import type { SkewedSpan } from '../register/values.ts';
 import { formatTime } from './moment.ts';
 
 /** Clocks of machines in good order differ by less, and a time can be wrong by this much. */
 export const CLOCK_TOLERANCE_MICROS = 2_000_000;
-
-/** The times strictly between these two do not find the right state. */
-export interface SkewedSpan {
-  readonly afterMicros: number;
-  readonly beforeMicros: number;
-}
 
 /** How far the newest stamp is ahead of the clock; 0 within the tolerance. */
 export function stampLeadMicros(newestMicros: number, wallMicros: number): number {

@@ -1,6 +1,6 @@
 /** What a backup knows of its volume beside the pages. Each change is a new object; the newest counts. */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { SkewedSpan } from '../../../src/timeline/clock-skew.ts';
+import type { SkewedSpan } from '../../../src/register/values.ts';
 
 /** What the volume's registers say. */
 export interface VolumeFacts {

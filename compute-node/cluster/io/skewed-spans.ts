@@ -4,7 +4,7 @@
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSkewedSpans, encodeSkewedSpans } from '../../../src/register/codec.ts';
-import type { SkewedSpan } from '../../../src/timeline/clock-skew.ts';
+import type { SkewedSpan } from '../../../src/register/values.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/clock-';

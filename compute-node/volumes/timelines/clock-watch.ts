@@ -12,11 +12,8 @@
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Now, Timer } from '../../../src/env/env.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
-import {
-  CLOCK_TOLERANCE_MICROS,
-  type SkewedSpan,
-  stampLeadMicros,
-} from '../../../src/timeline/clock-skew.ts';
+import type { SkewedSpan } from '../../../src/register/values.ts';
+import { CLOCK_TOLERANCE_MICROS, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import type { AdministeredLog, StampsAhead } from '../../log/volume-log.ts';
 import type { TimelineContext } from './context.ts';

@@ -19,7 +19,7 @@ import { encodeRetention } from '../../../src/register/codec.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { stateAt } from '../../log/read/io/find-commit.ts';
-import { WindowClock } from '../../log/write/window-clock.ts';
+import { WindowClock } from '../../log/write/io/window-clock.ts';
 import { FloorWindow } from '../../log/write/writer-floor.ts';
 import type { TimelineContext } from './context.ts';
 import { changeRetention } from './pins.ts';

@@ -10,13 +10,13 @@
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
-import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import {
-  clockBehindError,
+  type ManifestValue,
+  REGISTER_FORMAT,
+  type RetentionValue,
   type SkewedSpan,
-  skewedTimeError,
-  stampLeadMicros,
-} from '../../../src/timeline/clock-skew.ts';
+} from '../../../src/register/values.ts';
+import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
 import { isKept } from '../../../src/timeline/kept.ts';
 import type { Moment } from '../../../src/timeline/moment.ts';
 import {

@@ -19,7 +19,7 @@ import { placeOf, type RegisterPlace } from '../../../../src/register/place.ts';
 import type { NameValue, RetentionValue } from '../../../../src/register/values.ts';
 import { LiveReadPoints } from '../live-read-points.ts';
 import type { FoundCommit } from '../../read/io/find-commit.ts';
-import { WindowClock } from '../window-clock.ts';
+import { WindowClock } from './window-clock.ts';
 import { FloorWindow } from '../writer-floor.ts';
 import type { Registers } from '../../../cluster/io/registers.ts';
 

@@ -6,7 +6,7 @@
  * monotonic time since the process saw that stamp. So time in which nothing was stamped and no process
  * watched does not count, and a wrong clock must stamp the volume and survive a restart to be believed.
  */
-import type { Now } from '../../../src/env/env.ts';
+import type { Now } from '../../../../src/env/env.ts';
 
 const MICROS_PER_MS = 1_000;
 
