@@ -36,7 +36,13 @@ import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sql-errors.ts';
 import type { SqlHandle } from './sql-handle.ts';
-import { isTransactionWord, kindOf, looksLikeRead, type StatementKind } from './sql-text.ts';
+import {
+  changesExistingRows,
+  isTransactionWord,
+  kindOf,
+  looksLikeRead,
+  type StatementKind,
+} from './sql-text.ts';
 import type { PreparedStatement } from './statement.ts';
 import { Turns, type TurnsEnvironment } from './turns.ts';
 import { UseMeter } from './use-meter.ts';
@@ -302,7 +308,7 @@ export class Program {
         step: index,
         affectedRows: isDml ? handle.changes : 0,
         lastInsertRowid: handle.lastInsertRowid,
-        rowsRead: Math.max(rows, statement.takeScannedRows()),
+        rowsRead: statement.rowsRead(rows, isDml && changesExistingRows(sql) ? handle.changes : 0),
         rowsWritten: Number(handle.totalChanges - before),
         durationMs: this.#env.nowMs() - startMs,
         ...(handle.lastCommit === commitBefore ? null : { commitLsn: handle.lastCommit }),

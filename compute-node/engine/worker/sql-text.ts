@@ -7,6 +7,12 @@ export function looksLikeRead(sql: string): boolean {
   return first === 'SELECT' || first === 'VALUES' || first === 'WITH';
 }
 
+/** An UPDATE or a DELETE, which reads each row that it changes. */
+export function changesExistingRows(sql: string): boolean {
+  const [first] = firstWords(sql, 1);
+  return first === 'UPDATE' || first === 'DELETE';
+}
+
 const TRANSACTION_WORDS =
   /^[\s;]*(?:BEGIN(?:\s+DEFERRED)?(?:\s+TRANSACTION)?(?:\s+READONLY)?|(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?)[\s;]*$/i;
 

@@ -14,7 +14,11 @@ const TYPE_INTEGER = 1;
 const TYPE_FLOAT = 2;
 const TYPE_TEXT = 3;
 const TYPE_BLOB = 4;
+/** Undocumented, so rows-read.test.ts holds it: SQLite counts every cursor step outside a full scan here. */
+const STATUS_OTHER_STEP = 0;
 const STATUS_FULLSCAN_STEP = 1;
+const STATUS_SORT = 2;
+const ROW_COUNTERS = [STATUS_OTHER_STEP, STATUS_FULLSCAN_STEP, STATUS_SORT];
 const STATUS_REPREPARE = 5;
 /** A row is copied several times on its way to the client, outside the memory budget; this bounds the copies. */
 const ROWS_PER_BUDGET = 8;
@@ -100,14 +104,24 @@ export class PreparedStatement {
     return row;
   }
 
-  /** Rows a full scan stepped over since this was last asked. */
-  takeScannedRows(): number {
-    return this.#lib.c.sqlite3_stmt_status(this.pointer, STATUS_FULLSCAN_STEP, 1);
+  /**
+   * The rows that this execution has read: the steps of its cursors through tables and indexes. SQLite does not
+   * count lookups of single rows, but each row that was `returned` or `changed` has been read.
+   */
+  rowsRead(returned: number, changed: number): number {
+    const count = (counter: number): number =>
+      this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 0) >>> 0;
+    // The pass over a sorted result is no second read.
+    const sorted = count(STATUS_SORT) > 0 ? Math.max(0, returned - 1) : 0;
+    const steps = count(STATUS_FULLSCAN_STEP) + Math.max(0, count(STATUS_OTHER_STEP) - sorted);
+    // A scan reaches its first row without a step.
+    return Math.max(steps === 0 ? 0 : steps + 1, returned, changed);
   }
 
   /** Ends the execution. The outcome was reported by step already. */
   reset(): void {
     this.#lib.c.sqlite3_reset(this.pointer);
+    for (const counter of ROW_COUNTERS) this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 1);
     if (this.parameters.length > 0) this.#lib.c.sqlite3_clear_bindings(this.pointer);
   }
 

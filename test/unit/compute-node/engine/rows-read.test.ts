@@ -1,0 +1,50 @@
+import { beforeAll, expect, it } from 'vitest';
+import { CoreHarness } from '../../../support/core-harness.ts';
+
+let h: CoreHarness;
+let c: number;
+
+beforeAll(async () => {
+  h = await CoreHarness.create();
+  c = h.connect();
+  h.ok(
+    c,
+    'CREATE TABLE t (id INTEGER PRIMARY KEY, k, v)',
+    'CREATE INDEX by_k ON t (k)',
+    'INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 3000) SELECT i, (i - 1) / 1000, -i FROM n',
+  );
+});
+
+function rowsRead(sql: string): number | undefined {
+  const run = h.startSteps(c, 'BEGIN', sql, 'ROLLBACK');
+  h.finish(run);
+  return h
+    .output(run)
+    .events.flatMap((event) => (event.kind === 'step-end' && event.step === 1 ? [event.rowsRead] : []))[0];
+}
+
+it.each([
+  ['SELECT sum(v) FROM t', 3_000],
+  ['SELECT * FROM t ORDER BY v', 3_000],
+  ['SELECT sum(v) FROM t WHERE k = 2', 1_000],
+  // The first entry behind the range is read, too.
+  ['SELECT sum(v) FROM t WHERE k = 1', 1_001],
+  ['SELECT count(*) FROM t WHERE id > 2000', 1_000],
+  ['SELECT * FROM t WHERE k = 2 ORDER BY v', 1_000],
+  ['SELECT * FROM t WHERE id = 7', 1],
+  ['SELECT * FROM t WHERE id = 0', 0],
+  ['UPDATE t SET v = 0 WHERE k = 2', 1_000],
+  ['UPDATE t SET v = 0 WHERE k = 2 AND v = 0', 1_000],
+  ['UPDATE t SET v = 0 WHERE id = 7', 1],
+  ['DELETE FROM t WHERE k = 2', 1_000],
+  ['INSERT INTO t (k) VALUES (1), (2)', 0],
+])('%s reads %i rows, each time', (sql, count) => {
+  expect([rowsRead(sql), rowsRead(sql)]).toEqual([count, count]);
+});
+
+it('does not add the rows of a run that failed', () => {
+  const sql = "SELECT sum(json(iif(v = -3000, '{', v))) FROM t";
+  expect(rowsRead(sql)).toBe(undefined);
+  h.ok(c, 'UPDATE t SET v = 0 WHERE id = 3000');
+  expect(rowsRead(sql)).toBe(3_000);
+});
