@@ -117,7 +117,7 @@ services:
       AWS_ACCESS_KEY_ID: ${AWS_ACCESS_KEY_ID:-}
       AWS_SECRET_ACCESS_KEY: ${AWS_SECRET_ACCESS_KEY:-}
     ports: ["127.0.0.1:${TIDEMARK_PUBLISHED_PORT:-8080}:8080"]
-    volumes: ["certs:/certs:ro"]
+    volumes: ["certs:/certs:ro", "backups:/backups"]
     networks: [backbone]
     healthcheck:
       test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q ' 200 ' <&3"]
@@ -158,6 +158,7 @@ services:
 volumes:
   certs:
   ca-key:
+  backups:
   az1-a:
   az1-b:
   az2-a:

@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { mainJobTests } from '../support/main-job.ts';
 
 const exec = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -24,6 +25,7 @@ const environment: NodeJS.ProcessEnv = {
   ...process.env,
   TIDEMARK_SECOND_PUBLISHED_PORT: secondPort,
   TIDEMARK_PUBLISHED_PORT: port,
+  TIDEMARK_BACKUP: '/backups',
   COMPOSE_PROJECT_NAME: project,
   // Seconds. docker-compose 1 gives a busy engine only 60 to make six containers.
   COMPOSE_HTTP_TIMEOUT: '300',
@@ -168,6 +170,7 @@ describe('the compose file', () => {
       services.map(async (s) => run('docker', ['exec', await containerOf(s), 'id', '-u'])),
     );
     expect(users).toEqual(services.map(() => '1000'));
+    expect(await compose('exec', '-T', 'compute', 'node', '--version')).toMatch(/^v24\./);
     const db = client();
     await db.execute('CREATE TABLE city(id INTEGER PRIMARY KEY, name TEXT, population INTEGER)');
     await db.execute('CREATE INDEX city_name ON city(name)');
@@ -193,6 +196,14 @@ describe('the compose file', () => {
         copies.every(({ connected, lagRecords }) => connected && lagRecords === 0)
       );
     });
+  });
+
+  describe('the main job', () => {
+    mainJobTests(() => ({
+      addresses: [port, secondPort].map((each) => `127.0.0.1:${each}`),
+      backupUrl: '/backups',
+      setZoneReachable: (isReachable) => setBackbone(isReachable, ['az2-a', 'az2-b']),
+    }));
   });
 
   it('goes on at the second compute node when the first is killed', async () => {

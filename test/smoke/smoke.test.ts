@@ -1,0 +1,61 @@
+/** The main job on the cluster that `npm start` runs. CI runs this file on every supported version of Node.js. */
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { isPortFree } from '../../client/local-cluster/ports.ts';
+import { freePort } from '../support/free-port.ts';
+import { mainJobTests } from '../support/main-job.ts';
+import { MAIN } from '../support/real-cluster.ts';
+
+describe(`the main job on Node.js ${process.versions.node}`, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'tidemark-smoke-'));
+  const backupUrl = join(folder, 'backup');
+  let addresses: string[];
+  let up: ChildProcess;
+  let exited: Promise<unknown[]>;
+  let output = '';
+
+  beforeAll(async () => {
+    let port = await freePort();
+    while (!(await isPortFree('127.0.0.1', port + 1))) port = await freePort();
+    addresses = [port, port + 1].map((each) => `127.0.0.1:${each}`);
+    const options = ['--port', String(port), '--compute-nodes', '2', '--backup', backupUrl];
+    up = spawn(process.execPath, [MAIN, 'up', '--sql', ...options], { cwd: folder });
+    exited = once(up, 'close');
+    for (const stream of [up.stdout, up.stderr]) stream?.on('data', (chunk) => (output += chunk));
+    await vi.waitFor(() => expect(output).toContain('Ready in'), { timeout: 120_000 });
+  });
+
+  afterAll(async () => {
+    up.kill('SIGTERM');
+    await exited;
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  mainJobTests(() => ({
+    addresses,
+    backupUrl,
+    setZoneReachable: async (isReachable) => {
+      process.kill(zoneProcessOf(up.pid as number), isReachable ? 'SIGCONT' : 'SIGSTOP');
+    },
+  }));
+
+  it('runs SQL from standard input and stops, without a process having died', async () => {
+    up.stdin?.end(`SELECT 'the answer is ' || (6 * 7);\n`);
+    expect(await exited).toEqual([0, null]);
+    expect(output).toContain('the answer is 42');
+    expect(output).not.toMatch(/restart|again/i);
+  });
+});
+
+/** Finds the child process that runs the storage nodes of the first zone. A minimal Linux has no `ps`. */
+function zoneProcessOf(parent: number): number {
+  const children = `/proc/${parent}/task/${parent}/children`;
+  if (!existsSync(children))
+    return Number(execFileSync('pgrep', ['-P', String(parent), '-f', 'node-id=az1']));
+  const pids = readFileSync(children, 'utf8').trim().split(' ');
+  return Number(pids.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('node-id=az1')));
+}
