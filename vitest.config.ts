@@ -1,26 +1,54 @@
-import { defineConfig } from 'vitest/config';
+/** The test tiers, as Vitest projects. docs/internals/testing.md says which command runs which. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
-const SIMULATOR = 'test/sim/sim.test.ts';
+const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
+
+const QUICK = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke');
+const E2E = testsIn('e2e', 'console');
+const FAULTS = [...testsIn('fuzz'), 'test/integration/{chaos,bitrot}-*.test.ts'];
+const SIMULATOR = ['test/sim/sim.test.ts'];
+/** `npm test` runs a tenth of these files' random cases, and the deep tier runs all of them. */
+const PROPERTIES = readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
+  .map((path) => `test/${path}`)
+  .filter((path) => /^test.(unit|contract).*\.test\.ts$/.test(path))
+  .filter((path) =>
+    /fast-check|scaledRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
+  );
+
+let groupOrder = 0;
+/** Projects that are run together take turns, in the order of their declaration. */
+function tier(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
+  return { extends: true, test: { name, sequence: { groupOrder: groupOrder++ }, ...test } };
+}
 
 export default defineConfig({
   test: {
-    // Only to end what hangs: a busy machine takes long for what takes seconds.
+    // These timeouts only end what hangs: a busy machine takes long for what takes seconds.
     testTimeout: 120_000,
     hookTimeout: 180_000,
     pool: 'forks',
+    maxWorkers: '100%',
     setupFiles: ['test/support/property-seed.ts'],
-    // The simulator's thousand seeds keep every core busy: alone, after the tests that start real processes.
     projects: [
-      {
-        extends: true,
-        test: {
-          name: 'tests',
-          include: ['test/**/*.test.ts'],
-          exclude: ['**/node_modules/**', SIMULATOR],
-          sequence: { groupOrder: 0 },
+      tier('quick', {
+        include: [...QUICK, ...SIMULATOR],
+        env: {
+          TIDEMARK_TEST_TIER: 'quick',
+          TIDEMARK_PROPERTY_SCALE: process.env.TIDEMARK_PROPERTY_SCALE ?? '0.1',
         },
-      },
-      { extends: true, test: { name: 'simulator', include: [SIMULATOR], sequence: { groupOrder: 1 } } },
+      }),
+      // This tier takes every file that no other names, so a new folder cannot be forgotten.
+      tier('integration', {
+        include: ['test/**/*.test.ts'],
+        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR],
+      }),
+      tier('e2e', { include: E2E }),
+      tier('properties', { include: PROPERTIES }),
+      // Each of the remaining files keeps every core busy, so they run one at a time.
+      tier('faults', { include: FAULTS, maxWorkers: 1 }),
+      tier('simulator', { include: SIMULATOR }),
     ],
   },
 });

@@ -3,6 +3,7 @@
  * Progress goes to stderr and one line for each run to stdout. The exit code is 1 after a violation.
  */
 import { parseArgs } from 'node:util';
+import { commitSeed } from '../support/commit-seed.ts';
 import { isNginxInstalled } from '../support/nginx.ts';
 import { type Event, eventsOf } from './history.ts';
 import { run } from './run.ts';
@@ -33,7 +34,7 @@ function refuse(message: string): never {
 
 const { values } = parseArgs({
   options: {
-    seed: { type: 'string', default: '1' },
+    seed: { type: 'string', default: String(commitSeed()) },
     seconds: { type: 'string', default: '60' },
     runs: { type: 'string', default: '1' },
     verbose: { type: 'boolean', default: false },

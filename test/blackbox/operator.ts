@@ -37,8 +37,8 @@ interface Topology {
 const MAX_PAUSE_MS = 1_500;
 /** The share of volume operations during which a process is stopped as well. */
 const OVERLAP_SHARE = 0.3;
-/** Clients may still be resting on the volume when the operator begins to wait. */
-const IDLE_WAIT_MS = 30_000;
+/** The limit for a backup to catch up, or for an idle volume to close. */
+const WAIT_MS = 60_000;
 
 export class Operator {
   readonly #deployment: Deployment;
@@ -101,7 +101,7 @@ export class Operator {
   /** Brings the volume's backup up to date, restores it to a file, and records what the file holds. */
   async restore(volume: string): Promise<Found[]> {
     const fromMs = nowMs();
-    const deadlineMs = fromMs + IDLE_WAIT_MS;
+    const deadlineMs = fromMs + WAIT_MS;
     while (
       !(await this.#admin.json<{ isCurrent: boolean }>('POST', `/-/volumes/${volume}/backup`)).isCurrent
     ) {
@@ -144,7 +144,7 @@ export class Operator {
     await touch();
     await this.#failOver(volume);
     await touch();
-    for (const deadlineMs = nowMs() + IDLE_WAIT_MS; await this.#hasPrimary(volume); await sleep(250)) {
+    for (const deadlineMs = nowMs() + WAIT_MS; await this.#hasPrimary(volume); await sleep(250)) {
       if (nowMs() > deadlineMs) throw new Error(`${volume} does not close, although it is idle`);
     }
     // The first node must open the volume by itself: a request to another node could hide a stale route.

@@ -259,15 +259,21 @@ describe('SQL', () => {
   });
 
   it('of who only reads holds up no writer', async () => {
+    const reader = bearer(await roleOn('main', 'read'));
     const begun = await postJson(
       `${server.url}/v2/pipeline`,
       { requests: [{ type: 'execute', stmt: { sql: 'BEGIN IMMEDIATE' } }] },
-      bearer(await roleOn('main', 'read')),
+      reader,
     );
     expect(begun.body.results[0].type).toBe('ok');
-    const startedMs = performance.now();
     expect(await run(ADMINISTRATOR, 'CREATE TABLE IF NOT EXISTS free(a)')).toBeNull();
-    expect(performance.now() - startedMs).toBeLessThan(4_000);
+    // If it had held the write lock, the writer would have got it only by rolling this transaction back.
+    const committed = await postJson(
+      `${server.url}/v2/pipeline`,
+      { baton: begun.body.baton, requests: [{ type: 'execute', stmt: { sql: 'COMMIT' } }] },
+      reader,
+    );
+    expect(committed.body.results[0].type).toBe('ok');
   });
 
   it('names only volumes that the client may read', async () => {

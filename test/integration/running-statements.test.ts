@@ -54,12 +54,11 @@ async function running(where: (statement: RunningStatement) => boolean = () => t
   }
 }
 
-/** How long after `event` nothing runs any more. */
-async function endsAfter(event: () => void): Promise<number> {
-  const start = performance.now();
+/** The reads are endless, so only `event` can end them. The benchmark `readers` measures how soon it does. */
+async function expectEndAfter(event: () => void): Promise<void> {
+  expect(engine.running.list()).toHaveLength(1);
   event();
-  while (engine.running.list().length > 0) await sleep(1);
-  return performance.now() - start;
+  await expect.poll(() => engine.running.list(), { timeout: 20_000 }).toEqual([]);
 }
 
 const kill = (id: string) => postJson(`${server.url}/-/statements/${id}/kill`, {});
@@ -135,8 +134,7 @@ describe('a running statement', () => {
   });
 });
 
-// Once more where the machine was busy with something else.
-describe('a read ends within 100 ms of its client', { retry: 4 }, () => {
+describe('a read ends with its client', () => {
   // The thread for long reads is there: to start one takes longer, and nothing of the read runs meanwhile.
   beforeEach(async () => {
     await pipeline(COUNTED.replace('FROM g)', 'FROM g WHERE i < 1000000)'));
@@ -156,7 +154,7 @@ describe('a read ends within 100 ms of its client', { retry: 4 }, () => {
   ])('over HTTP: %s', async (_, path, body) => {
     const socket = await post(path, body);
     await running(({ ageMs }) => ageMs > 20);
-    expect(await endsAfter(() => socket.destroy())).toBeLessThan(100);
+    await expectEndAfter(() => socket.destroy());
   });
 
   it.each([
@@ -169,7 +167,7 @@ describe('a read ends within 100 ms of its client', { retry: 4 }, () => {
     await ws.ask({ type: 'open_stream', stream_id: 1 });
     ws.post({ ...request, stream_id: 1 });
     await running(({ ageMs }) => ageMs > 20);
-    expect(await endsAfter(() => ws.webSocket.terminate())).toBeLessThan(100);
+    await expectEndAfter(() => ws.webSocket.terminate());
   });
 
   it('in process, with a signal', async () => {
@@ -178,7 +176,7 @@ describe('a read ends within 100 ms of its client', { retry: 4 }, () => {
     const options = { consistency: 'strong', onEvent: () => {}, signal: stopper.signal } as const;
     const outcome = connection.run([stepOf(COUNTED)], options).catch((error: unknown) => error);
     await running(({ ageMs }) => ageMs > 20);
-    expect(await endsAfter(() => stopper.abort())).toBeLessThan(100);
+    await expectEndAfter(() => stopper.abort());
     expect(await outcome).toMatchObject({ code: 'INTERRUPTED' });
     await connection.close();
   });

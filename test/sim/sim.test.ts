@@ -1,7 +1,7 @@
 /**
- * The simulator as part of the tests: a thousand seeds over two processes, some of them twice, and a few
- * mutants, others every day. It runs compiled, as `npm run sim` does; what it says of its progress goes to
- * the standard error. vitest.config.ts has it run alone.
+ * The simulator as part of the tests: 50 seeds in `npm test`; in the deep tier a thousand, some of them twice,
+ * and a few mutants chosen by the commit. It runs compiled, as `npm run sim` does, and reports its progress on
+ * standard error.
  */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -13,16 +13,21 @@ const MAIN = join(ROOT, 'build/sim/test/sim/main.js');
 /** Only to end what hangs: the seeds take two or three minutes on two free cores. */
 const TIMEOUT_MS = 1_800_000;
 
+const isDeep = process.env.TIDEMARK_TEST_TIER !== 'quick';
+const SEEDS = isDeep ? 1_000 : 50;
+
 describe('the simulator', () => {
   beforeAll(() => run(TSC, '-p', 'test/sim/tsconfig.json'));
 
-  it('finds nothing wrong in a thousand seeds', { timeout: TIMEOUT_MS }, () => sim('--seeds', '1000'));
+  it(`finds nothing wrong in ${SEEDS} seeds`, { timeout: TIMEOUT_MS }, () => sim('--seeds', String(SEEDS)));
+
+  if (!isDeep) return;
 
   it('does the same again from the same seed, in another process', { timeout: TIMEOUT_MS }, () =>
     sim('determinism', '--seeds', '5', '--from', '7'),
   );
 
-  it('notices when a rule is taken out: the mutants of the day', { timeout: TIMEOUT_MS }, () =>
+  it('notices when a rule is taken out, in a sample of mutants', { timeout: TIMEOUT_MS }, () =>
     sim('mutants', '--sample', '4', '--within-s', '60'),
   );
 });

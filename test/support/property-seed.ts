@@ -4,6 +4,7 @@
  * it with a failure). What such a run finds becomes an example of its test.
  */
 import fc from 'fast-check';
+import { scaledRuns } from './property-runs.ts';
 
 const wanted = process.env.TIDEMARK_PROPERTY_SEED ?? '1';
-if (wanted !== 'random') fc.configureGlobal({ seed: Number(wanted) });
+fc.configureGlobal({ numRuns: scaledRuns(100), ...(wanted === 'random' ? {} : { seed: Number(wanted) }) });

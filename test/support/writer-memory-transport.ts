@@ -25,6 +25,7 @@ export class MemoryTransport {
   private readonly streams = new Set<OpenStream>();
   private readonly ticking: NodeJS.Timeout;
   private isPumpDue = false;
+  private isTimeStopped = false;
 
   constructor() {
     this.syncTime();
@@ -38,6 +39,12 @@ export class MemoryTransport {
   close(): void {
     clearInterval(this.ticking);
     for (const stream of this.streams) stream.goDown();
+  }
+
+  /** The storage nodes keep responding, but their clocks stand still. */
+  stopTime(): void {
+    this.isTimeStopped = true;
+    clearInterval(this.ticking);
   }
 
   /** Nobody reaches it any more; it runs on. */
@@ -157,6 +164,7 @@ export class MemoryTransport {
   }
 
   private syncTime(): void {
+    if (this.isTimeStopped) return;
     this.cluster.nowMs = Math.max(this.cluster.nowMs, nodeClock.now().monotonicMs);
   }
 }

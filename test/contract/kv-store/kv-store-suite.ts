@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KvOp, KvStore } from '../../../src/env/env.ts';
+import { scaledRuns } from '../../support/property-runs.ts';
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const text = (value: Uint8Array | undefined): string | undefined =>
@@ -124,7 +125,7 @@ export function kvStoreSuite(name: string, open: () => Promise<KvStore>): void {
             );
           },
         ),
-        { numRuns: 60 },
+        { numRuns: scaledRuns(60) },
       );
     });
 

@@ -121,10 +121,9 @@ describe('long reads', () => {
     await new Promise((resolve) => setTimeout(resolve, 500));
     const writing = query(a, `INSERT INTO t ${LONG.replace(', (SELECT group_concat(v) FROM t)', '')}`);
     await new Promise((resolve) => setTimeout(resolve, 30));
-    const startMs = performance.now();
+    // The endless read stops only afterwards, so a short read that waited for it would never end.
     expect(await query(b, 'SELECT count(*) < 2 FROM t')).toEqual([[1n]]);
     await writing;
-    expect(performance.now() - startMs).toBeLessThan(15_000);
     stop.abort();
     await ended;
   });

@@ -3,7 +3,7 @@
  * [--json FILE]`: every mutant must be caught within the seeds, and the product as it is must be quiet over
  * the very seeds at which they were.
  *
- * `--sample N` takes N of them, others every day. `--within-s S` ends after so many seconds: a mutant that is
+ * `--sample N` takes N of them, chosen by the commit. `--within-s S` ends after so many seconds: a mutant that is
  * not caught by then is left undecided, which is no failure.
  */
 import { writeFileSync } from 'node:fs';
@@ -13,8 +13,8 @@ import { parseArgs } from 'node:util';
 import type { ArenaName, Mutant } from './mutant.ts';
 import { MUTANTS } from './table.ts';
 import { type Places, runTrial, type Verdict } from './trial.ts';
+import { commitSeed } from '../../support/commit-seed.ts';
 
-const DAY_MS = 86_400_000;
 /** Of the time there is; the rest is left for the product as it is. */
 const MUTANTS_SHARE = 2 / 3;
 
@@ -184,9 +184,8 @@ function readOptions(args: readonly string[]): Options {
   };
 }
 
-/** Goes through the table as the days go by. */
 function sampleOf(mutants: readonly Mutant[], count: number): readonly Mutant[] {
-  const start = (Math.floor(Date.now() / DAY_MS) * count) % mutants.length;
+  const start = (commitSeed() * count) % mutants.length;
   return [...mutants, ...mutants].slice(start, start + Math.min(count, mutants.length));
 }
 

@@ -3,6 +3,7 @@ import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SqlSplitter } from '../../../../cli/shell/splitter.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const { capi } = await sqlite3InitModule();
 
@@ -100,7 +101,7 @@ describe('statements of a script', () => {
           if (!pends) expect(capi.sqlite3_complete(`${text}\n;`), text).toBe(1);
         }
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaledRuns(2_000) },
     );
   });
 });

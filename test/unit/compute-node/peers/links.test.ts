@@ -20,6 +20,7 @@ import { MAX_FOLLOWERS, ServedFeeds, ServedLink } from '../../../../compute-node
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 /** Only intervals, which pass when they are told to. */
 class Intervals implements Timers {
@@ -221,7 +222,7 @@ describe('a program at another compute node', () => {
           ).rejects.toThrow(NotBegun);
         },
       ),
-      { numRuns: 60 },
+      { numRuns: scaledRuns(60) },
     );
   });
 

@@ -29,11 +29,10 @@ describe('transactionWord', () => {
     expect(transactionWord(sql)).toBe(word);
   });
 
-  it('takes linear time on long comments and spaces', () => {
-    const sql = `${'/* x */ -- y\n'.repeat(20_000)}${' '.repeat(200_000)}rollback`;
-    const start = performance.now();
+  // At this length a quadratic search would outlast the test's timeout.
+  it('finds the word behind megabytes of comments and spaces', () => {
+    const sql = `${'/* x */ -- y\n'.repeat(100_000)}${' '.repeat(2_000_000)}rollback`;
     expect(transactionWord(sql)).toBe('rollback');
-    expect(performance.now() - start).toBeLessThan(500);
   });
 });
 

@@ -5,6 +5,7 @@ import { DEFAULT_BACKUP_LIMITS } from '../../../../src/backup/limits.ts';
 import { type Piece, type PieceKind, parsePiece, stemOf } from '../../../../src/backup/piece.ts';
 import { expiryOf, isBaseDue, mergeable } from '../../../../src/backup/upkeep.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const LSNS = Array.from({ length: 30 }, (_, lsn) => lsn);
 const state = (lsn: number) => ({ lsn: toLsn(lsn), micros: 10 * lsn });
@@ -47,7 +48,7 @@ it('calls restorable exactly what pieces lead to, and knows a way to each', () =
       for (const value of reached(pieces))
         expect(reached(catalogue.route({ by: 'lsn', value }) ?? [])).toContain(value);
     }),
-    { numRuns: 1_000 },
+    { numRuns: scaledRuns(1_000) },
   );
 });
 
@@ -59,7 +60,7 @@ it('lets nothing expire that a moment since the horizon, or a snapshot, stands o
         reached(of).filter((lsn) => lsn >= horizon || lsn === snapshot);
       expect(promised(pieces.filter((each) => !expired.includes(each)))).toEqual(promised(pieces));
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaledRuns(2_000) },
   );
 });
 

@@ -3,6 +3,7 @@ import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { packStrict, unpackStrict } from '../../../../src/base/strict-msgpack.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
@@ -58,7 +59,7 @@ describe('strict MessagePack', () => {
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         expect(['ok', 'CORRUPT']).toContain(codeOf(bytes));
       }),
-      { numRuns: 2000 },
+      { numRuns: scaledRuns(2000) },
     );
   });
 

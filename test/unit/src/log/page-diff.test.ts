@@ -4,6 +4,7 @@ import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { toPageNumber } from '../../../../src/log/lsn.ts';
 import { applyChange, applyChanges, checkBody, diffPage } from '../../../../src/log/page-diff.ts';
 import { pageWith } from './fixtures.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const PAGE = toPageNumber(5);
 
@@ -247,7 +248,7 @@ describe('applying changes', () => {
           expect(error).toMatchObject({ code: 'CORRUPT' });
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: scaledRuns(2000) },
     );
   });
 
@@ -266,7 +267,7 @@ describe('applying changes', () => {
         const startsWithImage = changes.findLastIndex((change) => change.kind === 'image');
         if (startsWithImage >= 0) expect(applyChanges(null, changes.slice(startsWithImage))).toEqual(page);
       }),
-      { numRuns: 50 },
+      { numRuns: scaledRuns(50) },
     );
   });
 });

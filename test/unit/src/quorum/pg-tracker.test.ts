@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type NodeId, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import { PgTracker } from '../../../../src/quorum/pg-tracker.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const NODES = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'] as NodeId[];
 const [A1, A2, B1, B2, C1] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId];
@@ -133,7 +134,7 @@ describe('PgTracker', () => {
           for (const member of NODES) expect(tracker.sclOf(member)).toBe(twin.sclOf(member));
         }
       }),
-      { numRuns: 300 },
+      { numRuns: scaledRuns(300) },
     );
   });
 });

@@ -17,6 +17,7 @@ import {
 } from '../../../../src/timeline/resolve-moment.ts';
 import type { ReadPoint, Run } from '../../../../src/log/run.ts';
 import { headRun, visiblePath } from '../../../../src/timeline/visibility.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const V = 'volume0000000000' as VolumeId;
 const LAL = 100;
@@ -177,7 +178,7 @@ describe('a moment', () => {
           expect(life.seenAt(point(life.resolve({ kind: 'time', micros })))).toEqual(seen);
         }
       }),
-      { numRuns: 60 },
+      { numRuns: scaledRuns(60) },
     );
   });
 
@@ -206,7 +207,7 @@ describe('a moment', () => {
           }
         }
       }),
-      { numRuns: 60 },
+      { numRuns: scaledRuns(60) },
     );
   });
 
@@ -224,7 +225,7 @@ describe('a moment', () => {
           life.seenAt(point(life.resolve({ kind: 'time', micros: from }))),
         );
       }),
-      { numRuns: 60 },
+      { numRuns: scaledRuns(60) },
     );
   });
 

@@ -14,6 +14,7 @@ import { isKept } from '../../../../src/timeline/kept.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';
 import { headRun, isVisible, runById, visiblePath } from '../../../../src/timeline/visibility.ts';
 import { epoch, manifestOf, run, VOLUME } from '../../../support/takeover-fixtures.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const LAL = 20;
 
@@ -170,7 +171,7 @@ describe('sealed runs', () => {
           check(life);
         }
       }),
-      { numRuns: 250 },
+      { numRuns: scaledRuns(250) },
     );
   });
 });

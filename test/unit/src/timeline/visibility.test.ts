@@ -22,6 +22,7 @@ import {
   visiblePath,
   visiblePathAcross,
 } from '../../../../src/timeline/visibility.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const V = 'volume0000000000' as VolumeId;
 const CLONE = 'clone00000000000' as VolumeId;
@@ -195,7 +196,7 @@ describe('visible path', () => {
           }
         },
       ),
-      { numRuns: 500 },
+      { numRuns: scaledRuns(500) },
     );
   });
 });

@@ -16,6 +16,7 @@ import {
   MemoryJournalDisk,
   type PowerCut,
 } from '../../../support/memory-journal-disk.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const RING_BYTES = 16 * SECTOR_BYTES;
 
@@ -507,7 +508,7 @@ describe('power cuts', () => {
           }
         },
       ),
-      { numRuns: 150 },
+      { numRuns: scaledRuns(150) },
     );
   });
 });

@@ -11,6 +11,7 @@ import { clampToRuns } from '../../../../storage-node/core/segment/manifests.ts'
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../support/storage-cluster.ts';
 import { type TestRecord, TestVolume } from '../../../support/storage-volume.ts';
 import { chanceFrom } from '../../../support/chance.ts';
+import { scaledRuns } from '../../../support/property-runs.ts';
 
 const NODE = 'az1-a' as NodeId;
 const KEYS = ['name/a', 'name/b', 'retention/vol00000'];
@@ -181,7 +182,7 @@ describe('what was answered', () => {
         node.check();
         highest = Math.max(highest, node.told.installed.number);
       }),
-      { numRuns: Number(process.env.RUNS ?? 60), seed: Number(process.env.SEED ?? 5), endOnFailure: true },
+      { numRuns: scaledRuns(60), seed: Number(process.env.SEED ?? 5), endOnFailure: true },
     );
     expect(highest).toBeGreaterThan(3);
   });

@@ -10,6 +10,7 @@ import { newScratchKey } from '../../../../../src/adapters/encryption/scratch-fi
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
 import type { PageChange } from '../../../../../src/log/record.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const PAGES = 150;
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-page-file-'));
@@ -53,6 +54,6 @@ it.each([
       await pages.close();
       expect(found.equals(wanted.subarray(0, sizeBytes))).toBe(true);
     }),
-    { numRuns: 30 },
+    { numRuns: scaledRuns(30) },
   );
 });

@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type IsSeen, SharedPages } from '../../../../../compute-node/engine/shared-pages.ts';
 import { PageCache, ZERO_PAGE } from '../../../../../compute-node/engine/worker/page-cache.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const PAGE = 4096;
 function frame(cache: PageCache, lsn: number): Uint8Array {
@@ -221,7 +222,7 @@ describe('PageCache', () => {
         cache.advance(head, nobody);
         expect(cache.bytes).toBeLessThanOrEqual(limit * PAGE);
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaledRuns(1_000) },
     );
   });
 });

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { packChanges, unpackChanges } from '../../../../../compute-node/engine/mtr-packing.ts';
 import { EVERY_RUN, SharedState } from '../../../../../compute-node/engine/shared-state.ts';
 import { putU32, u32 } from '../../../../../compute-node/engine/sqlite-header.ts';
@@ -59,9 +59,10 @@ describe('SharedState', () => {
     const state = SharedState.create(1);
     const seen = state.flag('pageAnswers');
     state.announcePageAnswer();
-    const start = performance.now();
+    const wait = vi.spyOn(Atomics, 'wait');
     state.waitForPageAnswer(seen, 5_000);
-    expect(performance.now() - start).toBeLessThan(1_000);
+    expect(wait).toHaveReturnedWith('not-equal');
+    wait.mockRestore();
   });
 });
 

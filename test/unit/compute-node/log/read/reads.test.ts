@@ -14,6 +14,7 @@ import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import type { ReadPagesReply } from '../../../../../src/messages/pages.ts';
 import { manifestValue, NODES, refusalOf, VOLUME } from '../../../../support/writer-net.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const [a, b, c] = NODES as [NodeId, NodeId, NodeId];
 type Send = Extract<ReadEffect, { kind: 'send' }>;
@@ -270,7 +271,7 @@ describe('routing a read', () => {
         expect(ended).toEqual(Array.from({ length: started }, (_, i) => i));
         expect(bench.router.nextDeadlineMs).toBeNull();
       }),
-      { numRuns: 200 },
+      { numRuns: scaledRuns(200) },
     );
   });
 });

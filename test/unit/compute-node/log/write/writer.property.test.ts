@@ -9,6 +9,7 @@ import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeBoxcar } from '../../../../../src/log/codec.ts';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { CLOSED_AT, HEAD_FIRST, NODES, WriterNet } from '../../../../support/writer-net.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 interface Report {
   readonly incarnation: string;
@@ -129,7 +130,7 @@ describe('the writer, at random', () => {
           expect(net.writer.isWritable).toBe(true);
         },
       ),
-      { numRuns: 150 },
+      { numRuns: scaledRuns(150) },
     );
   });
 });

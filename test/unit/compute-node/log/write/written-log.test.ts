@@ -283,8 +283,14 @@ describe('the read lease', () => {
   it('comes with the heartbeats and makes strong reads free of round trips', async () => {
     const { openWriter } = await cluster();
     const volume = await openWriter('c1');
+    // A round trip would need a turn of the event loop.
+    const confirmAtOnce = () =>
+      Promise.race([
+        volume.confirmReadable().then(() => true),
+        new Promise((done) => setImmediate(done, false)),
+      ]);
     await until(() => volume.status().hasReadLease);
-    await volume.confirmReadable();
+    await expect.poll(confirmAtOnce, { timeout: 20_000 }).toBe(true);
   });
 
   it('is not used while the clocks diverge: reads are confirmed by a round then', async () => {
@@ -306,14 +312,14 @@ describe('the read lease', () => {
   });
 
   it('given back at closing, lets the next writer open without waiting for it to run out', async () => {
-    const { openWriter } = await cluster();
+    const { openWriter, transport } = await cluster();
     const first = await openWriter('c1');
     await commit(first, fill(1, 1));
     await until(() => first.status().hasReadLease);
+    // From here on no lease runs out at the storage nodes.
+    transport.stopTime();
     await first.close();
-    const before = performance.now();
-    await openWriter('c2');
-    expect(performance.now() - before).toBeLessThan(300);
+    await commit(await openWriter('c2'), fill(2, 1));
   });
 
   it('not given back, holds the next writer until no read can be served under it any more', async () => {

@@ -7,6 +7,7 @@ import { decodeStreamRequest } from '../../../../../compute-node/server/hrana/st
 import { SessionError } from '../../../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../../compute-node/session/stored-sql.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 /** Objects made of the protocol's own words, with anything in their places. */
 const { message } = fc.letrec<{ message: unknown }>((tie) => ({
@@ -53,6 +54,6 @@ it('decodes or refuses', () => {
         }
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: scaledRuns(2000) },
   );
 });

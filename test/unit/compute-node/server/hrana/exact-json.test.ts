@@ -8,6 +8,7 @@ import type { SqlValue } from '../../../../../compute-node/engine/api.ts';
 import { JsonNumber, parseExactJson } from '../../../../../compute-node/server/hrana/exact-json.ts';
 import { parseJson } from '../../../../../compute-node/server/hrana/json-read.ts';
 import { decodeLegacyStatements } from '../../../../../compute-node/server/hrana/legacy.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 /** What `JSON.parse` would have made of it. */
 const rounded = (value: unknown): unknown => {
@@ -31,7 +32,7 @@ describe('JSON read exactly', () => {
         const text = `[1.5,${space}${json}${space}]`;
         expect(rounded(parseExactJson(text))).toEqual(JSON.parse(text));
       }),
-      { numRuns: 1000 },
+      { numRuns: scaledRuns(1000) },
     );
   });
 

@@ -10,6 +10,7 @@ import { decodeStreamRequest } from '../../../../../compute-node/server/hrana/st
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../../compute-node/session/stored-sql.ts';
 import { clientMessageBytes, cursorBytes, pipelineBytes } from '../../../../support/protobuf-requests.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const sqls = new StoredSql(DEFAULT_SESSION_LIMITS);
 for (let id = -3; id <= 3; id++) sqls.store(id, `select ${id}`);
@@ -169,7 +170,7 @@ describe('requests in Protobuf', () => {
           }
         }
       }),
-      { numRuns: 2000 },
+      { numRuns: scaledRuns(2000) },
     );
   });
 });

@@ -10,6 +10,7 @@ import {
   ScratchFile,
   SECTOR_BYTES,
 } from '../../../../../src/adapters/encryption/scratch-file.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-scratch-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -56,7 +57,7 @@ it('holds what a plain file would, and nothing that can be read', () => {
       expect(readFileSync(path).includes('may be')).toBe(false);
       file.close();
     }),
-    { numRuns: 200 },
+    { numRuns: scaledRuns(200) },
   );
 });
 

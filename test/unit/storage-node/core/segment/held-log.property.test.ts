@@ -7,6 +7,7 @@ import type { Lsn, PageNumber } from '../../../../../src/log/lsn.ts';
 import { PackedRecords } from '../../../../../src/log/packed-records.ts';
 import { HeldLog, type Piece } from '../../../../../storage-node/core/segment/held-log.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 
 const volume = new TestVolume('vol00000', { pgPages: 8 });
 const records = volume.writeMany(60, 8);
@@ -86,7 +87,7 @@ describe('the log in memory', () => {
           }
         }
       }),
-      { numRuns: 200 },
+      { numRuns: scaledRuns(200) },
     );
   });
 
@@ -110,7 +111,7 @@ describe('the log in memory', () => {
         expect(log.recordCount).toBe(left.length);
         void pieces;
       }),
-      { numRuns: 100 },
+      { numRuns: scaledRuns(100) },
     );
   });
 

@@ -15,6 +15,7 @@ import {
 import { parseTimelineStatement } from '../../../../../../compute-node/volumes/timelines/sql/parse.ts';
 import { MemoryEngine } from '../../../../../support/memory-engine.ts';
 import { MemoryTimelines } from '../../../../../support/memory-timelines.ts';
+import { scaledRuns } from '../../../../../support/property-runs.ts';
 
 const piece = fc.constantFrom(
   ...['create', 'CLONE', 'clone', 'drop', 'volume', 'Snapshot', 'snapshots', 'volumes', 'show', 'backtrack'],
@@ -78,7 +79,7 @@ it('parses or tells a place in the text', () => {
         else expect(code).toBe('BAD_REQUEST');
       }
     }),
-    { numRuns: 3_000 },
+    { numRuns: scaledRuns(3_000) },
   );
 });
 
@@ -96,7 +97,7 @@ it('cuts scripts without losing or moving anything', () => {
       }
       if (parts.length > 0) expect(bytes.subarray(end).toString().trim()).toBe('');
     }),
-    { numRuns: 3_000 },
+    { numRuns: scaledRuns(3_000) },
   );
 });
 
@@ -158,7 +159,7 @@ it('decides the steps of a program in pieces as an engine decides them in one', 
       const mixed = steps.map(({ sql, condition: when }) => stepOf(sql, when));
       expect(await outcomes(connection, mixed)).toEqual(await outcomes(plain, inOne));
     }),
-    { numRuns: 300 },
+    { numRuns: scaledRuns(300) },
   );
   await connection.close();
   await plain.close();
