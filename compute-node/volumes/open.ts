@@ -125,6 +125,11 @@ export class OpenVolumes {
     if (this.#registry.isAskedForOnce(opened) && hasWriteQuorum(opened.log)) await this.#closeUnused(name);
   }
 
+  /** While `work` runs, the volume is not closed as idle or to make room. */
+  keepOpen<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return this.#registry.keepOpen(name, work);
+  }
+
   /** Open, or being opened: without asking anyone. */
   peek(name: string): Promise<OpenedVolume> | null {
     return this.#registry.peek(name);

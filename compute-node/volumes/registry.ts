@@ -68,6 +68,8 @@ export class VolumeRegistry {
   readonly #pasts: Entries<OpenedPast> = new Map();
   /** What is being closed: opening it again waits until its old term has ended here. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** Volumes that an operation is going to write to, with the number of such operations. */
+  readonly #kept = new Map<string, number>();
   #uses = 0;
   #isClosed = false;
 
@@ -108,6 +110,18 @@ export class VolumeRegistry {
     } catch (error) {
       release();
       throw error;
+    }
+  }
+
+  /** While `work` runs, the volume is not closed as idle or to make room. This does not open it. */
+  async keepOpen<T>(name: string, work: () => Promise<T>): Promise<T> {
+    this.#kept.set(name, (this.#kept.get(name) ?? 0) + 1);
+    try {
+      return await work();
+    } finally {
+      const left = (this.#kept.get(name) ?? 1) - 1;
+      if (left === 0) this.#kept.delete(name);
+      else this.#kept.set(name, left);
     }
   }
 
@@ -172,7 +186,7 @@ export class VolumeRegistry {
       const { statements } = opened.engine.status();
       if (activity === null || activity.statements !== statements || !opened.engine.isAtRest) {
         entry.activity = { statements, atMs: nowMs };
-      } else if (activity.atMs <= sinceMs && this.#canReopen(opened)) {
+      } else if (activity.atMs <= sinceMs && this.#mayClose(opened)) {
         idle.push(name);
       }
     }
@@ -287,7 +301,7 @@ export class VolumeRegistry {
     isIdle: (entry: OpenEntry<OpenedPast>) => boolean,
     reason?: () => TidemarkError,
   ): Promise<void> | null {
-    const volume = longestIdle(this.#volumes, (entry) => isIdle(entry) && this.#canReopen(entry.opened));
+    const volume = longestIdle(this.#volumes, (entry) => isIdle(entry) && this.#mayClose(entry.opened));
     const past = longestIdle(this.#pasts, isIdle);
     const isPast = past !== null && past.entry.lastUsed < (volume?.entry.lastUsed ?? Number.MAX_VALUE);
     const chosen = isPast ? past : volume;
@@ -301,8 +315,8 @@ export class VolumeRegistry {
     return this.#closing.get(chosen.key) ?? Promise.resolve();
   }
 
-  #canReopen(volume: OpenedVolume | null): boolean {
-    return volume !== null && (this.#options.canReopen?.(volume) ?? true);
+  #mayClose(volume: OpenedVolume | null): boolean {
+    return volume !== null && !this.#kept.has(volume.name) && (this.#options.canReopen?.(volume) ?? true);
   }
 
   #onEnded<T extends OpenedPast>(entries: Entries<T>, key: string, entry: OpenEntry<T>, reason: Error): void {

@@ -128,8 +128,8 @@ export async function loadDatabase(
 ): Promise<{ readonly pages: number; readonly lsn: number }> {
   if (isThere || !node.filler.isPossible || source.pages === 0) {
     if (!isThere) await node.ensureVolume(name);
-    const { engine } = await node.volume(name);
     if (foreignKeys !== undefined) await node.timelines.changeSettings(name, { foreignKeys });
+    const { engine } = await node.volume(name);
     return engine.importDatabase(source, onProgress).catch((error: unknown) => {
       throw isThere ? error : withEmptyVolume(error, name);
     });

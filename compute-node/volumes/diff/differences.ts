@@ -80,11 +80,11 @@ export class Differences {
   }
 
   merge(request: MergeRequest): Promise<MergeOutcome> {
-    return merge(this, request);
+    return this.context.volumes.keepOpen(request.into, () => merge(this, request));
   }
 
-  restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
-    return restoreRows(this, request);
+  async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
+    return this.context.volumes.keepOpen(splitMoment(request.from).name, () => restoreRows(this, request));
   }
 
   /** Pages with records that one of the two sees and the other does not. */

@@ -187,6 +187,14 @@ describe('volumes that are closed although they have connections', () => {
     await expect(registry.get('next')).rejects.toMatchObject({ code: 'OVERLOADED' });
   });
 
+  it('are not those that an operation is going to write to', async () => {
+    const { registry } = connected(() => true);
+    await registry.get('merged into');
+    registry.idleSince(0, 0);
+    expect(await registry.keepOpen('merged into', async () => registry.idleSince(10, 20))).toEqual([]);
+    expect(registry.idleSince(10, 20)).toEqual(['merged into']);
+  });
+
   it('are never those that could not be opened again, or that a caller has just asked for', async () => {
     const { registry, closed } = connected((name) => name !== 'without quorum');
     for (const name of ['without quorum', 'idle', 'wanted']) await registry.get(name);
