@@ -158,8 +158,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   IN_USE: {
     status: 409,
-    meaning: 'Another process has the port or the data directory.',
-    advice: 'Take another, or stop that process.',
+    meaning: 'Another process has the port or the data directory, or the volume to drop has connections.',
+    advice: 'Use another one, or stop that process. Close the connections, or drop with `--force`.',
   },
   VOLUME_DROPPED: {
     status: 410,
@@ -304,8 +304,9 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
   UNAVAILABLE: {
     status: 503,
-    meaning: 'The process is starting, stopping, or not to be reached.',
-    advice: 'Try again in a moment.',
+    meaning:
+      'The process is starting, stopping or unreachable, or the value of `last_insert_rowid()` or `changes()` was lost in a failover.',
+    advice: 'Try again in a moment. Take a lost value from the result of the write.',
   },
   INTERRUPTED: {
     status: 503,
