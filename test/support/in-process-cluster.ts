@@ -79,7 +79,13 @@ export class InProcessCluster {
     this.#storage.delete(nodeId);
   }
 
-  async openCompute(computeId: string): Promise<ComputeNode> {
+  /** Stops the node and deletes its directory. */
+  async loseDisk(nodeId: NodeId): Promise<void> {
+    await this.stopStorage(nodeId);
+    await rm(join(this.#folder, nodeId), { recursive: true });
+  }
+
+  async openCompute(computeId: string, ownLogger = logger): Promise<ComputeNode> {
     const node = await ComputeNode.open({
       computeId,
       advertiseUrl: `http://127.0.0.1:1/${computeId}`,
@@ -90,7 +96,7 @@ export class InProcessCluster {
       maxOpenVolumes: 24,
       pgPages: this.#pgPages,
       windowMs: 3_600_000,
-      logger,
+      logger: ownLogger,
     });
     this.#compute.add(node);
     return node;

@@ -48,13 +48,19 @@ export async function joinCluster(options: JoinOptions, members: readonly NodeId
   let content = await registers.read(CLUSTER_KEY, members);
   let isNew = false;
   if (content.value === null) {
-    await refuseIfAlreadyMember(options);
+    const silent = await refuseIfAlreadyMember(options);
     const made = await registers.change(CLUSTER_KEY, members, (current) =>
       current === null ? encodeCluster(newCluster(options)) : null,
     );
     content = made.content;
     isNew = made.changed;
     if (made.changed) options.logger.log('info', 'cluster made', { nodes: options.nodes.length });
+    if (made.changed && silent.length > 0) {
+      options.logger.log('warn', 'created a new, empty cluster although some storage nodes did not respond', {
+        silent,
+        nextStep: 'If they hold an earlier cluster, stop now: its volumes are not part of this one.',
+      });
+    }
   }
   const known = read(content);
   refuseIfOther(known, options.nodes);
@@ -94,8 +100,9 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
 
 /**
  * An empty register beside nodes that have a cluster: the configured bootstrap nodes are not that cluster's.
+ * Returns the nodes that did not respond.
  */
-async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<void> {
+async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
   const answers = await Promise.allSettled(
     nodes.map(({ nodeId }) =>
       clients.get(nodeId)?.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
@@ -107,6 +114,7 @@ async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<v
       `storage node ${answer.value.nodeId} belongs to cluster ${answer.value.clusterId}, of which the six bootstrap nodes know nothing`,
     );
   }
+  return nodes.filter((_, index) => answers[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
 }
 
 /**

@@ -48,7 +48,15 @@ export function* repairRegisters(ctx: NodeContext, registers: Registers): Progra
   }
   ctx.persist(ops, []);
   const missing = peers.filter(({ nodeId }) => !complete.has(nodeId));
-  if (complete.size < NEEDED_PEERS || missedOfOnePg(ctx, missing) > MISSED_PEERS) return false;
+  if (complete.size < NEEDED_PEERS || missedOfOnePg(ctx, missing) > MISSED_PEERS) {
+    const names = missing.map(({ nodeId }) => nodeId).join(', ');
+    const why = `this node lost data and needs three intact copies to recover, but ${names} are down or lost data too`;
+    const nextStep = 'Start them with their disks. If four disks of six are lost, restore from a backup.';
+    if (why !== registers.whyUnrepaired) ctx.log('warn', why, { nextStep });
+    registers.whyUnrepaired = why;
+    return false;
+  }
+  registers.whyUnrepaired = null;
   registers.isTrusted = true;
   ctx.log('info', 'the registers agree with the other nodes again', {
     peers: complete.size,

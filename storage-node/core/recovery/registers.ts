@@ -49,6 +49,8 @@ export class Registers {
   readonly #lost = new Map<string, LostValue>();
   /** False after damage, until repaired. */
   isTrusted = true;
+  /** Why the last attempt to repair them has failed; null if none has. */
+  whyUnrepaired: string | null = null;
 
   load(key: string, value: Uint8Array): void {
     this.#states.set(key, decodeAcceptor(value));
@@ -265,7 +267,8 @@ function whyNoVote(ctx: NodeContext, registers: Registers): Refusal | null {
     ? null
     : refusal(
         'QUARANTINED',
-        'something was forgotten here; the registers are being compared with the others',
+        registers.whyUnrepaired ??
+          'something was forgotten here; the registers are being compared with the others',
       );
 }
 

@@ -1,0 +1,106 @@
+/** The runbook for lost disks (docs/operate.md): empty storage nodes under their old ids. */
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { ComputeNode } from '../../compute-node/node.ts';
+import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
+import { createLogger } from '../../src/adapters/logger.ts';
+import { NO_EPOCH } from '../../src/log/epoch.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
+import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
+
+const EVENTUALLY = { timeout: 100_000, interval: 200 };
+const SLOW = { timeout: 300_000 };
+const LOST = ['az1-a', 'az1-b', 'az2-a'] as NodeId[];
+/** The only survivor that has the last commit. */
+const CURRENT = 'az2-b' as NodeId;
+const BEHIND = ['az3-a', 'az3-b'] as NodeId[];
+const WAITING = /needs three intact copies to recover/;
+let cluster: InProcessCluster;
+let node: ComputeNode;
+
+const start = (nodes: readonly NodeId[]) => Promise.all(nodes.map((id) => cluster.startStorage(id)));
+const stop = (nodes: readonly NodeId[]) => Promise.all(nodes.map((id) => cluster.stopStorage(id)));
+const rows = (volume = 'main') => sql(node, volume, 'SELECT group_concat(x) FROM t');
+
+async function ask<T>(nodeId: NodeId, question: (client: GrpcStorageNodeClient) => Promise<T>): Promise<T> {
+  const address = cluster.nodes.find((known) => known.nodeId === nodeId)?.address ?? '';
+  const client = new GrpcStorageNodeClient({ nodeId, address });
+  return question(client).finally(() => client.close());
+}
+
+const statusOf = (nodeId: NodeId) =>
+  ask(nodeId, (c) => c.call('status', { clusterId: '' }, { timeoutMs: 20_000 }));
+
+/** Why the node does not vote; undefined if it does. */
+async function refusalOf(nodeId: NodeId): Promise<string | undefined> {
+  const request = { clusterId: '', key: 'cluster', ballot: NO_EPOCH };
+  return (await ask(nodeId, (c) => c.call('registerPrepare', request, { timeoutMs: 20_000 }))).refusal
+    ?.message;
+}
+
+async function reopen(): Promise<void> {
+  node = await cluster.openCompute('c1');
+}
+
+beforeEach(async () => {
+  cluster = await InProcessCluster.start();
+  await reopen();
+  await node.createVolume('main');
+  await sql(node, 'main', 'CREATE TABLE t AS SELECT 1 AS x, randomblob(100000) AS padding');
+  await node.timelines.clone({ name: 'main', moment: null }, 'copy');
+  await rows('copy');
+  await stop(BEHIND);
+  await sql(node, 'main', 'INSERT INTO t (x) VALUES (2)');
+  await cluster.closeCompute(node);
+  await stop([CURRENT]);
+  await Promise.all(LOST.map((id) => cluster.loseDisk(id)));
+}, SLOW.timeout);
+afterEach(() => cluster.destroy(), SLOW.timeout);
+
+it('recovers every commit after three disks are lost, once all three survivors run', SLOW, async () => {
+  await start([...BEHIND, ...LOST]);
+  for (const id of LOST) await expect.poll(() => refusalOf(id), EVENTUALLY).toMatch(WAITING);
+  await expect(reopen()).rejects.toMatchObject({
+    code: 'NO_QUORUM',
+    message: expect.stringMatching(WAITING),
+  });
+
+  await start([CURRENT]);
+  await expect.poll(() => reopen().then(() => true), EVENTUALLY).toBe(true);
+  await expect.poll(rows, EVENTUALLY).toEqual([['1,2']]);
+  const isComplete = async (id: NodeId): Promise<boolean> => {
+    const { segments } = await statusOf(id);
+    return segments.length >= 4 && segments.every(({ quarantined, hydrated }) => hydrated && !quarantined);
+  };
+  for (const id of LOST) await expect.poll(() => isComplete(id), EVENTUALLY).toBe(true);
+
+  // The recovered nodes are copies in their own right.
+  await cluster.closeCompute(node);
+  await stop([CURRENT, 'az3-a' as NodeId]);
+  await reopen();
+  await expect.poll(rows, EVENTUALLY).toEqual([['1,2']]);
+  await expect.poll(() => rows('copy'), EVENTUALLY).toEqual([['1']]);
+  await sql(node, 'main', 'INSERT INTO t (x) VALUES (3)');
+});
+
+it('never goes on in silence without the last commit after four disks are lost', SLOW, async () => {
+  const empty = [...LOST, CURRENT];
+  await cluster.loseDisk(CURRENT);
+  await start(empty);
+  const lines: string[] = [];
+  await expect.poll(() => Promise.all(empty.map(refusalOf)), EVENTUALLY).toEqual(empty.map(() => undefined));
+  node = await cluster.openCompute(
+    'c1',
+    createLogger({ level: 'warn', write: (line) => void lines.push(line) }),
+  );
+  expect(lines.join()).toMatch(/created a new, empty cluster.*az3-a/);
+  await cluster.closeCompute(node);
+  await Promise.all(empty.map((id) => cluster.loseDisk(id)));
+
+  await start([...BEHIND, ...empty]);
+  for (const id of empty) await expect.poll(() => refusalOf(id), EVENTUALLY).toMatch(WAITING);
+  await expect(reopen()).rejects.toMatchObject({
+    code: 'NO_QUORUM',
+    message: expect.stringMatching(WAITING),
+  });
+  for (const id of BEHIND) expect((await statusOf(id)).segments.length).toBeGreaterThanOrEqual(4);
+});
