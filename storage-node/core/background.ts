@@ -8,7 +8,7 @@ import { gossipIfDue } from './members/gossip.ts';
 import { beginHydration, copyPages, isCopyDue } from './members/hydration.ts';
 import { lacksSealed, removeData } from './members/membership.ts';
 import { coalesceRound, isBacklogFull, isRoundDue } from './pages/coalesce.ts';
-import { type CollectEnv, collect, isCollectionDue } from './pages/collect.ts';
+import { type CollectEnv, collect, isCollectionDue, reclaimAllPages } from './pages/collect.ts';
 import { freshenPages } from './pages/freshen.ts';
 import { isFlushDue, makeLasting } from './pages/lasting.ts';
 import { isRepairDue, repairPages } from './scrub/repair.ts';
@@ -63,6 +63,7 @@ export class Background {
       this.#begin(segment, 'coalescing', this.#coalescing(segment));
     if (!segment.isDropped && !segment.chains.long.isEmpty && !work.isRunning('freshening'))
       this.#begin(segment, 'freshening', freshenPages(ctx, segment));
+    if (ctx.isShortOfSpace) reclaimAllPages(collectEnv, segment);
     if (isCollectionDue(collectEnv, segment)) {
       work.collectNotBefore(nowMs + limits.collectIntervalMs);
       this.#begin(segment, 'collection', collect(collectEnv, segment));

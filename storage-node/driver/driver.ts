@@ -134,6 +134,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #isReplayed = false;
   #areFaultsKnown: boolean;
   #diskRoom: DiskRoom = 'enough';
+  #isShort = false;
   #ticker: Timer | null = null;
 
   constructor(options: DriverOptions) {
@@ -396,7 +397,11 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   #reportDisk(): void {
-    const { diskRoom } = this.#options.gauges;
+    const { disk, diskRoom } = this.#options.gauges;
+    if ((disk !== null && isShort(disk)) !== this.#isShort) {
+      this.#isShort = !this.#isShort;
+      this.#post({ kind: 'shortage', isShort: this.#isShort });
+    }
     if (diskRoom === this.#diskRoom) return;
     this.#diskRoom = diskRoom;
     this.#post({ kind: 'disk', room: diskRoom });

@@ -180,7 +180,7 @@ export class StorageCluster {
   }
 
   /** An event of the driver's own making. */
-  tell(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' }>): void {
+  tell(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' }>): void {
     this.step(this.node(nodeId), event);
   }
 

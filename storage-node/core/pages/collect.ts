@@ -148,14 +148,24 @@ function* collectHistory(
   yield* journaled();
   yield* collectMarked(env, segment, needs, floor);
   yield* sweep(env, segment, needs, floor);
-  const ranges = collection
-    .takeReclaimable()
-    .map(({ first, last }) => segment.keys.pagesBetween(first, last));
-  if (ranges.length > 0) env.reclaim(ranges);
+  reclaimPages(env, segment);
   if (isOnlyPinned || !retention.dropped) collection.retention = retention;
   yield* collectCommits(segment, floor, env.limits.collectBatch);
   yield* collectChanges(segment, floor, env.limits.collectBatch);
   segment.noteCollected(floor);
+}
+
+/** For a disk that is nearly full: has every range compacted that may hold something deleted, however little. */
+export function reclaimAllPages(env: CollectEnv, segment: Segment): void {
+  const { collection, floor, manifest, pg, storedPages, work } = segment;
+  if (manifest === null || floor === NO_LSN || work.isRunning('collection')) return;
+  collection.assumeDeleted(pg * manifest.value.pgPages + 1, storedPages.highest);
+  reclaimPages(env, segment, 1);
+}
+
+function reclaimPages(env: CollectEnv, { collection, keys }: Segment, leastBytes?: number): void {
+  const ranges = collection.takeReclaimable(leastBytes);
+  if (ranges.length > 0) env.reclaim(ranges.map(({ first, last }) => keys.pagesBetween(first, last)));
 }
 
 /** What one read point sees of this volume, and where it ends. */

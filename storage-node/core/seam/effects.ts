@@ -140,6 +140,8 @@ export type CoreEvent =
   | { readonly kind: 'abandoned'; readonly replyTo: ReplyTo }
   /** How much room the disk has, whenever that changes; enough until told otherwise. */
   | { readonly kind: 'disk'; readonly room: DiskRoom }
+  /** Whether writers are told that the disk is too full for new transactions, whenever that changes. */
+  | { readonly kind: 'shortage'; readonly isShort: boolean }
   /**
    * What this node may write and send from now on (src/level/levels.ts): its data directory refuses older
    * builds by now.

@@ -24,6 +24,7 @@ export class CollectionState {
   /** The first page that the sweep has not visited; null: no sweep is due. */
   sweepFrom: PageNumber | null = null;
   #holds: Holds | null = null;
+  #hasAssumedDeleted = false;
   readonly #deletedBytes = new Map<number, number>();
 
   /** Starts a sweep when a hold has ended, and after a start, which cannot know whether one has. */
@@ -41,9 +42,20 @@ export class CollectionState {
     this.#deletedBytes.set(range, (this.#deletedBytes.get(range) ?? 0) + bytes);
   }
 
+  /** Once per start: what was deleted before it may never have been compacted. */
+  assumeDeleted(firstPage: number, lastPage: number): void {
+    if (this.#hasAssumedDeleted) return;
+    this.#hasAssumedDeleted = true;
+    for (let page = firstPage; page <= lastPage; page += PAGES_PER_RANGE)
+      this.noteDeleted(page as PageNumber, 1);
+    if (lastPage >= firstPage) this.noteDeleted(lastPage as PageNumber, 1);
+  }
+
   /** Returns the page ranges that are worth compacting, and forgets them. */
-  takeReclaimable(): readonly { readonly first: PageNumber; readonly last: PageNumber }[] {
-    const ranges = [...this.#deletedBytes].filter(([, bytes]) => bytes >= RECLAIM_BYTES);
+  takeReclaimable(
+    leastBytes = RECLAIM_BYTES,
+  ): readonly { readonly first: PageNumber; readonly last: PageNumber }[] {
+    const ranges = [...this.#deletedBytes].filter(([, bytes]) => bytes >= leastBytes);
     for (const [range] of ranges) this.#deletedBytes.delete(range);
     return ranges.map(([range]) => ({
       first: (range * PAGES_PER_RANGE) as PageNumber,

@@ -142,6 +142,27 @@ describe('a dropped volume', () => {
     );
   });
 
+  test('keeps its pages on a node that has not heard yet of the run that a clone stands on', () => {
+    const { cluster, volume, dropped, tell } = setUp();
+    const others = cluster.nodeIds.filter((node) => node !== A);
+    for (const node of others) cluster.cut(A, node);
+    volume.takeOver('w2');
+    const records = [volume.write(1, 1)];
+    for (const node of others) {
+      cluster.ask(node, 'install', volume.install());
+      cluster.call(node, 'append', volume.append(records, { vdl: volume.lastLsn }));
+    }
+    const point = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
+    tell(A, dropped([{ name: 'clone:clone000', point }]));
+    cluster.advance(8_000);
+    cluster.heal();
+    cluster.advance(8_000);
+    const { pages } = cluster.ask(A, 'readPages', volume.readPages([1, 2, 3], point));
+    expect(pages.map(({ data }) => Buffer.from(data))).toEqual(
+      [1, 2, 3].map((page) => Buffer.from(volume.replay(point, page) ?? [])),
+    );
+  });
+
   test('is learnt from the others by a node that was away when they were told, or is put back to a disk of before', () => {
     const { cluster, volume, dropped, tell } = setUp();
     const before = cluster.disk(A).copy();

@@ -224,6 +224,27 @@ describe('collection', () => {
     expect(Buffer.from(page?.data ?? [])).toEqual(Buffer.from(volume.replay(at, 1) ?? [1]));
   });
 
+  test('has all pages compacted, once, when the disk is nearly full: what a restart forgot, too', () => {
+    const { cluster, append, raise } = grown();
+    for (let i = 0; i < 4; i += 1) append(12);
+    raise(40);
+    cluster.restart(NODE);
+    cluster.advance(3_000);
+    expect(cluster.reclaimed).toEqual([]);
+    cluster.tell(NODE, { kind: 'shortage', isShort: true });
+    cluster.advance(1_000);
+    expect(cluster.reclaimed.map(({ gte }) => gte[0])).toEqual([KIND.page]);
+  });
+
+  test('deletes nothing before the floor is in the journal', () => {
+    const { cluster, append, raise, pageLsns } = grown();
+    for (let i = 0; i < 10; i += 1) append(12);
+    const before = pageLsns().length;
+    cluster.stalledDisks.add(NODE);
+    raise(100);
+    expect(pageLsns()).toHaveLength(before);
+  });
+
   test('keeps the log that a peer may still need', () => {
     const { cluster, append, raise, chunkLsns, pageLsns } = grown();
     const slow = TEST_NODES[5]?.nodeId as NodeId;
