@@ -4,8 +4,8 @@
  * alter-column.ts to say.
  */
 import { type Token, tokensOf } from '../sql-tokens.ts';
+import { firstWords } from '../sql-words.ts';
 
-const MAY_BE_ONE = /^(?:[\s;]+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?(?:\*\/|$))*ALTER\s/i;
 const BEFORE_IT = /^[\s;]*/;
 
 export interface ColumnChange {
@@ -22,7 +22,7 @@ export interface ColumnChange {
 
 /** `text` may go on after the statement. null: it begins with another one. */
 export function parseColumnChange(text: string): ColumnChange | null {
-  if (!MAY_BE_ONE.test(text)) return null;
+  if (firstWords(text, 1)[0] !== 'ALTER') return null;
   const offset = BEFORE_IT.exec(text)?.[0].length ?? 0;
   const sql = text.slice(offset);
   const tokens = tokensOf(sql, true);

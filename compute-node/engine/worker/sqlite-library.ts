@@ -6,8 +6,9 @@
  * again each time.
  */
 import init, { type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
+import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { GIB, sizeText } from '../../../src/base/limits.ts';
+import { GIB, MIB, sizeText } from '../../../src/base/limits.ts';
 import type { MemoryShare } from '../memory-budget.ts';
 import { compileSqlite, loaderOptions, type SqliteModule } from '../sqlite-module.ts';
 
@@ -66,6 +67,9 @@ export interface SqliteExports {
   sqlite3_vfs_find(name: Pointer): Pointer;
   sqlite3_vfs_register(vfs: Pointer, isDefault: number): number;
   sqlite3_status(op: number, current: Pointer, highest: Pointer, reset: number): number;
+  /** The C library's, which SQLite does not count as its memory. */
+  malloc(bytes: number): Pointer;
+  _emscripten_stack_restore(top: Pointer): void;
   sqlite3_malloc(bytes: number): Pointer;
   sqlite3_free(pointer: Pointer): void;
   sqlite3changeset_apply_v2(
@@ -121,6 +125,12 @@ export interface SqliteExports {
 
 /** Small strings and values are written here instead of being allocated. */
 const SCRATCH_BYTES = 64 * 1024;
+/**
+ * The package's own C stack is too small for what SQLite's limits allow, such as long chains of triggers or
+ * generated columns, and an overflow silently overwrites SQLite's static data. Unused pages take no memory.
+ */
+const STACK_BYTES = 4 * MIB;
+const STACK_ALIGNMENT = 16;
 const TRANSIENT: Pointer = -1;
 const STATUS_MEMORY_USED = 0;
 /** WebAssembly ends at 2 GiB. */
@@ -144,6 +154,9 @@ export class SqliteLibrary {
     this.share = share;
     this.sqlite3 = sqlite3;
     this.c = sqlite3.wasm.exports as SqliteExports;
+    const stack = this.c.malloc(STACK_BYTES);
+    assert(stack !== 0, 'no memory for the stack of SQLite');
+    this.c._emscripten_stack_restore(stack + STACK_BYTES - (stack % STACK_ALIGNMENT));
     this.#memory = (sqlite3.wasm as unknown as { readonly memory: { readonly buffer: ArrayBuffer } }).memory;
     this.#heap = Buffer.from(this.#memory.buffer);
     this.#view = new DataView(this.#memory.buffer);
