@@ -173,8 +173,12 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
       : `, ${plural(unchanged, 'row')} there as ${unchanged === 1 ? 'it was' : 'they were'}`;
   if (restore.found === 0) return 'The SELECT found no row at that moment.\n';
   const done = `${plural(inserted, 'row')} inserted, ${overwritten} overwritten in ${table}${there}`;
-  if (restore.applied) return green(`${done} (LSN ${restore.lsn}).\n`);
-  if (different === overwritten && isDryRun) return `Would be: ${done}; nothing was changed.\n`;
+  // A compute node of an earlier release does not send the field.
+  const omitted = (restore.omittedColumns ?? []).map(printableLine).join(', ');
+  const note =
+    omitted === '' ? '' : `Not restored, because ${table} no longer has these columns: ${omitted}.\n`;
+  if (restore.applied) return green(`${done} (LSN ${restore.lsn}).\n`) + note;
+  if (different === overwritten && isDryRun) return `Would be: ${done}; nothing was changed.\n${note}`;
   const keys = restore.differentKeys
     .slice(0, MAX_KEYS_SHOWN)
     .map((key) =>

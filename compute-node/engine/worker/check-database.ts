@@ -27,6 +27,8 @@ const RECOVER = "Check it with sqlite3's integrity_check; .recover may save what
 /** SQLite reads the schema's text anew when it opens a database, and names the entry where it stops. */
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
+const NOT_READ_WHOLE =
+  'only the header and the schema of this large file were checked; PRAGMA quick_check on the volume checks its rows';
 const NEEDS_ITS_OWN = 'that takes functions or collations of its own, which are not here';
 
 type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
@@ -88,7 +90,7 @@ class Check {
         const standIns = new StandIns(this.#lib, db);
         const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
         notes.push(...rowWarnings);
-        if (this.#setup.isReadWhole) notes.push(...tellBrokenKeys(db, standIns));
+        notes.push(...(this.#setup.isReadWhole ? tellBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
         const isConverted = convertTo !== null && rebuilt === null;
         const pages = isConverted
           ? this.#convert(db, standIns, convertTo)

@@ -32,6 +32,8 @@ export interface RestoreOutcome {
   readonly applied: boolean;
   readonly table: string;
   readonly keyColumns: readonly string[];
+  /** Columns that the table had then and has no more, dropped or renamed: their values are not restored. */
+  readonly omittedColumns: readonly string[];
   /** Rows that the SELECT found. */
   readonly found: number;
   readonly inserted: number;
@@ -104,6 +106,7 @@ interface RestorePlan {
   readonly table: TableShape;
   /** Those that were there then and are there now. */
   readonly columns: readonly string[];
+  readonly omittedColumns: readonly string[];
   /** Rows go by these: the primary key, or the name of the rowid. */
   readonly keyColumns: readonly string[];
   /** Of what is selected and inserted: the key where it is no column, then the columns. */
@@ -111,8 +114,9 @@ interface RestorePlan {
 }
 
 function planOf(past: TableShape, present: TableShape): RestorePlan {
-  const known = new Set(past.columns.map(({ name }) => name));
-  const columns = present.columns.map(({ name }) => name).filter((name) => known.has(name));
+  const columns = present.columns
+    .map(({ name }) => name)
+    .filter((name) => past.columns.some((old) => isSameName(old.name, name)));
   const hasKey = present.keyColumns.length > 0;
   const rowid = past.tree.kind === 'rowid' && present.tree.kind === 'rowid' ? present.tree.rowidName : null;
   const keyColumns = hasKey ? present.keyColumns : rowid === null ? [] : [rowid];
@@ -126,7 +130,22 @@ function planOf(past: TableShape, present: TableShape): RestorePlan {
       },
     );
   }
-  return { table: present, columns, keyColumns, values: hasKey ? columns : [...keyColumns, ...columns] };
+  const omittedColumns = past.columns
+    .map(({ name }) => name)
+    .filter((name) => !columns.some((kept) => isSameName(kept, name)));
+  return {
+    table: present,
+    columns,
+    omittedColumns,
+    keyColumns,
+    values: hasKey ? columns : [...keyColumns, ...columns],
+  };
+}
+
+/** SQLite ignores the case of ASCII letters only. */
+function isSameName(a: string, b: string): boolean {
+  const folded = (name: string): string => name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+  return folded(a) === folded(b);
 }
 
 async function selectRows(
@@ -202,16 +221,18 @@ async function restore(
           writes.push(updateQuery(plan, row, keyOf(row)));
         }
       }
-      await runQueries(connection, writes);
+      const written = await runQueries(connection, writes);
+      if (written.some((returned) => returned.length === 0)) throw skippedByTrigger(plan.table.name);
     }
     const isApplied = !dryRun && (overwrite || counts.different === 0);
     isOver = true;
     const { lsn } = await connection.runScript(isApplied ? 'COMMIT' : 'ROLLBACK', STRONG);
-    const { table, keyColumns } = plan;
+    const { table, keyColumns, omittedColumns } = plan;
     return {
       applied: isApplied,
       table: table.name,
       keyColumns,
+      omittedColumns,
       found: wanted.length,
       ...counts,
       differentKeys,
@@ -234,6 +255,16 @@ async function restore(
       },
     );
   }
+}
+
+function skippedByTrigger(table: string): TidemarkError {
+  return new TidemarkError(
+    'MERGE_CONFLICT',
+    `no row was brought back: a trigger on '${table}' skips or removes some of them`,
+    {
+      nextStep: 'Leave those rows out of the SELECT, or drop the trigger while you restore them.',
+    },
+  );
 }
 
 function isForeignKeyError(error: unknown): boolean {
@@ -265,7 +296,7 @@ function readQuery({ table, values, keyColumns }: RestorePlan, key: Row): Query 
 function insertQuery({ table, values }: RestorePlan, row: Row): Query {
   const parameters = values.map((_, index) => `?${index + 1}`).join(', ');
   return {
-    sql: `INSERT OR ABORT INTO ${quoted(table.name)} (${values.map(quoted).join(', ')}) VALUES (${parameters})`,
+    sql: `INSERT OR ABORT INTO ${quoted(table.name)} (${values.map(quoted).join(', ')}) VALUES (${parameters}) RETURNING 1`,
     args: row,
   };
 }
@@ -276,5 +307,5 @@ function updateQuery({ table, columns, keyColumns, values }: RestorePlan, row: R
     .map((name, index) => `${quoted(name)} IS ?${columns.length + index + 1}`)
     .join(' AND ');
   const args = [...columns.map((name) => row[values.indexOf(name)] ?? null), ...key];
-  return { sql: `UPDATE OR ABORT ${quoted(table.name)} SET ${set} WHERE ${where}`, args };
+  return { sql: `UPDATE OR ABORT ${quoted(table.name)} SET ${set} WHERE ${where} RETURNING 1`, args };
 }

@@ -115,6 +115,7 @@ describe('rows brought back, as text', () => {
     overwritten: 0,
     unchanged: 1,
     different: 1,
+    omittedColumns: [],
     differentKeys: [[9]],
     lsn: null,
   };

@@ -171,3 +171,23 @@ describe('rows brought back', () => {
     });
   });
 });
+
+describe('an incomplete restore', () => {
+  const TABLE =
+    "CREATE TABLE t (id INTEGER PRIMARY KEY, a, b); INSERT INTO t VALUES (1, 'a', 'b'), (2, 'a', 'b')";
+
+  test('names the columns that the table no longer has', async () => {
+    const after = 'DELETE FROM t WHERE id = 1; ALTER TABLE t RENAME a TO A; ALTER TABLE t RENAME b TO c';
+    const { outcome, rows } = await restored(TABLE, after, 'SELECT * FROM t');
+    expect([outcome.omittedColumns, rows[0]]).toEqual([['b'], [1n, 'a', null]]);
+  });
+
+  test('is rolled back when a trigger skips a row', async () => {
+    const after =
+      'DELETE FROM t; CREATE TRIGGER skip BEFORE INSERT ON t WHEN new.id = 2 BEGIN SELECT raise(IGNORE); END';
+    await expect(restored(TABLE, after, 'SELECT * FROM t')).rejects.toMatchObject({
+      code: 'MERGE_CONFLICT',
+      rows: [],
+    });
+  });
+});
