@@ -68,6 +68,7 @@ function Moments({ volume, close }: { readonly volume: string; readonly close: (
           class="field fills"
           autofocus
           aria-label="Moment"
+          title="A time without a zone is your local time"
           placeholder="-2h30m, 2026-11-21 10:00, lsn:42"
           spellcheck={false}
           value={typed}

@@ -17,8 +17,19 @@ export function isSettled(moment: string | null): boolean {
 
 /** Every screen shows that moment from now on. Rejects ApiError: it cannot be seen. */
 export async function look(volume: string, at: string): Promise<void> {
-  const moment = await settle(volume, at);
+  const moment = await settle(volume, withZone(at));
   go({ ...place.value, volume, moment });
+}
+
+const TIME_WITHOUT_ZONE = /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(:\d{2}(?:\.\d+)?)?)?$/i;
+
+/** The page shows local times, so a time without a zone is local too. The compute node would read it as UTC. */
+function withZone(at: string): string {
+  const [, day, time = '00:00', seconds = ''] = TIME_WITHOUT_ZONE.exec(at) ?? [];
+  const offsetMinutes = -new Date(`${day}T${time}`).getTimezoneOffset();
+  if (day === undefined || Number.isNaN(offsetMinutes)) return at;
+  const offset = new Date(Math.abs(offsetMinutes) * 60_000).toISOString().slice(11, 16);
+  return `${day}T${time}${seconds}${offsetMinutes < 0 ? '-' : '+'}${offset}`;
 }
 
 async function settle(volume: string, at: string): Promise<string> {

@@ -114,6 +114,36 @@ describe.skipIf(isSkipped)('the console', () => {
     expect(await cluster.sql('SELECT count(*) FROM city')).toEqual([[3]]);
   });
 
+  it('says which of several statements it runs, and runs all on request', async () => {
+    await cluster.sql('CREATE TABLE account AS SELECT column1 AS id, 100 AS coins FROM (VALUES (1), (2))');
+    const coins = () => cluster.sql('SELECT coins FROM account ORDER BY id');
+    const page = await open('#/main/sql');
+    await page.getByRole('textbox', { name: 'SQL' }).click();
+    await page.keyboard.insertText(
+      'UPDATE account SET coins = coins - 10 WHERE id = 1;\nUPDATE account SET coins = coins + 10 WHERE id = 2;\n',
+    );
+    await button(page, 'Run statement 2 of 2').click();
+    await page.getByText('Ran only statement 2 of 2').waitFor();
+    expect(await coins()).toEqual([[100], [110]]);
+    await button(page, 'Run all').click();
+    await page.getByText('2 rows written').waitFor();
+    expect(await coins()).toEqual([[90], [120]]);
+  });
+
+  it.each(['America/New_York', 'Asia/Kathmandu'])(
+    'reads a typed time as local, in %s',
+    async (timezoneId) => {
+      const page = await open('#/main/history', { timezoneId });
+      await button(page, 'now').click();
+      const nextSecond = Math.ceil(Date.now() / 1_000) * 1_000;
+      await expect.poll(Date.now, PATIENCE).toBeGreaterThan(nextSecond);
+      const typed = new Date(nextSecond).toLocaleString('sv-SE', { timeZone: timezoneId });
+      await page.getByRole('textbox', { name: 'Moment' }).fill(typed);
+      await page.keyboard.press('Enter');
+      await page.waitForURL(/#\/main@lsn:\d+\//);
+    },
+  );
+
   it('stops a statement that runs', async () => {
     const endless = 'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n';
     const page = await open(`#/main/sql?q=${encodeURIComponent(endless)}`);

@@ -35,6 +35,8 @@ interface EditorProps {
   readonly start: string;
   readonly tables: readonly Table[];
   readonly onChange: (text: string) => void;
+  /** Called at the start, and whenever the text or the selection changes. */
+  readonly onMove: () => void;
   readonly onRun: () => void;
   readonly handle: { current: EditorHandle | null };
 }
@@ -107,6 +109,7 @@ export function Editor(props: EditorProps) {
           EditorView.contentAttributes.of({ 'aria-label': 'SQL', spellcheck: 'false' }),
           EditorView.updateListener.of((update) => {
             if (update.docChanged) latest.current.onChange(update.state.doc.toString());
+            if (update.docChanged || update.selectionSet) latest.current.onMove();
           }),
           LOOK,
         ],
@@ -137,6 +140,7 @@ export function Editor(props: EditorProps) {
       },
     };
     editor.focus();
+    props.onMove();
     return () => {
       props.handle.current = null;
       editor.destroy();

@@ -19,7 +19,7 @@ import { Editor, type EditorHandle } from './editor.tsx';
 import { forgetAll, pastStatements, remember } from './past-statements.ts';
 import { Plan } from './plan.tsx';
 import { MAX_ROWS, type Outcome, run } from './run.ts';
-import { type Piece, statementAt, statementsIn } from './statements.ts';
+import { type Choice, choose, type Piece, statementsIn } from './statements.ts';
 import './sql.css';
 
 /** What is written stays while other screens are looked at. */
@@ -29,7 +29,7 @@ const NO_TABLES = [] as const;
 
 type Ran =
   | { readonly kind: 'running'; readonly sql: string; readonly stop: () => void }
-  | { readonly kind: 'done'; readonly sql: string; readonly outcome: Outcome }
+  | { readonly kind: 'done'; readonly sql: string; readonly part: string | null; readonly outcome: Outcome }
   | { readonly kind: 'failed'; readonly sql: string; readonly error: Error };
 
 export function SqlScreen({ here }: { readonly here: Place }) {
@@ -40,7 +40,9 @@ export function SqlScreen({ here }: { readonly here: Place }) {
   /** The statement whose plan is shown in the place of the result. */
   const [planned, setPlanned] = useState<string | null>(null);
   /** May be written already: it is not run again without a question. */
-  const [doubted, setDoubted] = useState<readonly Piece[] | null>(null);
+  const [doubted, setDoubted] = useState<Choice | null>(null);
+  /** The part of the text that the Run button would run. */
+  const [nextPart, setNextPart] = useState<string | null>(null);
   const given = here.query.q;
 
   // A result is of one moment.
@@ -53,18 +55,22 @@ export function SqlScreen({ here }: { readonly here: Place }) {
     go({ query: {} }, { isReplacing: true });
   }, [given]);
 
-  const start = (): void => {
-    const pieces = chosenPieces(editor.current);
+  const chosen = (): Choice =>
+    editor.current === null
+      ? { pieces: [], part: null }
+      : choose(editor.current.text, editor.current.selection);
+  const start = (choice: Choice): void => {
+    const { pieces } = choice;
     if (pieces.length === 0 || ran?.kind === 'running') return;
     const isDoubted =
       ran?.kind === 'failed' &&
       ran.error instanceof ApiError &&
       ran.error.code === 'OUTCOME_UNKNOWN' &&
       ran.sql === textOf(pieces);
-    if (isDoubted) setDoubted(pieces);
-    else void runAll(pieces);
+    if (isDoubted) setDoubted(choice);
+    else void runChoice(choice);
   };
-  const runAll = async (pieces: readonly Piece[]): Promise<void> => {
+  const runChoice = async ({ pieces, part }: Choice): Promise<void> => {
     const sql = textOf(pieces);
     const controller = new AbortController();
     setRan({ kind: 'running', sql, stop: () => controller.abort() });
@@ -76,7 +82,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
         pieces.map((piece) => piece.sql),
         controller.signal,
       );
-      setRan({ kind: 'done', sql, outcome });
+      setRan({ kind: 'done', sql, part, outcome });
       if (!outcome.isWrite) return;
       const rows = outcome.changedRows === 1 ? '1 row' : `${outcome.changedRows} rows`;
       if (outcome.commitLsn !== null)
@@ -107,7 +113,8 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           start={given ?? drafts.get(here.volume) ?? ''}
           tables={known?.tables ?? NO_TABLES}
           onChange={(text) => drafts.set(here.volume, text)}
-          onRun={start}
+          onMove={() => setNextPart(chosen().part)}
+          onRun={() => start(chosen())}
           handle={editor}
         />
       </div>
@@ -121,21 +128,32 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           <button
             type="button"
             class="button main"
-            onClick={start}
-            title="The statement at the cursor (Ctrl Enter)"
+            onClick={() => start(chosen())}
+            title="Runs the selection, or the statement at the cursor (Ctrl Enter)"
           >
             <Icon name="play" />
-            Run
+            {nextPart === null ? 'Run' : `Run ${nextPart}`}
           </button>
         )}
         <kbd class="soft">Ctrl Enter</kbd>
+        {nextPart !== null && (
+          <button
+            type="button"
+            class="button"
+            disabled={ran?.kind === 'running'}
+            title="Runs every statement in order, and stops at the first error"
+            onClick={() => start({ pieces: statementsIn(editor.current?.text ?? ''), part: null })}
+          >
+            Run all
+          </button>
+        )}
         <span class="fills" />
         <button
           type="button"
           class="button"
           title="How the statement at the cursor would be run"
           aria-pressed={planned !== null}
-          onClick={() => setPlanned(planned === null ? (chosenPieces(editor.current)[0]?.sql ?? null) : null)}
+          onClick={() => setPlanned(planned === null ? (chosen().pieces[0]?.sql ?? null) : null)}
         >
           Plan
         </button>
@@ -156,28 +174,13 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           verb="Run again"
           isDangerous
           onClose={() => setDoubted(null)}
-          act={async () => void runAll(doubted)}
+          act={async () => void runChoice(doubted)}
         >
           <p>This statement may have been written already. Look at the data first.</p>
         </ActionDialog>
       )}
     </div>
   );
-}
-
-/** What is selected, else the statement at the cursor. */
-function chosenPieces(editor: EditorHandle | null): readonly Piece[] {
-  if (editor === null) return [];
-  const { text, selection } = editor;
-  if (selection.from !== selection.to) {
-    return statementsIn(text.slice(selection.from, selection.to)).map(({ sql, from, to }) => ({
-      sql,
-      from: from + selection.from,
-      to: to + selection.from,
-    }));
-  }
-  const piece = statementAt(text, selection.from);
-  return piece === null ? [] : [piece];
 }
 
 function textOf(pieces: readonly Piece[]): string {
@@ -198,7 +201,10 @@ function Shown({ ran }: { readonly ran: Ran | null }) {
   const { columns, rows } = ran.outcome;
   return (
     <>
-      <p class="summary">{summaryOf(ran.outcome)}</p>
+      <p class="summary">
+        {ran.part !== null && `Ran only ${ran.part} · `}
+        {summaryOf(ran.outcome)}
+      </p>
       {columns.length > 0 && (
         <Grid
           label="Result"
