@@ -4,18 +4,26 @@ import { pathToFileURL } from 'node:url';
 import type { Client } from '@libsql/client';
 import type * as Tidemark from '../../../client/open.ts';
 import { MAIN } from '../../support/real-cluster.ts';
-import type { Recorder } from '../history.ts';
+import { nowMs, type Recorder } from '../history.ts';
 import { quickScenarios } from './client-scenarios.ts';
 import { type ApplicationConfig, Worker } from './worker.ts';
 
 export async function runEmbeddedApplication(config: ApplicationConfig, record: Recorder): Promise<void> {
   const entry = pathToFileURL(join(dirname(MAIN), '../client/open.js'));
   const { open } = (await import(entry.href)) as typeof Tidemark;
-  const db = await open({ nodes: config.storageNodes, backup: { url: config.backupUrl } });
+  const worker = new Worker('open()', config, record);
+  let db: Tidemark.Client | undefined;
+  // The operator may be stopping the primary just now.
+  while (db === undefined && !worker.isStopped()) {
+    const fromMs = nowMs();
+    db = await open({ nodes: config.storageNodes, backup: { url: config.backupUrl } }).catch(
+      (error: unknown) => void worker.recordError(error, fromMs),
+    );
+  }
   // It would keep the other volumes open, and the operator wants to see them close.
-  await new Worker('open()', config, record).run(
+  await worker.run(
     ['main'],
     quickScenarios(() => db as unknown as Client),
   );
-  await db.close();
+  await db?.close();
 }

@@ -7,7 +7,7 @@ import { type ClientOf, quickScenarios, slowScenarios } from './client-scenarios
 import { sessionScenario } from './session-scenarios.ts';
 import { type ApplicationConfig, GaveUp, type Rows, type Scenario, Worker } from './worker.ts';
 
-const MAX_IMPATIENT_TIMEOUT_MS = 60;
+const MAX_IMPATIENT_TIMEOUT_MS = 100;
 
 export async function runWebApplication(config: ApplicationConfig, record: Recorder): Promise<void> {
   const urls = {

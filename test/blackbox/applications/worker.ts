@@ -57,7 +57,7 @@ export class Worker {
   /** Runs until the operator says stop. A scenario that is listed several times is chosen more often. */
   async run(volumes: readonly string[], scenarios: readonly Scenario[]): Promise<void> {
     const { directory } = this.#config;
-    while (!existsSync(stopFile(directory))) {
+    while (!this.isStopped()) {
       await sleep(this.random.below(MAX_PAUSE_MS));
       const volume = this.random.pick(volumes);
       if (existsSync(pauseFile(directory, volume))) continue;
@@ -66,6 +66,10 @@ export class Worker {
         .pick(scenarios)(this, volume)
         .catch((error: unknown) => this.recordError(error, fromMs));
     }
+  }
+
+  isStopped(): boolean {
+    return existsSync(stopFile(this.#config.directory));
   }
 
   recordError(error: unknown, fromMs: number): void {
