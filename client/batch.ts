@@ -3,7 +3,8 @@
  * open; and what came of them.
  */
 import type { Condition, Statement, Step } from '../compute-node/engine/api.ts';
-import { batchError, LibsqlBatchError, libsqlError } from './errors.ts';
+import { batchError, libsqlError } from './convert-errors.ts';
+import { LibsqlBatchError } from './errors.ts';
 import { type ProgramOutcome, resultSetOf } from './program.ts';
 import type { IntMode, ResultSet, TransactionMode } from './types.ts';
 

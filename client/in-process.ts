@@ -10,7 +10,6 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { type SharedDirectory, shareDirectory } from './local-cluster/share-directory.ts';
-import type { BackupConfig } from '../compute-node/backup/config.ts';
 import { keySourceIn } from '../src/adapters/encryption/key-source.ts';
 import { ComputeNode } from '../compute-node/node.ts';
 import { DEFAULT_SESSION_LIMITS } from '../compute-node/session/limits.ts';
@@ -21,7 +20,7 @@ import { listenForPeers } from '../compute-node/server/peer-listener.ts';
 import { dialBy } from '../compute-node/server/peers/dial.ts';
 import { sessionsOf } from '../compute-node/volumes/timelines/sql/sessions.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
-import { type Logger, silentLogger } from '../src/adapters/logger.ts';
+import { silentLogger } from '../src/adapters/logger.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { DEFAULT_COMMIT_TIMEOUT_MS, DEFAULT_PG_PAGES, DEFAULT_WINDOW_MS } from '../src/base/limits.ts';
 import { formatNodeList, parseNodeList } from '../src/register/node-list.ts';
@@ -29,72 +28,11 @@ import type { ClusterNode } from '../src/register/values.ts';
 import { awaitedClient } from './awaited-client.ts';
 import { type ClientNode, type ClientSettings, InProcessClient } from './client.ts';
 import { uploadBeforeExit } from './last-uploads.ts';
-import type { Client, VolumeOptions } from './types.ts';
+import type { OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
+import type { Client } from './types.ts';
 import { storageTlsVariables } from './local-cluster/tls-variables.ts';
 import { Tls } from '../src/adapters/tls/tls.ts';
 import { parseAllowPlain, plainWarning, type TlsOptions } from '../src/adapters/tls/options.ts';
-
-export interface OpenConfig {
-  /** Storage nodes that run: `az1-a=az1@10.0.0.1:7100,…`, or the same as a list. */
-  readonly nodes?: string | readonly StorageNodeAddress[];
-  /**
-   * Or: where six storage nodes of this machine keep their data. They are started, and stop with the last
-   * program that uses them. The one that `tidemark up` uses.
-   */
-  readonly directory?: string;
-  /**
-   * With `directory`: processes that the storage nodes share. 1, 3 (one for each zone, the default) or 6 (one
-   * for each node).
-   */
-  readonly storageProcesses?: number;
-  /** For a cluster with mutual TLS. */
-  readonly tls?: OpenTls;
-  /** Default `main`; a moment, read-only, as `main@-15m`. */
-  readonly volume?: string;
-  /** Make the volume when there is none of its name. `main` is always made. */
-  readonly create?: boolean;
-  /** Default `number`. */
-  readonly intMode?: VolumeOptions['intMode'];
-  /** Calls at once; more wait for their turn. Default 256; 0: any number. */
-  readonly concurrency?: number;
-  /** How fresh reads are; default `strong`. */
-  readonly consistency?: VolumeOptions['consistency'];
-  /**
-   * The compute node's name, as `tidemark status` shows it. Default: by the machine and the process.
-   */
-  readonly computeId?: string;
-  readonly pageCacheBytes?: number;
-  readonly maxTransactionBytes?: number;
-  /** For SQL statements, of all volumes that the process has open. */
-  readonly sqlMemoryBytes?: number;
-  /** 0: none. */
-  readonly statementTimeoutMs?: number;
-  readonly transactionTimeoutMs?: number;
-  readonly busyTimeoutMs?: number;
-  readonly commitTimeoutMs?: number;
-  /** Back up continuously. The master key, if any, comes from the same variables as the storage nodes'. */
-  readonly backup?: OpenBackup;
-  /** Default: says nothing. */
-  readonly logger?: Logger;
-}
-
-/** Paths of PEM files, which are read again when they change. */
-export interface OpenTls {
-  readonly cert: string;
-  readonly key: string;
-  readonly clusterCa: string;
-  /** `all` while the cluster moves to TLS: processes without it are still spoken to. Default `no`. */
-  readonly allowPlain?: 'no' | 'all';
-}
-
-export interface StorageNodeAddress {
-  readonly nodeId: string;
-  readonly az: string;
-  /** host:port */
-  readonly address: string;
-}
-
-export type OpenBackup = Omit<BackupConfig, 'keySource'>;
 
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';

@@ -4,11 +4,11 @@
  */
 import { nodeTooOld } from '../src/adapters/node-version.js';
 import { LibsqlError } from './errors.ts';
-import type { OpenConfig } from './in-process.ts';
+import type { OpenConfig } from './config.ts';
 import type { Client } from './types.ts';
 
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
-export type { OpenConfig, OpenTls, StorageNodeAddress } from './in-process.ts';
+export type { OpenBackup, OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
 export type {
   Client,
   InArgs,

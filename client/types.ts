@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 /**
  * The interface of the in-process client: that of `@libsql/client` 0.18 (its `Client` may be given wherever
  * one of these is asked for, and the other way round), with what only a client without a protocol can offer

@@ -2,9 +2,10 @@
  * The package as others get it: what npm packs, and that it can be imported and required under its own name.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { resolve } from 'node:path';
+import { tmpdir } from 'node:os';
+import { join, relative, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 
 const ROOT = resolve(import.meta.dirname, '../..');
@@ -28,4 +29,24 @@ it('can be imported and required', async () => {
   expect(Object.keys(required).sort()).toEqual(['LibsqlBatchError', 'LibsqlError', 'open']);
   const name = 'tidemark';
   expect(Object.keys((await import(name)) as object)).toEqual(expect.arrayContaining(Object.keys(required)));
+});
+
+it('has types that a strict compiler accepts, without those of Node.js or of the engine', ({
+  onTestFinished,
+}) => {
+  const folder = mkdtempSync(join(tmpdir(), 'tidemark-types-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const entry = JSON.stringify(join(ROOT, 'dist/client/open.js'));
+  writeFileSync(join(folder, 'app.mts'), `import { open } from ${entry};\nawait using db = await open();\n`);
+  const options = ['--strict', '--noEmit', '--module', 'nodenext', '--target', 'es2022', '--listFiles'];
+  const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
+  const listed = execFileSync(process.execPath, [compiler, ...options, 'app.mts'], {
+    cwd: folder,
+    encoding: 'utf8',
+  });
+  const own = listed.split('\n').map((path) => relative(join(ROOT, 'dist'), resolve(folder, path)));
+  expect(own.filter((path) => !path.startsWith('..')).sort()).toEqual([
+    ...['config', 'errors', 'open', 'types'].map((name) => `client/${name}.d.ts`),
+    'src/adapters/logger.d.ts',
+  ]);
 });

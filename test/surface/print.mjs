@@ -42,10 +42,7 @@ const all = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[
 function declarations() {
   const read = (/** @type {string} */ path) => readFileSync(join(dist, path), 'utf8');
   const logger = read('src/adapters/logger.d.ts').split('export interface LoggerOptions')[0] ?? '';
-  const errors = read('client/errors.d.ts').split('export declare function')[0] ?? '';
-  const backup = read('compute-node/backup/config.d.ts').replace(/^.*(keySource|declare function).*\n/gm, '');
-  const config = read('client/in-process.d.ts').split('export declare function')[0] ?? '';
-  return [logger, read('client/types.d.ts'), errors, backup, config, read('client/open.d.ts')]
+  return [logger, ...['types', 'errors', 'config', 'open'].map((name) => read(`client/${name}.d.ts`))]
     .join('\n')
     .replace(/^(?:import|export(?: type)?) \{[^}]*\}.*\n/gm, '')
     .replace(/^import .*\n/gm, '')

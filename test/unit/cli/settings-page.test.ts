@@ -161,7 +161,7 @@ it('has every limit that is told here, and no other', () => {
 });
 
 it('has every option of `open`', () => {
-  const source = readFileSync(join(root, 'client/in-process.ts'), 'utf8');
+  const source = readFileSync(join(root, 'client/config.ts'), 'utf8');
   const [, members = ''] = /export interface OpenConfig \{\n(.*?)\n\}/s.exec(source) ?? [];
   const names = [...members.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, name]) => `\`${name}\``);
   expect(names.length).toBeGreaterThan(10);
