@@ -23,6 +23,13 @@ const CONVERTED_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
   real: ['text'],
   none: [],
 };
+/** The same, and the types that a STRICT table refuses. */
+const STRICT_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
+  text: ['integer', 'real', 'blob'],
+  numeric: ['text', 'real', 'blob'],
+  real: ['text', 'blob'],
+  none: [],
+};
 
 type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
 
@@ -60,7 +67,10 @@ export class ColumnRows {
     const isEveryRow =
       before.affinity !== after.affinity ||
       (this.#comparesDifferently && (after.isStrict || after.generatedColumns.length > 0));
-    const types = [...CONVERTED_TYPES[after.affinity], ...(after.isNotNull ? ['null'] : [])];
+    const types = [
+      ...(after.isStrict ? STRICT_TYPES : CONVERTED_TYPES)[after.affinity],
+      ...(after.isNotNull ? ['null'] : []),
+    ];
     if (!isEveryRow && (types.length === 0 || after.isGenerated)) return;
     this.#update(isEveryRow ? '1' : `typeof(${this.#column}) IN ('${types.join("', '")}')`);
     // An UPDATE recomputes every generated column, but maintains indexes only for the columns that it sets.

@@ -1,5 +1,9 @@
 /** libSQL's ALTER TABLE … ALTER COLUMN … TO …, which SQLite does not have and `drizzle-kit push` writes. */
 import { describe, expect, it } from 'vitest';
+import { alterColumn } from '../../../../compute-node/engine/worker/alter-column.ts';
+import { parseColumnChange } from '../../../../compute-node/engine/worker/column-change.ts';
+import { PlainDatabase } from '../../../../compute-node/engine/worker/plain-database.ts';
+import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite-library.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
 const SQL_OF_T = "SELECT sql FROM sqlite_schema WHERE name = 't'";
@@ -412,4 +416,25 @@ describe('ALTER COLUMN over existing rows', () => {
     expect(h.errorOf(c, 'INSERT INTO t VALUES (0, 0)')?.message).toContain('CHECK');
     expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
   });
+});
+
+it.each([
+  ['a INT UNIQUE', '(1), (2)', 'a TEXT UNIQUE', ''],
+  ['a TEXT UNIQUE', '(NULL), (NULL)', 'a TEXT UNIQUE NOT NULL DEFAULT (random())', ''],
+  ['a ANY', "(2.0), ('3')", 'a INT', 'STRICT'],
+])('a repeated ALTER COLUMN repairs %s with %s that was declared %s', async (from, values, to, option) => {
+  const lib = await SqliteLibrary.load();
+  const db = PlainDatabase.open(lib, ':memory:');
+  db.execute(`CREATE TABLE t (${from}) ${option}; INSERT INTO t VALUES ${values}; PRAGMA writable_schema = ON;
+    UPDATE sqlite_schema SET sql = replace(sql, '${from}', '${to}'); PRAGMA writable_schema = RESET; REINDEX t`);
+  expect(db.query('PRAGMA integrity_check')).not.toEqual([['ok']]);
+  const editor = {
+    database: db.pointer,
+    isAutocommit: false,
+    execute: db.execute.bind(db),
+    queryRows: db.query.bind(db),
+    rollback: () => db.execute('ROLLBACK'),
+  };
+  alterColumn(lib, editor, parseColumnChange(`ALTER TABLE t ALTER COLUMN a TO ${to}`)!);
+  expect(db.query('PRAGMA integrity_check')).toEqual([['ok']]);
 });

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { MemoryBudget, MemoryShare } from '../../../../../compute-node/engine/memory-budget.ts';
 import { applyPatches } from '../../../../../compute-node/engine/patches.ts';
 import { inspectSqliteFile } from '../../../../../compute-node/engine/sqlite-file.ts';
 import { avoidWasmInliningBug } from '../../../../../compute-node/engine/v8-flags.ts';
@@ -320,6 +321,32 @@ describe('rows from before an ALTER COLUMN that did not convert them', () => {
     expect(await check(at('old'), false, true)).toMatchObject({
       code: 'CORRUPT',
       why: `fails SQLite's check: ${damage}`,
+    });
+  });
+});
+
+describe('a check that is not complete', () => {
+  const setup = { kind: 'check', scratch: null, convertTo: null, isPartial: false } as const;
+
+  it('names the memory budget, and does not call the file damaged', async () => {
+    const filePath = writeDatabase(
+      at('large'),
+      'CREATE TABLE t (a CHECK (hex(zeroblob(a)) <> 1)); INSERT INTO t VALUES (20000000)',
+    );
+    const budget = new MemoryBudget();
+    budget.setLimit(1_024);
+    expect(
+      await checkDatabase({ ...setup, filePath, isReadWhole: true }, new MemoryShare(budget.takeSlot())),
+    ).toMatchObject({
+      code: 'OVERLOADED',
+      why: expect.stringContaining('--sql-memory-bytes'),
+    });
+  });
+
+  it('says that the rows were not read', async () => {
+    const filePath = writeDatabase(at('large'), 'CREATE TABLE t (a)');
+    expect(await checkDatabase({ ...setup, filePath, isReadWhole: false })).toMatchObject({
+      notes: [expect.stringContaining('only the header and the schema')],
     });
   });
 });
