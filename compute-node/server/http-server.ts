@@ -300,7 +300,7 @@ class RunningServer implements HttpServer {
       const passOn: PassOn = (to, body) =>
         this.#context.passingOn.pass({ to, client, body, request, response, onOutcome });
       // What a compute node asks for itself may be passed on, once.
-      return admin(request, response, request.headers[CLIENT] === undefined ? passOn : null, client);
+      return admin(request, response, passOn, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
     const caller = peer ?? (await this.#clientOf(request, response, route.path));

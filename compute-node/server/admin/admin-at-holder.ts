@@ -1,8 +1,9 @@
 /** What only the compute node can do that holds the volume, asked of any: the whole request is passed on to it. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TidemarkError } from '../../../src/base/errors.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { VolumeHeld } from '../../cluster/io/holder.ts';
+import { MOVED } from '../../cluster/io/while-moving.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/pass-on.ts';
@@ -13,7 +14,7 @@ export type PassOn = (to: Pick<ClusterMember, 'life' | 'url'>, body: Uint8Array 
 export interface AdminExchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** null: it was passed on already. */
+  /** null: there are no other compute nodes. */
   readonly passOn: PassOn | null;
 }
 
@@ -23,7 +24,7 @@ const RETRY_MS = 100;
 
 /**
  * `body`: as `work` has read it, null where it reads for itself. Rejects what `work` does; VOLUME_HELD only
- * where the request cannot be passed on.
+ * where the request cannot be passed on. Work that meets a failover before it has responded runs again.
  */
 export async function atHolder(
   { request, response, passOn }: AdminExchange,
@@ -35,10 +36,15 @@ export async function atHolder(
     try {
       return await work();
     } catch (error) {
-      const held = heldElsewhere(error);
-      if (held === null || passOn === null || response.headersSent) throw error;
-      if (body === null && request.readableDidRead) throw error;
-      const { computeId: life, url } = held.holder;
+      const hasMoved = isTidemarkError(error) && MOVED.includes(error.code);
+      if (!hasMoved || response.headersSent || (body === null && request.readableDidRead)) throw error;
+      if (!(error instanceof VolumeHeld)) {
+        if (performance.now() >= untilMs) throw error;
+        await sleep(RETRY_MS);
+        continue;
+      }
+      if (passOn === null) throw error;
+      const { computeId: life, url } = error.holder;
       try {
         return await passOn({ life, url }, bytesOf(request, body));
       } catch (failure) {
@@ -51,11 +57,6 @@ export async function atHolder(
       }
     }
   }
-}
-
-function heldElsewhere(error: unknown): VolumeHeld | null {
-  if (error instanceof VolumeHeld) return error;
-  return error instanceof TidemarkError && error.cause instanceof VolumeHeld ? error.cause : null;
 }
 
 function bytesOf({ method }: IncomingMessage, body: JsonObject | null): Uint8Array | null {

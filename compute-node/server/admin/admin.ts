@@ -73,7 +73,7 @@ import { killAnywhere, killStatement, runningStatements } from './admin-statemen
 import { answerTimelines, windowsOf } from './admin-timelines.ts';
 import type { ComputeNode } from '../../node.ts';
 
-/** `passOn`: to other compute nodes; null: the request comes from one. */
+/** `passOn`: to other compute nodes; null: there are none. */
 export type AdminHandler = (
   request: IncomingMessage,
   response: ServerResponse,

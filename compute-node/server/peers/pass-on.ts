@@ -1,7 +1,8 @@
 /**
  * Passes a client's whole request on to another compute node, and the answer back, both as they come: whoever
  * reads slowly, or hangs up, does so to the node that answers. The client was let in here; the other node
- * trusts whoever shows that it belongs to the cluster, and passes nothing on again.
+ * trusts whoever shows that it belongs to the cluster. It forwards only administration requests again, and only
+ * to the primary that the storage nodes name, so no request goes in circles.
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
