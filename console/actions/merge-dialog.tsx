@@ -106,16 +106,20 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
       <Command
         text={`tidemark merge ${quoted(from)} ${into || 'VOLUME'}${policy === 'abort' ? '' : ` --policy ${policy}`}`}
       />
-      {tried !== null && <Tried outcome={tried} />}
+      {tried !== null && <Tried outcome={tried} policy={policy} />}
       {error !== null && <Trouble error={error} />}
     </Dialog>
   );
 }
 
+const UNSETTLED = 'Some conflicts remain whichever side wins: change those rows in one volume first.';
+
 function Tried({
   outcome: { tables, schema, conflictCount, unsettled, conflicts },
+  policy,
 }: {
   readonly outcome: ToldMerge;
+  readonly policy: keyof typeof POLICIES;
 }) {
   if (tables.length === 0 && schema.length === 0) return <p>Nothing has changed there since they parted.</p>;
   return (
@@ -137,7 +141,7 @@ function Tried({
         <p>
           Both changed {conflictCount === 1 ? 'one row' : `${conflictCount} rows`} (
           {[...new Set(conflicts.map(({ table }) => table))].join(', ')})
-          {unsettled > 0 ? ': choose what is to become of them.' : '.'}
+          {unsettled === 0 ? '.' : policy === 'abort' ? ': choose which side wins.' : `. ${UNSETTLED}`}
         </p>
       )}
     </div>
