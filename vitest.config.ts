@@ -5,7 +5,7 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
-const QUICK = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke');
+const QUICK = testsIn('unit', 'golden', 'interaction', 'contract', 'smoke', 'sim/mutants');
 const E2E = testsIn('e2e', 'console');
 const FAULTS = [...testsIn('fuzz'), 'test/integration/{chaos,bitrot}-*.test.ts'];
 const SIMULATOR = ['test/sim/sim.test.ts'];
