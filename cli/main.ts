@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Where the `tidemark` command begins: on a Node.js that can run it, or with a word about that. All else is
- * loaded afterwards.
+ * The entry point of the `tidemark` command. It checks the Node.js version before it loads the rest, so that
+ * an old Node.js gets a clear message.
  */
 import { nodeTooOld } from '../src/adapters/node-version.js';
 

@@ -1,6 +1,6 @@
 /**
- * The `tidemark` command: each subcommand is a module in commands/. Only the one that is to run is loaded: a
- * cluster starts several of these processes at once.
+ * The `tidemark` command. Each subcommand is a module in commands/. Only the requested one is loaded, which
+ * keeps startup fast when a cluster starts several of these processes at once.
  */
 import { fileURLToPath } from 'node:url';
 import { Command, CommanderError } from 'commander';
@@ -17,7 +17,7 @@ interface CommandModule {
   readonly load: () => Promise<(program: Command, context: CliContext) => void>;
 }
 
-/** In the order in which the help lists them. */
+/** The subcommands, in the order in which the help lists them. */
 const COMMANDS: readonly CommandModule[] = [
   { names: ['up'], load: async () => (await import('./commands/up.ts')).addUpCommand },
   { names: ['sql'], load: async () => (await import('./commands/sql.ts')).addSqlCommand },
@@ -93,7 +93,7 @@ const wanted = COMMANDS.filter(({ names }) => names.some((name) => name === word
 for (const { load } of wanted.length > 0 ? wanted : COMMANDS) (await load())(program, context);
 overrideExits(program);
 
-// A reader that has seen enough (`| head`) is no failure, but it neither hides one nor cuts important work short.
+// A closed pipe (`| head`) is not a failure, but it must not hide one or interrupt important work.
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error;
@@ -107,11 +107,11 @@ try {
 } catch (error) {
   process.exitCode = report(error);
 }
-// Nothing of a finished command may hold the process: a socket that lingers, a timer of a library.
+// An explicit exit keeps a lingering socket or a library's timer from holding the process open.
 process.stdout.write('', () => process.exit());
 
 function report(error: unknown): number {
-  // Commander has said it already.
+  // Commander has already printed the message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_OK : EXIT_USAGE;
   if (process.argv.includes('--json')) {
     process.stderr.write(`${printableJson({ error: errorBody(error) })}\n`);
@@ -121,7 +121,7 @@ function report(error: unknown): number {
   return isTidemarkError(error, 'BAD_REQUEST') ? EXIT_USAGE : EXIT_FAILURE;
 }
 
-/** Subcommands do not inherit it. */
+/** Applies `exitOverride` to every subcommand, because subcommands do not inherit it. */
 function overrideExits(command: Command): void {
   for (const sub of command.commands) {
     sub.exitOverride();

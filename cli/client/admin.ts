@@ -1,4 +1,7 @@
-/** The compute node's admin interface under /-/ : plain HTTP, so that `status` works when SQL does not. */
+/**
+ * A client for the compute node's admin API under /-/. It uses plain HTTP requests, so that `status` works
+ * when SQL does not.
+ */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
@@ -25,7 +28,7 @@ export interface NodeReport {
   readonly address: string;
   readonly reachable: boolean;
   readonly error?: string | null;
-  /** Absent: the compute node is of an older release. */
+  /** The node's startup progress. A compute node of an older release omits this field. */
   readonly starting?: StartProgress | null;
   readonly status: StatusReply | null;
 }
@@ -44,23 +47,23 @@ export interface ClusterReport {
   readonly uptimeMs: number;
   readonly authWarnings?: readonly string[];
   readonly clusterId: string;
-  /** Absent: a release that has no levels. */
+  /** The cluster's compatibility level. Releases without levels omit this field. */
   readonly level?: LevelReport;
   readonly nodes: readonly NodeReport[];
   readonly volumes: readonly VolumeReport[];
-  /** Of volumes open there, as far as they could be learnt. */
+  /** The history window of each volume that is open on the compute node, where it could be read. */
   readonly windows: Readonly<Record<string, HistoryWindow>>;
-  /** Absent: the compute node is of a release that knows no others. */
+  /** The cluster's compute nodes. Releases that support only one omit this field. */
   readonly computeNodes?: readonly TopologyNode[];
-  /** null, absent: none are made. */
+  /** The backup status, or null or absent if backups are off. */
   readonly backup?: BackupStatus | null;
-  /** The oldest first. Absent: the compute node is of an older release. */
+  /** The running statements, oldest first. A compute node of an older release omits this field. */
   readonly statements?: readonly RunningStatement[];
 }
 
 export interface MovedVolume {
   readonly name: string;
-  /** The compute node that has it now. */
+  /** The compute node that is now the volume's primary. */
   readonly to: string;
   readonly url: string;
 }
@@ -70,9 +73,9 @@ export interface VolumeEntry {
   readonly volume: string | null;
 }
 
-/** A database on its way to a compute node. */
+/** A database to upload to a compute node. */
 export interface SentDatabase {
-  /** What errors call it. */
+  /** The name that error messages use for the database. */
   readonly path: string;
   readonly sizeBytes: number;
   chunks(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
@@ -81,7 +84,7 @@ export interface SentDatabase {
 export interface ImportOutcome {
   readonly pages: number;
   readonly lsn: number;
-  /** What will not work there, in sentences. */
+  /** Sentences that describe what will not work in the imported volume. */
   readonly notes: readonly string[];
 }
 
@@ -105,7 +108,7 @@ export class AdminClient {
     return (await this.json('POST', path, '{}')) as KilledStatement;
   }
 
-  /** `to`: a compute node's id; absent: whichever answers. */
+  /** Moves `volume` to the compute node with id `to`, or to any responding one if `to` is omitted. */
   async failOver(volume: string, to?: string): Promise<MovedVolume> {
     const path = `/-/volumes/${encodeURIComponent(volume)}/failover`;
     return (await this.json('POST', path, JSON.stringify({ to }))) as MovedVolume;
@@ -115,7 +118,7 @@ export class AdminClient {
     return ((await this.json('GET', '/-/volumes')) as { volumes: readonly VolumeEntry[] }).volumes;
   }
 
-  /** `foreignKeys` undefined: enforced. */
+  /** Creates a volume. It enforces foreign keys unless `foreignKeys` is false. */
   async createVolume(name: string, foreignKeys?: boolean): Promise<VolumeEntry> {
     return (await this.json('POST', '/-/volumes', JSON.stringify({ name, foreignKeys }))) as VolumeEntry;
   }
@@ -124,7 +127,7 @@ export class AdminClient {
     return ((await this.json('GET', '/-/nodes')) as { nodes: readonly NodeSummary[] }).nodes;
   }
 
-  /** What the cluster's processes understand of each other. */
+  /** Returns the cluster's compatibility level, which all of its processes support. */
   async level(): Promise<LevelReport> {
     return (await this.json('GET', '/-/level')) as LevelReport;
   }
@@ -133,12 +136,12 @@ export class AdminClient {
     return (await this.json('POST', '/-/level', '{}')) as LevelReport;
   }
 
-  /** `node`: NODE=AZ@HOST:PORT. */
+  /** Adds a storage node, given as NODE=AZ@HOST:PORT. */
   async addNode(node: string): Promise<void> {
     await this.json('POST', '/-/nodes', JSON.stringify({ node }));
   }
 
-  /** Empties a node, or takes that back; the outcome once it is over. */
+  /** Drains or replaces a storage node, or cancels that operation. Resolves with the outcome. */
   async changeNode(
     nodeId: string,
     how: 'drain' | 'replace',
@@ -158,7 +161,7 @@ export class AdminClient {
     });
   }
 
-  /** A full scrub: the last word of every node. */
+  /** Runs a full scrub and resolves with the final report of every node. */
   async scrub(
     wishes: { readonly volume?: string; readonly node?: string },
     onProgress: (progress: ScrubProgress) => void,
@@ -175,7 +178,7 @@ export class AdminClient {
     });
   }
 
-  /** 2xx of `path`, for health checks. Never throws for an answer. */
+  /** Requests `path` for a health check. `ok` is true for a 2xx status; other statuses do not throw. */
   async answers(
     path: string,
   ): Promise<{ readonly ok: boolean; readonly status: number; readonly body: string }> {
@@ -184,7 +187,7 @@ export class AdminClient {
     return { ok: status >= 200 && status < 300, status, body: await readText(response) };
   }
 
-  /** Uploads a SQLite database file; `onProgress` is told by the server, once all of it has arrived. */
+  /** Uploads a SQLite database file. `onProgress` gets the server's progress once the upload is complete. */
   async importDatabase(
     volume: string,
     file: SentDatabase,
@@ -200,7 +203,7 @@ export class AdminClient {
         'content-length': String(file.sizeBytes),
       });
       const body = Readable.from(counted(file.chunks(), onSent), { objectMode: true, highWaterMark: 1 });
-      // A refusal may come, and the connection end, while the file is still on its way.
+      // The server may reject the request and close the connection before the upload has finished.
       let answered = false;
       request.on('response', (reply) => {
         answered = true;
@@ -237,7 +240,7 @@ export class AdminClient {
     return outcome;
   }
 
-  /** The file's bytes, in order, with what is known of them beforehand. */
+  /** Returns the volume as a stream of SQLite file bytes, with its size and LSN if the server sends them. */
   async exportDatabase(volume: string): Promise<{
     readonly body: AsyncIterable<Buffer>;
     readonly sizeBytes: number | null;
@@ -254,7 +257,7 @@ export class AdminClient {
     };
   }
 
-  /** The lines of an answer that comes bit by bit; one that tells an error is thrown. */
+  /** Yields each JSON line of a streamed response. Throws if a line reports an error. */
   async *#messagesOf(response: IncomingMessage): AsyncGenerator<Record<string, unknown>> {
     for await (const line of linesOf(response)) {
       const message = JSON.parse(line) as Record<string, unknown>;
@@ -265,14 +268,14 @@ export class AdminClient {
     }
   }
 
-  /** Answered by one JSON object per line. */
+  /** Posts `body` and yields the response, which has one JSON object per line. */
   async *lines(path: string, body: object): AsyncGenerator<Record<string, unknown>> {
     const response = await this.#send('POST', path, null, JSON.stringify(body));
     await this.#refuseUnlessOk(response);
     yield* this.#messagesOf(response);
   }
 
-  /** Answered by bytes. */
+  /** Posts `body` and returns the binary response with its headers. */
   async bytes(
     path: string,
     body: object,
@@ -284,7 +287,7 @@ export class AdminClient {
     return { bytes: Buffer.concat(parts), headers: response.headers };
   }
 
-  /** One question of the administration interface, answered in JSON. */
+  /** Sends one admin request and returns the parsed JSON response. */
   async json(method: string, path: string, body?: string, timeoutMs = ANSWER_TIMEOUT_MS): Promise<unknown> {
     const response = await this.#send(method, path, timeoutMs, body);
     await this.#refuseUnlessOk(response);
@@ -357,7 +360,7 @@ async function* linesOf(response: IncomingMessage): AsyncGenerator<string> {
   if (rest.trim() !== '') yield rest;
 }
 
-/** Tells how many bytes have gone by. */
+/** Yields `chunks` and reports the running byte count to `onPassed`. */
 async function* counted(
   chunks: ReturnType<SentDatabase['chunks']>,
   onPassed: (bytes: number) => void,

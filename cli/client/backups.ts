@@ -1,4 +1,4 @@
-/** What a compute node is asked about backups. */
+/** A client for the backup routes of the admin API. */
 import type { Verification } from '../../compute-node/backup/archive/label.ts';
 import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
 import type { RestoreWish } from '../../compute-node/backup/restore/choose.ts';
@@ -8,7 +8,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { formatMoment } from '../../src/timeline/moment.ts';
 import type { AdminClient } from './admin.ts';
 
-/** These take as long as there is data. */
+/** Some requests have no timeout, because their duration grows with the amount of data. */
 const NO_TIMEOUT = 0;
 
 export class BackupClient {
@@ -27,7 +27,7 @@ export class BackupClient {
     return (answer as { readonly backups: readonly BackupSummary[] }).backups;
   }
 
-  /** False: the backup still lacks something that is durable. */
+  /** Brings the volume's backup up to date. Returns false if it still lacks some durable commits. */
   async flush(volume: string): Promise<boolean> {
     const answer = await this.#admin.json('POST', `/-/volumes/${encodeURIComponent(volume)}/backup`, '{}');
     return (answer as { readonly isCurrent: boolean }).isCurrent;

@@ -1,6 +1,6 @@
 /**
- * A SQLite database file on this machine, as it goes to a compute node: its pages with what SQLite left
- * beside it, a write-ahead log or the journal of a transaction that was cut off. The files stay as they are.
+ * Reads a local SQLite database file for upload to a compute node. The pages reflect any write-ahead log or
+ * hot rollback journal that SQLite left beside the file. None of the files is modified.
  */
 import { type Stats, statSync } from 'node:fs';
 import { PatchedFile } from '../../compute-node/engine/worker/patched-file.ts';
@@ -14,13 +14,13 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 
 const CHUNK_BYTES = MIB;
-/** What SQLite keeps beside a database `FILE`. */
+/** The suffixes of the files that SQLite keeps beside a database. */
 const BESIDE = ['-wal', '-journal'] as const;
 
 export class DatabaseFile {
   readonly path: string;
   readonly #file: PatchedFile;
-  /** Of the file and what lies beside it, when it was opened. */
+  /** The inode, size and modification time of the file and its journals when it was opened. */
   readonly #state: string;
 
   private constructor(path: string, file: PatchedFile, state: string) {
@@ -29,7 +29,7 @@ export class DatabaseFile {
     this.#state = state;
   }
 
-  /** Rejects NOT_A_DATABASE, CORRUPT, IO_ERROR. */
+  /** Opens the file. Rejects with NOT_A_DATABASE, CORRUPT or IO_ERROR. */
   static async open(path: string): Promise<DatabaseFile> {
     const state = stateOf(path);
     await inspectSqliteFile(path, path);
@@ -56,7 +56,8 @@ export class DatabaseFile {
   }
 
   /**
-   * Ends with an error when any program wrote to the file meanwhile: part of it would be older than the rest.
+   * Yields the database in chunks. Throws IN_USE instead of the last chunk if another program has written to
+   * the file, because the chunks would then mix old and new data.
    */
   *chunks(): Generator<Uint8Array> {
     for (let offset = 0; offset < this.sizeBytes; offset += CHUNK_BYTES) {

@@ -1,4 +1,4 @@
-/** The part of a compute node's administration interface that compares, merges, and brings rows back. */
+/** A client for the diff, merge and restore-rows routes of the admin API. */
 import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
 import type { ToldDiffEvent } from '../../compute-node/volumes/diff/told.ts';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
@@ -6,10 +6,10 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
 
-/** It may have much to read first. */
+/** The timeout is long because the compute node may read a lot of data before it responds. */
 const ANSWER_TIMEOUT_MS = 600_000;
 
-/** VOLUME or VOLUME@WHEN each. */
+/** The two sides of a diff. Each is VOLUME or VOLUME@WHEN. */
 export interface Compared {
   readonly from: string;
   readonly to: string;
@@ -19,7 +19,7 @@ export interface Compared {
 export interface Changeset {
   readonly bytes: Buffer;
   readonly rows: number;
-  /** Changes that no changeset can tell. */
+  /** The number of changes that a changeset cannot represent. */
   readonly leftOut: number;
   readonly schemaChanges: number;
 }
@@ -56,7 +56,7 @@ export class DifferencesClient {
   async merge(request: {
     readonly from: string;
     readonly into: string;
-    /** Absent: where they parted. */
+    /** The merge base. It defaults to the point where the two volumes diverged. */
     readonly base?: string;
     readonly policy: ConflictPolicy;
     readonly dryRun: boolean;

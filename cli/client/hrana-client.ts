@@ -1,10 +1,10 @@
 /**
- * The shell's client: one Hrana stream over a WebSocket, each run a batch behind a cursor, so that results
- * stream however large they are.
+ * The shell's SQL client. It uses one Hrana stream over a WebSocket and runs each batch through a cursor, so
+ * that results of any size are streamed.
  *
- * A lost connection (the compute node restarted, an interrupt) is made anew by the next run. What was open on
- * it is gone then. Of a transaction that ended so behind the user's back the next run tells, instead of running
- * outside of it what was meant to be in it.
+ * If the connection is lost (the compute node restarted, or the user interrupted), the next run reconnects
+ * and the session state is gone. If a transaction was lost without the user noticing, the next run throws
+ * TRANSACTION_LOST instead of running its statements outside the transaction.
  */
 import type { Column, ProgramEvent, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
@@ -13,7 +13,7 @@ import { fromHrana, toHrana, type HranaValue } from './hrana-values.ts';
 import type { OnEvent, SqlRunOptions, SqlClient, SqlStatement } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from './target.ts';
 
-/** Entries asked for in one fetch; the server may give fewer, bounded by bytes. */
+/** The number of entries requested per fetch. The server may return fewer, because it also limits bytes. */
 const FETCH_ENTRIES = 1_000;
 const STREAM_ID = 1;
 
@@ -49,7 +49,7 @@ export class HranaSqlClient implements SqlClient {
     this.#target = target;
   }
 
-  /** Connects, so that a wrong URL or volume is known at once. */
+  /** Connects immediately, so that a wrong URL or volume is reported at once. */
   static async open(target: Target): Promise<HranaSqlClient> {
     const client = new HranaSqlClient(target);
     await client.#connected();
@@ -72,7 +72,8 @@ export class HranaSqlClient implements SqlClient {
     try {
       await this.#runOn(socket, statements, onEvent);
     } catch (error) {
-      // Whatever is not a statement's own error leaves the stream in doubt: the next run begins on a new one.
+      // Any error other than a statement's own leaves the stream in an unknown state, so the next run opens a
+      // new one.
       socket.close();
       this.#autocommit = true;
       throw error;
@@ -126,7 +127,7 @@ export class HranaSqlClient implements SqlClient {
       batch: { steps },
     });
     let fetched = socket.request(fetch);
-    // Both are awaited in turn; neither may count as unhandled meanwhile.
+    // `fetched` is awaited after `opened` and must not become an unhandled rejection before then.
     fetched.catch(() => undefined);
     const reader = new EntryReader(onEvent);
     try {
@@ -163,7 +164,7 @@ export class HranaSqlClient implements SqlClient {
   }
 }
 
-/** Turns a cursor's entries into program events. */
+/** Converts a cursor's entries into batch events (`ProgramEvent`). */
 class EntryReader {
   readonly #onEvent: OnEvent;
   #step = -1;
@@ -186,7 +187,7 @@ class EntryReader {
     if (rows.length > 0) await this.#onEvent({ kind: 'rows', rows });
   }
 
-  /** Steps after a failed one have no entries of their own. */
+  /** Reports the steps after a failed one as skipped, because the cursor has no entries for them. */
   async finish(stepCount: number): Promise<void> {
     for (let step = this.#step + 1; step < stepCount; step++)
       await this.#onEvent({ kind: 'step-skipped', step });

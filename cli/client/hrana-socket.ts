@@ -1,6 +1,6 @@
 /**
- * One WebSocket that speaks Hrana 3: numbered requests and their responses. Knows messages, not SQL. Once
- * closed it stays closed; whoever wants to go on opens another.
+ * A WebSocket that speaks Hrana 3 and matches responses to numbered requests. It handles messages, not SQL. A
+ * closed socket cannot be reopened; the caller must open a new one.
  */
 import { WebSocket, type RawData } from 'ws';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../src/base/errors.ts';
@@ -8,19 +8,19 @@ import { agentOf, type Target } from './target.ts';
 import { unreachable } from './unreachable.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;
-/** A response holds one fetch of rows, which the server bounds; this only guards against nonsense. */
+/** This is only a sanity limit: a response holds one fetch of rows, whose size the server bounds. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
 export interface HranaError {
   readonly message: string;
   readonly code?: string | null;
-  /** Tidemark's own extras; other servers leave them out. */
+  /** This field and the next two are Tidemark extensions that other servers omit. */
   readonly extended_code?: string | null;
   readonly offset?: number | null;
   readonly next_step?: string | null;
 }
 
-/** The server's answer to a request was an error. */
+/** The error for a request that the server responded to with `response_error`. */
 export class HranaResponseError extends Error {
   override readonly name = 'HranaResponseError';
   readonly error: HranaError;
@@ -74,8 +74,8 @@ export class HranaSocket {
   }
 
   /**
-   * Sends at once; several requests may be on their way. Rejects with HranaResponseError, or why the
-   * connection ended.
+   * Sends a request immediately; several may be in flight. Rejects with HranaResponseError, or with the
+   * reason why the connection ended.
    */
   request(request: Readonly<Record<string, unknown>>): Promise<Record<string, unknown>> {
     if (this.#closedBy !== null) return Promise.reject(this.#closedBy);
@@ -91,7 +91,7 @@ export class HranaSocket {
     this.#socket.close(1000);
   }
 
-  /** Breaks the connection off: the server stops what runs on it and rolls back. */
+  /** Terminates the connection, which makes the server stop the running statement and roll back. */
   abort(reason: Error): void {
     this.#end(reason);
     this.#socket.terminate();
@@ -148,13 +148,13 @@ export class HranaSocket {
     return waiting;
   }
 
-  /** The server answered the upgrade with plain HTTP: its body says why. */
+  /** Handles a plain HTTP response to the WebSocket upgrade. Its body explains the rejection. */
   async #onRefused(response: NodeJS.ReadableStream & { statusCode?: number }): Promise<void> {
     let body = '';
     try {
       for await (const chunk of response) body += String(chunk);
     } catch {
-      // The status alone has to do.
+      // The body is unreadable, so only the status is reported.
     }
     this.abort(refusalFromHttp(response.statusCode ?? 0, body, this.#where));
   }
@@ -180,21 +180,21 @@ export class HranaSocket {
   }
 }
 
-/** An HTTP error body of the server, `{code, message, nextStep}` where it is ours. */
+/** Converts an HTTP error response to an error. A Tidemark server sends `{code, message, nextStep}`. */
 export function refusalFromHttp(status: number, body: string, where: string): TidemarkError {
   try {
     const parsed: unknown = JSON.parse(body);
     if (typeof parsed === 'object' && parsed !== null && 'message' in parsed)
       return toError(parsed as HranaError, 'UNAVAILABLE');
   } catch {
-    // Not ours; say what is known.
+    // The body is not from Tidemark, so only the status is reported.
   }
   return new TidemarkError('UNAVAILABLE', `${where} answered with HTTP status ${status}`, {
     nextStep: 'Is that URL a Tidemark compute node?',
   });
 }
 
-/** `code`: for servers that name none. */
+/** Converts a Hrana error to a TidemarkError. `code` is the fallback if the server sent none. */
 export function toError(error: HranaError & { readonly nextStep?: string }, code: ErrorCode): TidemarkError {
   const nextStep = error.nextStep ?? error.next_step ?? undefined;
   return new TidemarkError((error.code ?? code) as ErrorCode, messageAlone(error.message, nextStep), {

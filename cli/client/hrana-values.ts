@@ -1,4 +1,4 @@
-/** SQL values in Hrana's JSON: integers as strings, blobs as base64. */
+/** Converts SQL values to and from Hrana's JSON, which has integers as strings and blobs as base64. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { base64 } from './values.ts';

@@ -1,6 +1,6 @@
 /**
- * Where a command finds its compute node and volume: `http://host:port/volume` in any of the spellings that
- * clients use.
+ * Parses the address of a command's compute node and volume: `http://host:port/volume`, in any of the forms
+ * that clients use.
  */
 import type { Agent } from 'node:http';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -10,20 +10,20 @@ export const DEFAULT_URL = 'http://127.0.0.1:8080';
 export const DEFAULT_VOLUME = 'main';
 
 export interface Target {
-  /** `http://host:port`, no path. */
+  /** The origin as `http://host:port`, without a path. */
   readonly httpOrigin: string;
   readonly wsOrigin: string;
   /**
-   * `main` when the URL has no path; may carry where it is to be read (`dev~reports`) and a moment
-   * (`dev@lsn:12`), which the server judges.
+   * The volume name, or `main` if the URL has no path. It may include a routing label (`dev~reports`) and a
+   * point in time (`dev@lsn:12`), which the server validates.
    */
   readonly volume: string;
   readonly authToken: string | null;
-  /** Knows which certificates to trust, where Node's defaults will not do. */
+  /** An agent that trusts the right certificates when Node's defaults are not enough. */
   readonly httpsAgent?: Agent;
 }
 
-/** With an `httpsAgent`, an address without a scheme means https. */
+/** Parses a URL. An address without a scheme uses https if `httpsAgent` is given, and http otherwise. */
 export function parseTarget(text: string, authToken: string | null, httpsAgent?: Agent): Target {
   const url = parseUrl(text, httpsAgent === undefined ? 'http' : 'https');
   const isSecure = secure(url);
@@ -45,12 +45,12 @@ export function parseTarget(text: string, authToken: string | null, httpsAgent?:
 }
 
 /**
- * No URL has a name alone, and none but `localhost` is common without a port. A moment may hold colons,
- * slashes never.
+ * Matches a volume name, as opposed to an address. `localhost` is the only bare host name that is common
+ * without a port. The point in time after `@` may contain colons.
  */
 const VOLUME_ALONE = /^(?!localhost$)[^@:/.]+(?:@.*)?$/s;
 
-/** `dev`, `main@-15m`: a volume or a moment of it at the compute node of `here`; anything else is a URL. */
+/** Resolves `dev` or `main@-15m` to a volume on the compute node of `here`. Any other text is a URL. */
 export function parsePlace(text: string, here: Target): Target {
   return VOLUME_ALONE.test(text)
     ? withVolume(here, text)
@@ -61,15 +61,15 @@ export function agentOf({ httpOrigin, httpsAgent }: Target): Agent | undefined {
   return httpOrigin.startsWith('https:') ? httpsAgent : undefined;
 }
 
-/** The same compute node, another volume. */
+/** Returns a target for another volume on the same compute node. */
 export function withVolume(target: Target, volume: string): Target {
   checkVolume(volume.replace(/[~@].*$/s, ''));
   return { ...target, volume };
 }
 
 /**
- * The URL to give to clients. The slash at its end matters: `@libsql/client` resolves its paths against the
- * URL over HTTP, which takes the last segment away when no slash follows it, and would speak to `main`.
+ * Returns the URL to give to clients. The trailing slash matters: over HTTP, `@libsql/client` resolves its
+ * paths relative to the URL, so without the slash it would drop the last segment and connect to `main`.
  */
 export function targetUrl({ httpOrigin, volume }: Target): string {
   return volume === DEFAULT_VOLUME ? httpOrigin : `${httpOrigin}/${encodeURI(volume)}/`;
@@ -88,7 +88,7 @@ export function checkVolume(name: string): void {
 }
 
 function parseUrl(text: string, scheme: string): URL {
-  // `localhost:8080/dev` and `127.0.0.1:8080` are what people type.
+  // Users often omit the scheme, as in `localhost:8080/dev` or `127.0.0.1:8080`.
   const spelled = /^[a-z][a-z0-9+.-]*:\/\//i.test(text) ? text : `${scheme}://${text}`;
   try {
     return new URL(spelled);

@@ -1,4 +1,4 @@
-/** The part of a compute node's administration interface that is about timelines. */
+/** A client for the timeline routes of the admin API: clones, snapshots, backtracks and history windows. */
 import type {
   Backtracked,
   Clone,
@@ -10,7 +10,7 @@ import type {
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
 
-/** A change may take a volume over first, and wait for a quorum. */
+/** A change may first have to take over the volume and wait for a quorum. */
 const CHANGE_TIMEOUT_MS = 60_000;
 
 export class TimelinesClient {
@@ -24,7 +24,7 @@ export class TimelinesClient {
     return ((await this.#admin.json('GET', '/-/tree')) as { volumes: readonly VolumeNode[] }).volumes;
   }
 
-  /** `source`: VOLUME or VOLUME@WHEN. */
+  /** Creates the clone `name` from `source`, which is VOLUME or VOLUME@WHEN. */
   async clone(source: string, name: string): Promise<Clone> {
     return (await this.#change('POST', '/-/clones', { source, name })) as Clone;
   }
@@ -38,7 +38,7 @@ export class TimelinesClient {
     return (await this.#change('POST', `${pathOf(volume)}/backtrack`, { to })) as Backtracked;
   }
 
-  /** `at` null: now. */
+  /** Creates a snapshot at the point in time `at`, or of the current state if `at` is null. */
   async createSnapshot(volume: string, name: string, at: string | null): Promise<Snapshot> {
     const body = { name, ...(at === null ? {} : { at }) };
     return (await this.#change('POST', `${pathOf(volume)}/snapshots`, body)) as Snapshot;

@@ -1,4 +1,4 @@
-/** Why a command could not connect to its compute node, with the next step that fits. */
+/** Builds the error for a failed connection to a compute node, with a next step that fits the cause. */
 import { isAnsweredInPlain } from '../../src/adapters/tls/connect.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 

@@ -1,16 +1,16 @@
-/** SQL values as text for people. */
+/** Formats SQL values for display. */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { printable } from '../terminal/width.ts';
 import { hex, realText } from '../../compute-node/dump/literals.ts';
 
-/** Blob bytes shown before a table cell is cut short. */
+/** The number of blob bytes that a table cell shows before it is truncated. */
 const SHOWN_BLOB_BYTES = 32;
 
 export function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }
 
-/** For a cell of a table. Text that looks like the NULL marker is quoted, so that NULL is never mistaken. */
+/** Formats a table cell. Text that equals the NULL marker is quoted, so that it is not mistaken for NULL. */
 export function cellText(value: SqlValue, nullText: string): string {
   if (value === null) return nullText;
   if (typeof value === 'bigint') return value.toString();
@@ -20,7 +20,7 @@ export function cellText(value: SqlValue, nullText: string): string {
   return `x'${hex(value.subarray(0, SHOWN_BLOB_BYTES))}…' (${value.length} bytes)`;
 }
 
-/** Undecorated text, as list and CSV modes give it: blobs as hex. */
+/** Formats a value without quotes, as list and CSV modes print it. Blobs become hex. */
 export function rawText(value: Exclude<SqlValue, null>): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'bigint') return value.toString();

@@ -1,4 +1,4 @@
-/** What commands share that read a backup themselves: the master key, progress, and an orderly end at Ctrl-C. */
+/** Helpers for commands that read a backup directly: the master key, progress bars and cleanup on Ctrl-C. */
 import type { Command } from 'commander';
 import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import {
@@ -37,7 +37,7 @@ export async function mastersOf(flags: BackupFlags, { env }: CliContext): Promis
   return source === null ? null : readMasterKeys(source);
 }
 
-/** A bar for each phase, gone at the end. */
+/** Runs `work` with one progress bar per phase, and clears the bars afterwards. */
 export async function withProgress<T>(
   { stderr }: CliContext,
   what: string,
@@ -48,7 +48,7 @@ export async function withProgress<T>(
     return await work(({ phase, done, total }) => {
       const bar = bars.get(phase) ?? new ProgressBar(stderr, `${LABELS[phase]} ${what}`, 'bytes');
       bars.set(phase, bar);
-      // SQLite does not say how far its check is.
+      // SQLite reports no progress during its integrity check.
       if (phase === 'checking') bar.update(total, null);
       else bar.update(done, total);
     });
@@ -57,7 +57,7 @@ export async function withProgress<T>(
   }
 }
 
-/** At a signal `work` takes its files away first; then the signal has its way. */
+/** Runs `work`. A signal aborts it so that it can delete its files, and is then raised again. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const interrupt = new AbortController();
   const onSignal = (name: NodeJS.Signals): void => interrupt.abort(name);

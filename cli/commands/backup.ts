@@ -1,4 +1,4 @@
-/** `tidemark backup`: how far backups are, what they hold, and whether they can be restored. */
+/** `tidemark backup` shows how current the backups are, lists them, and verifies that they restore. */
 import type { Command } from 'commander';
 import { openArchive } from '../../compute-node/backup/archive/archive.ts';
 import { summaryOf } from '../../compute-node/backup/archive/summary.ts';
@@ -95,7 +95,10 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     });
 }
 
-/** For `tidemark up`: a store that does not work stops nothing, so whoever starts the cluster has to be told. */
+/**
+ * Flushes the first backup and describes the result for `tidemark up`. A broken backup store does not stop
+ * the cluster, so the user would otherwise not notice it.
+ */
 export async function firstBackupText(target: Target, { errorStyle }: CliContext): Promise<string> {
   const client = new BackupClient(new AdminClient(target));
   const isCurrent = await client.flush(DEFAULT_VOLUME).catch(() => false);
@@ -104,7 +107,7 @@ export async function firstBackupText(target: Target, { errorStyle }: CliContext
   return isCurrent ? `Backing up to ${printable(status.url)}.\n` : backupStatusText(status, errorStyle);
 }
 
-/** Each volume's holder notes the outcome, and mends what it finds. */
+/** Returns trial restores that run on each volume's primary, which records the result and repairs damage. */
 async function trialsInCluster(flags: VerifyFlags, context: CliContext): Promise<readonly Trial[]> {
   const client = clientOf(flags, context);
   const statuses = new Map((await client.status()).volumes.map((status) => [status.name, status]));

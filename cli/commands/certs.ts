@@ -1,4 +1,4 @@
-/** `tidemark certs`: a CA and certificates for those who have none. */
+/** `tidemark certs` creates a CA and certificates for users who have none of their own. */
 import type { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { isIP, SocketAddress } from 'node:net';
@@ -22,7 +22,7 @@ const DEFAULT_DIRECTORY = 'tidemark-certs';
 const DAY_MS = 86_400_000;
 const CA_DAYS = 3_650;
 const DEFAULT_DAYS = 365;
-/** In every certificate, for commands and probes on the same machine. */
+/** Every certificate includes these hosts, for commands and probes on the same machine. */
 const LOOPBACK = ['localhost', '127.0.0.1', '::1'];
 const NAME = /^[a-z0-9][\w.-]{0,62}$/i;
 const HOST = /^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/;
@@ -138,7 +138,7 @@ async function isStillGood(own: KeyPair, clusterCa: string, hosts: readonly stri
   return hostsOf(cert).join() === hosts.join() && expiryMsOf(cert) - Date.now() > lifeMs / 3;
 }
 
-/** Both are written before either is replaced: running processes read them at any time. */
+/** Writes both files before it replaces either, because running processes may read them at any time. */
 function writePair(paths: KeyPair, pem: KeyPair): void {
   const fresh = (path: string): string => `${path}.${process.pid}.new`;
   const eachFile = (act: (path: string, part: keyof KeyPair) => void): void => {
@@ -187,7 +187,7 @@ function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
   );
 }
 
-/** In one spelling, so that hosts can be compared. */
+/** Validates a host and normalizes it, so that hosts can be compared. */
 function parseHost(host: string): string {
   if (isIP(host) === 6) return new SocketAddress({ address: host, family: 'ipv6' }).address;
   if (HOST.test(host)) return host.toLowerCase();

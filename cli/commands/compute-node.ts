@@ -1,4 +1,4 @@
-/** `tidemark compute-node`: one compute node in this process. */
+/** `tidemark compute-node` runs one compute node in this process. */
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
@@ -203,8 +203,8 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       flags,
       context.env,
     );
-    // With the port: two compute nodes of one machine are two, and must not take each other's volumes as
-    // their own.
+    // The default id includes the port, so that two compute nodes on one machine do not mistake each other's
+    // volumes for their own.
     const id = computeId ?? `${hostname()}:${port ?? DEFAULT_PORT}`;
     const logger = loggerOf({
       ...(logLevel === undefined ? {} : { logLevel }),

@@ -1,4 +1,4 @@
-/** `tidemark console`: the web page of a compute node, in the browser. */
+/** `tidemark console` opens a compute node's web console in the browser. */
 import { spawn } from 'node:child_process';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -47,7 +47,7 @@ const OPENERS: Readonly<Partial<Record<NodeJS.Platform, readonly string[]>>> = {
   win32: ['rundll32', 'url.dll,FileProtocolHandler'],
 };
 
-/** What opens it is left alone: it may last as long as the browser. */
+/** Opens the browser without waiting for the launcher, which may run for as long as the browser does. */
 function openBrowser(address: string): Promise<boolean> {
   const [command = '', ...args] = OPENERS[process.platform] ?? ['xdg-open'];
   return new Promise((resolve) => {

@@ -1,4 +1,4 @@
-/** `tidemark diff`: what two moments differ in, as text, JSON, or a changeset for SQLite. */
+/** `tidemark diff` compares two points in time and outputs text, JSON or a SQLite changeset. */
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';

@@ -1,4 +1,4 @@
-/** `tidemark failover`: a volume moves to another compute node. */
+/** `tidemark failover` makes another compute node the primary of a volume. */
 import type { Command } from 'commander';
 import { AdminClient } from '../client/admin.ts';
 import type { CliContext } from '../terminal/context.ts';

@@ -1,4 +1,4 @@
-/** `tidemark health`: is one process well? For the healthchecks of containers; exit code 0 or 1. */
+/** `tidemark health` checks one process and exits with 0 or 1, for use as a container health check. */
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';

@@ -1,4 +1,4 @@
-/** `tidemark insights`: which statements take the time, and what they wait for. */
+/** `tidemark insights` shows which statements take the most time and what they wait for. */
 import type { Command } from 'commander';
 import type { InsightsReport } from '../../compute-node/insights/report.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -42,7 +42,7 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
     });
 }
 
-/** As moments have it: `15m`, `1h`. */
+/** Parses a duration such as `15m` or `1h`, with the syntax of a relative point in time. */
 function lengthMs(text: string): number {
   try {
     const moment = parseMoment(`-${text.replace(/^-/, '')}`);

@@ -1,4 +1,4 @@
-/** `tidemark keep-storage`: started by programs that share a directory; nobody types it. */
+/** `tidemark keep-storage` is an internal command, started by applications that share a data directory. */
 import type { Command } from 'commander';
 import { Keeper } from '../../client/local-cluster/keeper.ts';
 import { formatReadyLine } from '../../client/local-cluster/ready-line.ts';
@@ -12,7 +12,7 @@ export function addKeepStorageCommand(program: Command, context: CliContext): vo
     .option('--storage-processes <N>')
     .action(async (flags: { readonly data: string; readonly storageProcesses?: string }) => {
       const { storageProcesses } = flags;
-      // Whoever started it may end, and its terminal with it.
+      // The keeper must outlive the process that started it, and that process's terminal.
       for (const signal of ['SIGINT', 'SIGHUP'] as const) process.on(signal, () => undefined);
       let keeper: Keeper;
       try {

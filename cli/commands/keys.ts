@@ -1,4 +1,4 @@
-/** `tidemark keys`: master keys of encryption at rest, in a file of theirs. */
+/** `tidemark keys` manages a file of master keys for encryption at rest. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
@@ -11,7 +11,7 @@ import type { CliContext } from '../terminal/context.ts';
 import { writeWhole } from '../text/write-file.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
-/** For its owner alone. */
+/** Only the owner may read or write a key file. */
 const KEY_MODE = 0o600;
 
 export function addKeysCommand(program: Command, context: CliContext): void {
@@ -92,7 +92,7 @@ function refuseUnlessAllAnswer(nodes: readonly NodeReport[]): void {
   }
 }
 
-/** A cluster that uses none of the keys says nothing about which of them are still needed. */
+/** Throws WRONG_CLUSTER if the cluster uses none of the keys: it cannot show which are still needed. */
 function refuseUnrelatedCluster({ url, nodes, backup }: ClusterReport, keys: MasterKeys, file: string): void {
   const used = [...nodes.map(({ status }) => status?.masterKey), backup?.masterKey];
   if (keys.ids.some((id) => used.includes(id))) return;
@@ -150,7 +150,10 @@ async function writeNew(file: string, text: string): Promise<void> {
   }
 }
 
-/** Atomic and durable: nodes may be reading the file, and wrap their data keys with what they find. */
+/**
+ * Replaces the file atomically and durably. Nodes may be reading it, and wrap their data keys with what they
+ * read.
+ */
 function replace(file: string, before: string, text: string): Promise<void> {
   return writeWhole(file, async (handle) => {
     await handle.writeFile(text);

@@ -1,4 +1,4 @@
-/** `tidemark kill`: ends a statement that runs. */
+/** `tidemark kill` cancels a running statement. */
 import type { Command } from 'commander';
 import { AdminClient } from '../client/admin.ts';
 import { killedText } from '../reports/statements-report.ts';

@@ -1,7 +1,4 @@
-/**
- * `tidemark merge`: what changed in a clone since it was made, into what it was made from; or the other way
- * round.
- */
+/** `tidemark merge` applies the changes made in a clone to its parent, or the parent's to the clone. */
 import { Option, type Command } from 'commander';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';

@@ -1,7 +1,4 @@
-/**
- * `tidemark node`: the storage nodes of a cluster: list them, add one, empty one, put one in the place of
- * another.
- */
+/** `tidemark node` lists, adds, drains and replaces the storage nodes of a cluster. */
 import type { Command } from 'commander';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import { AdminClient, type OperationEnd } from '../client/admin.ts';

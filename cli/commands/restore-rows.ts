@@ -1,4 +1,4 @@
-/** `tidemark restore-rows`: rows of the past into the present, without going back with the rest. */
+/** `tidemark restore-rows` restores selected rows from a point in time and leaves the rest unchanged. */
 import type { Command } from 'commander';
 import { splitMoment } from '../../src/timeline/moment.ts';
 import { DifferencesClient } from '../client/differences.ts';

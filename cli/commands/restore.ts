@@ -1,7 +1,8 @@
 /**
- * `tidemark restore`: a moment of a backup becomes a volume, or a SQLite file. A cluster restores from its own
- * store by itself. Any other is read here, with the credentials and the key of who asks, and sent as an import:
- * a compute node opens no address that a request names.
+ * `tidemark restore` restores a point in time from a backup into a volume or a SQLite file. A cluster
+ * restores from its own backup store by itself. This process reads any other store, with the user's
+ * credentials and key, and sends the result as an import, because a compute node never connects to an address
+ * that a request supplies.
  */
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
@@ -117,7 +118,7 @@ async function toVolume(
   checkVolume(volume);
   const admin = new AdminClient(targetOf(flags, context));
   const client = new BackupClient(admin);
-  // Before long work, it shows that there is a cluster, and that it takes the token.
+  // This request checks that the cluster is up and accepts the token before the long work starts.
   await admin.volumes();
   const own = await client.status().catch(() => null);
   if (own?.url === url) return client.restore(wish, volume, restore.isChecked, onProgress);
@@ -132,7 +133,7 @@ async function toVolume(
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),
       );
-      // The compute node gives an import up when this process has gone.
+      // The compute node abandons the import when this process exits.
       await Promise.race([importing, once(signal, 'abort')]);
       return rebuilt;
     }),

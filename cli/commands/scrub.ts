@@ -1,6 +1,6 @@
 /**
- * `tidemark scrub`: every storage node looks at all it stores, compares it with the others, and repairs what
- * is wrong.
+ * `tidemark scrub` makes every storage node check all of its data, compare it with its peers and repair any
+ * damage.
  */
 import type { Command } from 'commander';
 import type { NodeScrub, ScrubProgress } from '../../compute-node/operations/scrub.ts';

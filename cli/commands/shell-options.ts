@@ -1,4 +1,4 @@
-/** Options of commands that open the SQL shell: apart from it, for those that load it later. */
+/** Options of the commands that open the SQL shell. They are separate so that the shell can load lazily. */
 import type { Command } from 'commander';
 import { MODES } from '../shell/render/renderer.ts';
 

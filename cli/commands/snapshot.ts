@@ -1,6 +1,6 @@
 /**
- * `tidemark snapshot`: moments of a volume that are kept under a name until they are dropped, however far the
- * window moves on.
+ * `tidemark snapshot` manages snapshots: named points in time that are kept until they are dropped, even
+ * after they leave the history window.
  */
 import type { Command } from 'commander';
 import { formatMoment, splitMoment } from '../../src/timeline/moment.ts';

@@ -1,4 +1,4 @@
-/** `tidemark sql`: the SQL shell, at a terminal, on a script from stdin, or on `-e`. */
+/** `tidemark sql` runs the SQL shell interactively, on a script from stdin, or on `-e` arguments. */
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { HranaSqlClient } from '../client/hrana-client.ts';
@@ -18,7 +18,7 @@ interface SqlFlags extends TargetFlags, ShellFlags {
   readonly execute: readonly string[];
 }
 
-/** Words of scripts that change something. It may match a script that does not, such as in a string. */
+/** Matches scripts that may write. False positives are possible, such as a keyword inside a string. */
 const MAY_WRITE =
   /\b(?:insert|update|delete|replace\s+into|create|drop|alter|backtrack|vacuum|analyze|reindex)\b|^\s*\.(?:im|r|dump.*>)/im;
 
@@ -45,7 +45,10 @@ export function addSqlCommand(program: Command, context: CliContext): void {
   });
 }
 
-/** Sets the exit code: 1 when anything failed, 130 when it was interrupted. `stopped`: as if by Ctrl-C. */
+/**
+ * Runs a script and sets the exit code to 1 if anything failed, or 130 if it was interrupted. Resolving
+ * `stopped` has the same effect as Ctrl-C.
+ */
 export async function runShellScript(
   context: CliContext,
   target: Target,
@@ -61,7 +64,7 @@ export async function runShellScript(
     isInterrupted = true;
     shell.isQuitting = true;
     void shell.interrupt();
-    // It may wait for more of its script.
+    // The shell may be waiting for more input.
     context.stdin.destroy();
   };
   let mayWrite = false;
@@ -93,14 +96,14 @@ export async function runShellScript(
   else if (shell.hasFailed) context.setExitCode(EXIT_FAILURE);
 }
 
-/** A script that was cut short, such as half a dump, must not look as if it had been loaded. */
+/** A truncated script, such as half a dump, must not appear to have loaded successfully. */
 function leftOpen(): TidemarkError {
   return new TidemarkError('BAD_REQUEST', 'the script ended inside a transaction, which is rolled back', {
     nextStep: 'Check that the script is complete, and end the transaction with COMMIT or ROLLBACK.',
   });
 }
 
-/** Resolves when the person left. `stopped`: leaves by itself. */
+/** Runs the interactive shell until the user quits or `stopped` resolves. */
 export async function runShellInteractive(
   context: CliContext,
   target: Target,

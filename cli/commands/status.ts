@@ -1,4 +1,4 @@
-/** `tidemark status`: the cluster as a compute node sees it. */
+/** `tidemark status` shows the cluster as one compute node sees it. */
 import type { Command } from 'commander';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { AdminClient, type ClusterReport } from '../client/admin.ts';

@@ -1,4 +1,4 @@
-/** `tidemark storage-node`: one storage node in this process, or several of a zone. */
+/** `tidemark storage-node` runs one storage node, or several of one zone, in this process. */
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -92,7 +92,7 @@ const SETTINGS = {
 
 type StorageNodeSettings = Settings<typeof SETTINGS> & { readonly tls: Tls | null };
 
-/** What one storage node can be told, and several cannot. */
+/** The settings that are valid only when the process runs a single storage node. */
 const OF_ONE = ['listen', 'advertise', 'join'] as const;
 
 export function addStorageNodeCommand(program: Command, context: CliContext): void {
@@ -241,7 +241,7 @@ function tellHappening(nodeId: NodeId, happening: NodeHappening, logger: Logger)
   tellParent({ nodeId, notice: { kind, error: errorBody(error), restartInMs } });
 }
 
-/** Each percent once. */
+/** Returns a callback that reports startup progress to the parent process, once per percentage point. */
 function tellProgress(nodeId: NodeId): (progress: StartProgress) => void {
   let told = -1;
   return ({ doneBytes, totalBytes }) => {

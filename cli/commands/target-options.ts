@@ -1,4 +1,4 @@
-/** The options by which commands find their compute node. */
+/** The options that select a command's compute node. */
 import { Agent } from 'node:https';
 import { rootCertificates } from 'node:tls';
 import type { Command } from 'commander';
@@ -10,7 +10,7 @@ export interface TargetFlags {
   readonly url?: string;
   readonly authToken?: string;
   readonly tlsCa?: string;
-  /** Of commands that take a process's settings. */
+  /** Only commands that accept the node TLS settings have this flag. */
   readonly clusterCa?: string;
 }
 
@@ -28,12 +28,13 @@ export function targetOf(flags: TargetFlags, context: CliContext, url?: string):
   return parseTarget(text, token, ca === null ? undefined : new Agent({ ca }));
 }
 
-/** null: those that Node.js trusts. */
+/** Returns the CA certificates to trust, or null to use the defaults of Node.js. */
 function trustedCas(flags: TargetFlags, { env }: CliContext): string[] | null {
   const read = (path: string): string[] => parseCertificates(path, readPem(path)).map(String);
   const named = flags.tlsCa ?? env.TIDEMARK_TLS_CA;
   if (named) return read(named);
-  // On a machine of the cluster. Its compute nodes may show clients a public certificate all the same.
+  // A cluster CA is set on the cluster's own machines. Compute nodes may still present a public certificate
+  // to clients, so the public roots stay trusted.
   const ofCluster = flags.clusterCa ?? env.TIDEMARK_CLUSTER_CA;
   return ofCluster ? [...read(ofCluster), ...rootCertificates] : null;
 }

@@ -1,5 +1,6 @@
 /**
- * `tidemark clone`, `drop`, `backtrack` and `window`: copies of a volume, and its way back and forth in time.
+ * `tidemark clone`, `drop`, `backtrack` and `window` copy and drop volumes, move them to another point in
+ * time, and set how much history they keep.
  */
 import type { Command } from 'commander';
 import { parseMoment, splitMoment } from '../../src/timeline/moment.ts';
@@ -105,7 +106,7 @@ function say(context: CliContext, flags: TimelineFlags, result: object, text: st
   context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
 }
 
-/** What makes a printed command find the same compute node again. */
+/** Returns the `--url` option that a printed command needs to reach the same compute node. */
 function urlOption({ httpOrigin }: Target): string {
   return httpOrigin === DEFAULT_URL ? '' : ` --url ${httpOrigin}`;
 }

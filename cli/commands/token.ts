@@ -1,6 +1,6 @@
 /**
- * `tidemark token`: keys, and the tokens that they sign. Nothing here speaks to a cluster: compute nodes have the
- * public key, and whoever has the private one makes tokens.
+ * `tidemark token` creates signing keys and tokens without contacting a cluster. Compute nodes need only the
+ * public key, and any user with the private key can issue tokens.
  */
 import {
   createPrivateKey,
@@ -112,7 +112,7 @@ function newKeys(algorithm: string): { readonly privateKey: KeyObject; readonly 
   }
 }
 
-/** A key that is overwritten takes all its tokens with it. */
+/** Writes a key file but never overwrites one, because that would invalidate all tokens it has signed. */
 async function writeNew(path: string, content: string | Buffer, mode: number): Promise<void> {
   try {
     await writeFile(path, content, { flag: 'wx', mode });
@@ -141,7 +141,7 @@ async function readPrivateKey(path: string): Promise<KeyObject> {
   }
 }
 
-/** As compute nodes will judge the public one. */
+/** Returns the algorithm that compute nodes will derive from the matching public key. */
 function algorithmOf(key: KeyObject, path: string): string {
   const pem = createPublicKey(key).export({ type: 'spki', format: 'pem' }) as string;
   try {

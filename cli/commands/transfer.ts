@@ -1,4 +1,4 @@
-/** `tidemark import` and `tidemark export`: whole SQLite database files into and out of volumes. */
+/** `tidemark import` and `tidemark export` copy whole SQLite database files into and out of volumes. */
 import { type FileHandle, stat } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';

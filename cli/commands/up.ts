@@ -1,4 +1,4 @@
-/** `tidemark up`: a whole cluster on this machine, in the foreground, with or without a shell in front. */
+/** `tidemark up` runs a whole cluster on this machine in the foreground, optionally with a SQL shell. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ import { printable } from '../terminal/width.ts';
 
 const DEFAULT_DATA = './tidemark-data';
 const DEFAULT_PORT = 8080;
-/** One that holds a volume, and fifteen that follow. */
+/** The limit allows one primary and fifteen read replicas. */
 const MAX_COMPUTE_NODES = 16;
 const SHARED_SETTINGS = { ...TLS_SETTINGS, ...HTTPS_SETTINGS };
 
@@ -113,7 +113,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
       ? mkdtempSync(join(tmpdir(), 'tidemark-'))
       : (flags.data ?? (context.env.TIDEMARK_DATA || DEFAULT_DATA));
   const isScript = flags.sql === true && context.stdin.isTTY !== true;
-  // A script's results are all that goes to stdout.
+  // When a script runs, only its results go to stdout.
   const reporter = new Reporter(isScript ? context.stderr : context.stdout, context);
   const removeData = (): void => {
     if (flags.ephemeral === true) rmSync(directory, { recursive: true, force: true });
@@ -146,7 +146,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
         },
         (starting) => {
           cluster = starting;
-          // Its code loads while others start.
+          // The shell's code loads while the nodes start.
           if (flags.sql === true) void import('./sql.ts');
         },
       ),
@@ -188,7 +188,7 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   }
 }
 
-/** First signal: asks. Second: ends at once. */
+/** Handles stop signals. The first requests a clean shutdown, and the second exits immediately. */
 class StopSignal {
   readonly requested: Promise<void>;
   exitCode: number | null = null;
@@ -201,7 +201,7 @@ class StopSignal {
       resolve = done;
     });
     this.onSignal = (signal) => {
-      // The script's own handler sees to Ctrl-C; it ends the run, and that ends the cluster.
+      // The script's own handler ends the script on Ctrl-C, which then stops the cluster.
       if (this.hasScript && signal === 'SIGINT') return;
       if (this.exitCode !== null) {
         endNow();
@@ -222,12 +222,12 @@ class StopSignal {
   }
 }
 
-/** Off a terminal, between two lines about the same. */
+/** The minimum interval between startup progress lines when the output is not a terminal. */
 const READING_INTERVAL_MS = 10_000;
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** What `up` tells while it goes. On a terminal, the start is one line that changes. */
+/** Prints the progress and events of `up`. On a terminal, startup progress updates a single line. */
 class Reporter {
   private readonly output: CliContext['stdout'];
   private readonly context: CliContext;
@@ -302,7 +302,7 @@ class Reporter {
     this.context.stderr.write(`${this.context.errorStyle.yellow(warning)}\n`);
   }
 
-  /** `ca`: the file that clients must trust. */
+  /** Prints how to connect. `ca` is the CA file that clients must trust. */
   ready(urls: readonly string[], hasShell: boolean, ca: string | undefined): void {
     this.clearLine();
     this.isStarting = false;
@@ -322,7 +322,9 @@ class Reporter {
     this.disks(true);
   }
 
-  /** Each storage node reads its whole store before it serves; with much data that takes minutes. */
+  /**
+   * Shows startup progress. A storage node reads its whole store before it serves, which can take minutes.
+   */
   private reading(): void {
     if (!this.isStarting) return;
     const text = `Storage nodes read their stores  ${this.notices.percentRead} %`;
@@ -359,7 +361,7 @@ class Reporter {
 
   private say(text: string): void {
     this.clearLine();
-    // A shell's prompt may stand on the line: begin below it.
+    // The shell's prompt may be on the current line, so the line is erased first.
     const lead = this.isStarting || this.output.isTTY !== true ? '' : '\r\u001b[2K';
     this.output.write(`${lead}${text}\n`);
   }
@@ -370,7 +372,7 @@ class Reporter {
   }
 }
 
-/** An address to listen on is not always one to connect to. */
+/** Turns a listen URL into one that clients can use, by replacing a wildcard address with loopback. */
 function connectUrl(url: string): string {
   return url.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:').replace(/\/$/, '');
 }

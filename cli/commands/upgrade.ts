@@ -1,6 +1,6 @@
 /**
- * `tidemark upgrade`: ends an upgrade. The cluster's processes may use what the new release brings, and the
- * way back to the old one is closed.
+ * `tidemark upgrade` completes an upgrade by raising the cluster's level. The processes may then use the
+ * features of the new release, and a downgrade is no longer possible.
  */
 import type { Command } from 'commander';
 import type { LevelReport } from '../../compute-node/cluster/level-report.ts';

@@ -1,4 +1,4 @@
-/** `tidemark volumes`: list, make and set volumes. */
+/** `tidemark volumes` lists, creates and configures volumes. */
 import { type Command, Option } from 'commander';
 import { AdminClient } from '../client/admin.ts';
 import { checkVolume, targetUrl, withVolume } from '../client/target.ts';

@@ -1,4 +1,4 @@
-/** Where compute nodes back up to, and how. */
+/** Settings that control where and how compute nodes write backups. */
 import type { BackupConfig } from '../../compute-node/backup/config.ts';
 import { isVolumePattern } from '../../src/access/roles.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
@@ -47,7 +47,7 @@ export const BACKUP_SETTINGS = {
   },
 } as const;
 
-/** undefined: no backups are made. Throws BAD_REQUEST. */
+/** Returns the backup configuration, or undefined if backups are off. Throws BAD_REQUEST. */
 export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): BackupConfig | undefined {
   if (settings.backup === undefined) return undefined;
   return {

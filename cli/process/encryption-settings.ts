@@ -1,4 +1,4 @@
-/** Where processes get the master key of encryption at rest: settings that they share. */
+/** Shared settings that supply the master key for encryption at rest. */
 import type { EncryptionSettings } from '../../src/adapters/encryption/key-source.ts';
 import { text, variableOf } from './settings.ts';
 
@@ -23,7 +23,7 @@ export const ENCRYPTION_SETTINGS = {
   },
 } as const;
 
-/** For the processes of a cluster that is started as a whole: they take them from there. */
+/** Returns the environment variables that pass these settings to the processes of a local cluster. */
 export function encryptionVariables(settings: EncryptionSettings): Readonly<Record<string, string>> {
   const { encryptionKeyFile, encryptionKeyCommand } = ENCRYPTION_SETTINGS;
   const { encryptionKeyFile: path, encryptionKeyCommand: command } = settings;

@@ -1,6 +1,6 @@
 /**
- * A new storage node learns who its peers are from the cluster that it is to join, instead of from a list
- * typed by hand.
+ * Lets a new storage node fetch its list of peers from the cluster that it joins, so that the operator need
+ * not type it.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -9,7 +9,9 @@ import type { Target } from '../client/target.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../src/adapters/tls/agents.ts';
 
-/** With a certificate, the compute node is asked by mutual TLS: nobody outside the cluster names the peers. */
+/**
+ * Switches `target` to mutual TLS if the node has a certificate, so that only a member can name its peers.
+ */
 export function asMember(target: Target, tls: Tls | null): Target {
   if (tls === null) return target;
   const httpOrigin = target.httpOrigin.replace(
@@ -20,8 +22,8 @@ export function asMember(target: Target, tls: Tls | null): Target {
 }
 
 /**
- * All storage nodes, the new one included; `cluster` is any compute node. Those that keep the cluster's own
- * registers come first: every process takes the first two of each zone for them.
+ * Returns all storage nodes, including the new one. `cluster` is any compute node. The nodes that store the
+ * cluster's own registers come first, because every process assumes they are the first two of each zone.
  */
 export async function nodesToJoin(cluster: Target, self: ClusterNode): Promise<readonly ClusterNode[]> {
   const known = await new AdminClient(cluster).nodes();

@@ -1,4 +1,4 @@
-/** How a process logs: settings that both kinds of node share. */
+/** Logging settings that storage nodes and compute nodes share. */
 import { createLogger, isLogLevel, type Logger, type LogLevel } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 

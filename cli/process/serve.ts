@@ -1,6 +1,6 @@
 /**
- * The life of a long-running process: start, say ready, wait for a signal, close. It never outlives the
- * process that started it: with an IPC channel, losing the channel is a signal too.
+ * The lifecycle of a long-running process: it starts, reports that it is ready, waits for a signal and
+ * closes. If it has an IPC channel, a disconnect counts as a signal, so it never outlives its parent.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -8,7 +8,9 @@ import { CLOSE_PROCESS_TIMEOUT_MS } from '../../src/base/limits.ts';
 import { EXIT_FAILURE, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, errorBody } from '../terminal/exit.ts';
 import { formatReadyLine, type ProcessKind, type ReadyLine } from '../../client/local-cluster/ready-line.ts';
 
-/** `timeout` and some supervisors signal a process and its group: that is one wish, not two. */
+/**
+ * Signals this close together count as one: `timeout` and some supervisors signal a process and its group.
+ */
 const SAME_SIGNAL_MS = 500;
 
 export interface Served {
@@ -16,7 +18,7 @@ export interface Served {
   close(): Promise<void>;
 }
 
-/** Ends the process itself, when all is done. */
+/** Runs the service that `start` returns until it is stopped, then exits the process. */
 export async function serve(kind: ProcessKind, logger: Logger, start: () => Promise<Served>): Promise<void> {
   let stopReason: string | null = null;
   let onStop: () => void = () => {};
@@ -27,7 +29,7 @@ export async function serve(kind: ProcessKind, logger: Logger, start: () => Prom
   let stoppedMs = 0;
   const stop = (reason: string): void => {
     if (stopReason !== null && performance.now() - stoppedMs < SAME_SIGNAL_MS) return;
-    // A second signal, or one before there is anything to close, ends it at once.
+    // A second signal, or a signal during startup, exits immediately.
     if (stopReason !== null || !isServing) process.exit(exitCodeOf(stopReason ?? reason));
     stopReason = reason;
     stoppedMs = performance.now();
@@ -74,7 +76,7 @@ function exitCodeOf(reason: string): number {
   return reason === 'SIGINT' ? EXIT_INTERRUPTED : EXIT_OK;
 }
 
-/** stdout may be a pipe that nobody reads any more; that is no reason to end. */
+/** Writes to stdout and ignores errors, because a pipe without a reader must not end the process. */
 function writeOut(text: string): Promise<void> {
   return new Promise((resolve) => {
     process.stdout.on('error', () => resolve());

@@ -1,6 +1,6 @@
 /**
- * Where the long-running processes get their settings: command-line flags before environment variables before
- * a JSON file. One list of definitions makes the flags, the variable names, the file's keys and the help.
+ * Resolves the settings of long-running processes. Flags override environment variables, which override the
+ * JSON file. One list of definitions generates the flags, variable names, file keys and help text.
  */
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -9,11 +9,11 @@ import { readWholeText } from '../text/text-file.ts';
 
 export interface SettingDefinition<T> {
   /**
-   * Key in the file; flag and variable derive from it: pageCacheBytes, --page-cache-bytes,
+   * The key in the JSON file. The flag and the variable derive from it: pageCacheBytes, --page-cache-bytes,
    * TIDEMARK_PAGE_CACHE_BYTES.
    */
   readonly key: string;
-  /** Flag, where it is not the key's own: `data` for dataDir. */
+  /** The flag name if it differs from the key, such as `data` for dataDir. */
   readonly flag?: string;
   readonly placeholder: string;
   readonly help: string;
@@ -36,7 +36,7 @@ export function wholeNumber(minimum: number, maximum = Number.MAX_SAFE_INTEGER):
   };
 }
 
-/** In a file also `true` and `false`. */
+/** Returns a parser for yes/no, true/false and 1/0, so JSON booleans work too. */
 export function yesOrNo(): (value: string) => boolean {
   return (value) => {
     if (/^(yes|true|1)$/i.test(value)) return true;
@@ -45,7 +45,7 @@ export function yesOrNo(): (value: string) => boolean {
   };
 }
 
-/** `268435456`, `256MiB`, `1GiB`. */
+/** Returns a parser for sizes such as `268435456`, `256MiB` or `1GiB`. */
 export function byteCount(): (value: string) => number {
   return (value) => {
     const match = /^(\d+)\s*(|B|KiB|MiB|GiB|K|M|G)$/i.exec(value);
@@ -74,7 +74,7 @@ export type Settings<D extends Definitions> = {
   readonly [K in keyof D]?: D[K] extends SettingDefinition<infer T> ? T : never;
 };
 
-/** For commands that share some settings with the processes, but read no file of them. */
+/** Adds a flag for each setting, but no `--config`, for commands that share some of the node settings. */
 export function addSharedFlags(command: Command, definitions: Definitions): void {
   for (const definition of Object.values(definitions)) {
     command.option(
@@ -84,7 +84,7 @@ export function addSharedFlags(command: Command, definitions: Definitions): void
   }
 }
 
-/** Of `addSharedFlags`: flags, then variables. Throws BAD_REQUEST. */
+/** Resolves the settings of `addSharedFlags` from flags, then variables. Throws BAD_REQUEST. */
 export function resolveSharedSettings<D extends Definitions>(
   definitions: D,
   flags: object,
@@ -166,7 +166,10 @@ function readConfig(path: string, definitions: Definitions): Readonly<Record<str
   return parsed as Record<string, unknown>;
 }
 
-/** For a service named tidemark, Kubernetes sets TIDEMARK_PORT=tcp://… in every pod: nobody's wish. */
+/**
+ * Reads a variable. It ignores the TIDEMARK_PORT=tcp://… that Kubernetes sets in every pod when a service is
+ * named tidemark.
+ */
 function valueIn(env: Readonly<Record<string, string | undefined>>, variable: string): string | undefined {
   const value = env[variable];
   return value === '' || (variable === 'TIDEMARK_PORT' && value?.startsWith('tcp://')) ? undefined : value;

@@ -1,4 +1,4 @@
-/** Figures of the storage nodes in this process, for Prometheus, where a port is given for them. */
+/** Serves Prometheus metrics for the storage nodes in this process, if a metrics address is set. */
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { parseHostPort } from '../../src/register/node-list.ts';
@@ -6,7 +6,10 @@ import type { ClusterNode } from '../../src/register/values.ts';
 import type { Served } from './serve.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
-/** Before the nodes start: that they do is told, too. Without `metricsListen` nobody asks for figures. */
+/**
+ * Starts the metrics server before the nodes, so that it also reports their startup. Without `metricsListen`,
+ * it only calls `serve`.
+ */
 export async function serveWithMetrics(
   { metricsListen: listen, tls }: { readonly metricsListen?: string; readonly tls: Tls | null },
   nodes: readonly ClusterNode[],

@@ -1,4 +1,4 @@
-/** Where processes get their certificates: settings that they share. */
+/** Shared settings that supply the TLS certificates of a process. */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { KeyPair } from '../../src/adapters/tls/certificates.ts';
 import { parseAllowPlain, type TlsOptions } from '../../src/adapters/tls/options.ts';
@@ -27,7 +27,7 @@ export const TLS_SETTINGS = {
   },
 } as const;
 
-/** Of compute nodes. */
+/** The TLS settings that only compute nodes have. */
 export const HTTPS_SETTINGS = {
   httpsCert: {
     key: 'httpsCert',
@@ -46,7 +46,7 @@ export const HTTPS_SETTINGS = {
 const ALL = { ...TLS_SETTINGS, ...HTTPS_SETTINGS };
 export type TlsSettings = Settings<typeof ALL>;
 
-/** null: no TLS. Half of what it needs is an error, never a plain process. Throws BAD_REQUEST. */
+/** Returns null if TLS is off. Incomplete settings throw BAD_REQUEST and never fall back to plaintext. */
 export function tlsOptionsOf(settings: TlsSettings): TlsOptions | null {
   const pair = (cert: keyof typeof ALL, key: keyof typeof ALL): KeyPair => ({
     cert: required(settings[cert], ALL[cert]),
@@ -60,19 +60,19 @@ export function tlsOptionsOf(settings: TlsSettings): TlsOptions | null {
   return null;
 }
 
-/** Rejects BAD_REQUEST. */
+/** Loads the certificates, or returns null if TLS is off. Rejects with BAD_REQUEST. */
 export async function openTls(settings: TlsSettings, logger: Logger): Promise<Tls | null> {
   const options = tlsOptionsOf(settings);
   return options === null ? null : Tls.open(options, logger);
 }
 
-/** For storage nodes and who speaks to them: their TLS is always mutual. Rejects BAD_REQUEST. */
+/** Opens TLS for a storage node or its client, where TLS is always mutual. Rejects with BAD_REQUEST. */
 export async function openMutualTls(settings: TlsSettings, logger: Logger): Promise<Tls | null> {
   if (tlsOptionsOf(settings) !== null) required(settings.clusterCa, ALL.clusterCa);
   return openTls(settings, logger);
 }
 
-/** For the processes of a cluster that is started as a whole. */
+/** Returns the environment variables that pass these settings to the processes of a local cluster. */
 export function tlsVariables(settings: TlsSettings): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.values(ALL).map((each) => [variableOf(each), settings[each.key] ?? '']));
 }

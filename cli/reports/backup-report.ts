@@ -1,4 +1,4 @@
-/** Backups as people read them. */
+/** Formats backup status and backup lists for display. */
 import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
 import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/backup/status.ts';
 import { DAY_MS } from '../../src/backup/limits.ts';
@@ -70,7 +70,7 @@ function cells(backup: BackupSummary | null, style: Style): readonly string[] {
       : verified.problem === null
         ? second(verified.atMicros)
         : style.red('failed');
-  // Rounded up: given to `tidemark restore`, each takes in the state that it stands for.
+  // The times are rounded up, so that `tidemark restore` at the printed time includes that state.
   return [
     second(first.from.micros, Math.ceil),
     second(last.to.micros, Math.ceil),

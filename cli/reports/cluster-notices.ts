@@ -1,15 +1,12 @@
-/**
- * What the storage nodes of a local cluster tell of themselves while they run, made into the few lines that
- * `up` prints.
- */
+/** Condenses the notices from a local cluster's storage nodes into the few lines that `up` prints. */
 import type { Notice } from '../../client/local-cluster/notices.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 import { shortageText } from '../../src/messages/shortages.ts';
 
 /**
- * A disk is short for so many readings in a row before it is worth a line: stores that merge their tables
- * need room for seconds.
+ * Low disk space is reported only after this many consecutive readings, because a compaction can use extra
+ * space for a few seconds.
  */
 const LASTING_READINGS = 3;
 
@@ -29,12 +26,12 @@ export class ClusterNotices {
     else this.#shortages.set(node, { disk: notice.shortage, readings });
   }
 
-  /** How far those are that still read their stores: the slowest decides. Null: none has said. */
+  /** The startup progress of the slowest storage node, or null if none has reported any. */
   get percentRead(): number | null {
     return this.#percents.size === 0 ? null : Math.min(...this.#percents.values());
   }
 
-  /** What is new about the disks; null: nothing. `isFirstLook`: tell at once what is short. */
+  /** Returns a message if the free-space state changed, or null. `isFirstLook` reports a shortage at once. */
   news(isFirstLook = false): { readonly isShort: boolean; readonly text: string } | null {
     const disks = [...this.#shortages].filter(
       ([, { readings }]) => isFirstLook || readings >= LASTING_READINGS,

@@ -1,4 +1,4 @@
-/** Differences, merges and rows brought back, as people read them. */
+/** Formats the results of diff, merge and restore-rows for display. */
 import type { ToldConflict, ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
 import type { ToldDiffEvent, ToldNumber, ToldRow, ToldValue } from '../../compute-node/volumes/diff/told.ts';
 import type { Style } from '../terminal/style.ts';
@@ -14,7 +14,7 @@ interface Counts {
   delete: number;
 }
 
-/** Lines of a diff as its events come. */
+/** Formats a diff incrementally as its events arrive. */
 export class DiffText {
   readonly #style: Style;
   readonly #counts: Counts = { insert: 0, update: 0, delete: 0 };
@@ -194,7 +194,7 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
   );
 }
 
-/** As in SQL, long ones cut. */
+/** Formats a value as a SQL literal and truncates long values. */
 export function valueText(value: ToldValue): string {
   if (value === null) return 'NULL';
   if (typeof value === 'number') return String(value);

@@ -1,7 +1,10 @@
 /** The warning that `up` and `status` give when a master key is set and the data is not encrypted. */
 import { join } from 'node:path';
 
-/** `plainNodes`: storage nodes that have a key and an unencrypted directory. `directory`: that of `up`. */
+/**
+ * Returns the warning, or null if none applies. `plainNodes` are the storage nodes that have a key but an
+ * unencrypted directory. `directory` holds the node directories of `up`, and is null for `status`.
+ */
 export function unusedKeyWarning(plainNodes: readonly string[], directory: string | null): string | null {
   const [first] = plainNodes;
   if (first === undefined) return null;

@@ -1,10 +1,10 @@
-/** What statements take and wait for, as a table for people. */
+/** Formats statement timings and waits as a table. */
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { Style } from '../terminal/style.ts';
 import { lineOf } from './statements-report.ts';
 import { tableText } from './status-report.ts';
 
-/** A wait below that share of the time is not what a statement is slow for. */
+/** Waits below this share of a statement's time are not shown, because they do not explain slowness. */
 const WORTH_TELLING = 0.1;
 
 export function insightsText({ statements }: InsightsReport, limit: number, style: Style): string {
@@ -29,7 +29,7 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
   return `${tableText(head, rows, new Set([0, 1, 2, 3, 4, 5]), style)}${rest}`;
 }
 
-/** The largest comes first. */
+/** Lists where a statement's time went, largest share first. */
 function waitsText({ totalMs, cpuMs, storageMs, lockMs, quorumMs, clientMs }: StatementReport): string {
   const shares = [
     ['processor', cpuMs],

@@ -1,4 +1,4 @@
-/** Statements that run, as text for people. */
+/** Formats running statements for display. */
 import type { RunningStatement } from '../../compute-node/engine/running-programs.ts';
 import type { KilledStatement } from '../../compute-node/server/admin/admin-statements.ts';
 import { formatDuration } from '../terminal/progress.ts';
@@ -6,11 +6,11 @@ import type { Style } from '../terminal/style.ts';
 import { displayWidth, printable } from '../terminal/width.ts';
 import { tableText } from './status-report.ts';
 
-/** The oldest; a busy compute node has hundreds that last a millisecond. */
+/** Only the oldest statements are shown, because a busy compute node has hundreds that last a millisecond. */
 const MAX_SHOWN = 20;
 const MAX_SQL_COLUMNS = 80;
 
-/** Nothing where there are none. */
+/** Returns a table of running statements, or an empty string if there are none. */
 export function statementsText(statements: readonly RunningStatement[], style: Style): string {
   if (statements.length === 0) return '';
   const rows = statements
@@ -33,7 +33,7 @@ export function killedText({ id, volume, ageMs, sql, ended }: KilledStatement): 
   return ended ? `Ended ${what}\n` : `Told to end, which it has not done yet: ${what}\n`;
 }
 
-/** SQL on one line, cut where a terminal would break it. */
+/** Collapses SQL to one line and truncates it to `MAX_SQL_COLUMNS` terminal columns. */
 export function lineOf(sql: string): string {
   const line = printable(sql.replace(/\s+/g, ' ').trim());
   if (displayWidth(line) <= MAX_SQL_COLUMNS) return line;

@@ -1,4 +1,4 @@
-/** The status of a cluster as text for people. */
+/** Formats the cluster status for display. */
 import type { ClusterReport, NodeReport, VolumeReport } from '../client/admin.ts';
 import { formatWindow, momentText } from '../terminal/moments.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
@@ -38,7 +38,7 @@ function levelText({ level: levels }: ClusterReport, style: Style): string {
   return `   level ${level}${next}`;
 }
 
-/** Whether what is stored is encrypted; nothing where no node does that. */
+/** Describes encryption at rest, or returns an empty string if no node encrypts its data. */
 function encryptionText({ nodes }: ClusterReport, style: Style): string {
   const heard = nodes.filter(({ status }) => status !== null);
   const encrypted = heard.filter(({ status }) => (status?.masterKey ?? '') !== '').length;
@@ -48,7 +48,7 @@ function encryptionText({ nodes }: ClusterReport, style: Style): string {
     : style.yellow(`   encrypted on ${encrypted} of ${heard.length} storage nodes`);
 }
 
-/** Where there is more than one. */
+/** Returns the table of compute nodes, or nothing if there is only one. */
 function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style): readonly string[] {
   if (nodes.length < 2) return [];
   const newest = new Map(
@@ -72,7 +72,7 @@ function lagText(records: number): string {
   return records > 0 ? ` (${records} records behind)` : '';
 }
 
-/** A node may have thousands of volumes. */
+/** Lists only the first few names, because a node may have thousands of volumes. */
 function listText(names: readonly string[]): string {
   const shown = names.slice(0, MAX_LISTED).join(', ');
   return names.length > MAX_LISTED ? `${shown} and ${names.length - MAX_LISTED} more` : shown;
@@ -122,7 +122,7 @@ function stateText(node: NodeReport, style: Style): string {
   return troubles.length > 0 ? style.yellow(troubles.join(', ')) : style.green('up');
 }
 
-/** Below the table, where there is room for the path. */
+/** Returns the low-disk-space warning. It goes below the table, where the path fits. */
 function shortages({ nodes }: ClusterReport, style: Style): string {
   const short = new Map(
     nodes.flatMap(({ nodeId, status }) =>
@@ -138,12 +138,12 @@ function unusedKeys({ nodes }: ClusterReport, style: Style): string {
   return warning === null ? '' : `  ${style.yellow(warning)}\n`;
 }
 
-/** When the last full scrub ended. */
+/** Formats how long ago the last full scrub ended. */
 function scrubText(micros: number): string {
   return micros === 0 ? '' : `${formatDuration(Math.max(0, Date.now() - micros / 1_000))} ago`;
 }
 
-/** Of the pages to be copied. */
+/** Formats the percentage of pages that hydration has copied so far. */
 function shareText(hydrating: readonly { hydratedPages: number; hydrationPages: number }[]): string {
   const done = hydrating.reduce((sum, { hydratedPages }) => sum + hydratedPages, 0);
   const total = hydrating.reduce((sum, { hydrationPages }) => sum + hydrationPages, 0);
@@ -198,7 +198,7 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
   return `${lines.join('\n')}\n${tableText(head, rows, new Set([3, 4, 5, 6, 7]), style)}`;
 }
 
-/** What the volume's past takes: all that is stored of it but one copy of its pages on each node. */
+/** Describes the volume's history and its size: all stored bytes minus each replica's current pages. */
 function historyText({ nodes, windows }: ClusterReport, { name, status, engine }: VolumeReport): string {
   const window = windows[name];
   const keepers = nodes.flatMap((node) => {
@@ -208,10 +208,10 @@ function historyText({ nodes, windows }: ClusterReport, { name, status, engine }
   const segments = keepers.flat();
   const logBytes = segments.reduce((sum, { storedBytes }) => sum + storedBytes, 0);
   const pageBytes = segments.reduce((sum, segment) => sum + segment.pageBytes, 0);
-  // Every PG has six segments; with more than six nodes each keeps some of them.
+  // Every PG has six segments. With more than six nodes, each node stores only some of them.
   const copies = segments.length / Math.max(1, status?.pgCount ?? 1);
   const presentBytes = copies * (engine?.databasePages ?? 0) * 4096;
-  // How large the database is, an engine learns with the first page it reads.
+  // The engine does not know the database size until it has read its first page.
   const past =
     presentBytes === 0 ? '' : `history ${formatBytes(logBytes + Math.max(0, pageBytes - presentBytes))}   `;
   const kept =

@@ -1,4 +1,4 @@
-/** Volumes, their past and their clones as text for people. */
+/** Formats volumes, clones, snapshots and history windows for display. */
 import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/volumes/timelines/api.ts';
 import { formatTime } from '../../src/timeline/moment.ts';
 import { tableText } from './status-report.ts';
@@ -7,13 +7,12 @@ import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 
 /**
- * Volumes below those they were cloned from. A volume whose parent was dropped stands below what is left of
- * it.
+ * Renders the volumes as a tree with each clone below its parent. A dropped parent appears as a placeholder.
  */
 export function renderVolumes(volumes: readonly VolumeNode[], style: Style): string {
   if (volumes.length === 0) return 'There are no volumes yet.\n';
   const head = ['volume', 'own', 'shared', 'window', 'snapshots', 'cloned at'];
-  // Most have them on: a column for those that do not.
+  // Most volumes enforce foreign keys, so the column appears only if one does not.
   const hasKeyless = volumes.some(({ foreignKeys }) => !foreignKeys);
   if (hasKeyless) head.push('foreign keys');
   const rows = treeRows(volumes, style).map(({ title, node }) =>
@@ -53,7 +52,7 @@ export function renderWindow(volume: string, window: HistoryWindow): string {
 
 interface TreeRow {
   readonly title: string;
-  /** Null: dropped, and kept for its clones. */
+  /** The volume, or null for a dropped volume that is kept for its clones. */
   readonly node: VolumeNode | null;
 }
 

@@ -1,10 +1,10 @@
-/** Tab completion: what may follow the text before the cursor. Pure; the schema is handed in. */
+/** Computes tab completions for the text before the cursor. It is pure: the caller supplies the schema. */
 import type { SchemaNames } from './import/schema.ts';
 import { KEYWORDS, quoteName } from '../../compute-node/dump/literals.ts';
 
 export interface DotWords {
   readonly names: readonly string[];
-  /** Command → words its argument may be. */
+  /** The possible argument words of each command. */
   readonly args: Readonly<Record<string, readonly string[]>>;
 }
 
@@ -14,7 +14,7 @@ export interface Completion {
   readonly fragment: string;
 }
 
-/** Of statements that SQLite does not know. Names need no quotes because of them. */
+/** Keywords of Tidemark's own statements. SQLite does not reserve them, so names need no quotes for them. */
 const TIMELINE_WORDS = ['BACKTRACK', 'CLONE', 'SHOW', 'SNAPSHOT', 'SNAPSHOTS', 'VOLUME', 'VOLUMES'];
 const AFTER_VOLUME_WORD =
   /\b(?:create\s+clone\s+\S+\s+from|(?:drop|alter)\s+volume|snapshots?(?:\s+\S+)?\s+of|backtrack)\s+$/i;
@@ -24,7 +24,7 @@ const FUNCTIONS =
   json_object julianday last_insert_rowid length like lower ltrim max min nullif printf quote random replace round row_number
   rtrim strftime substr sum time total trim typeof unicode unixepoch upper zeroblob`.split(/\s+/);
 
-/** `earlier`: the lines of the statement before this one, for table aliases. */
+/** Completes `line`. `earlier` holds the statement's previous lines, which may define table aliases. */
 export function complete(line: string, earlier: string, names: SchemaNames, dots: DotWords): Completion {
   if (earlier === '' && line.trimStart().startsWith('.')) return completeDot(line.trimStart(), names, dots);
   const fragment = /[\p{L}\p{N}_$]*$/u.exec(line)?.[0] ?? '';
@@ -44,7 +44,7 @@ export function complete(line: string, earlier: string, names: SchemaNames, dots
   const near = mentioned.flatMap((table) => names.columns.get(table.toLowerCase()) ?? []);
   const columns = near.length > 0 ? near : [...names.columns.values()].flat();
   const words = startingWith([...new Set([...columns, ...names.tables].map(quoteName))], fragment);
-  // People who type small letters want small keywords.
+  // Keywords are offered in lower case if the user types in lower case.
   const isLower = fragment === fragment.toLowerCase();
   const keywords = [...KEYWORDS, ...TIMELINE_WORDS].map((word) => (isLower ? word.toLowerCase() : word));
   const rest = startingWith([...keywords, ...FUNCTIONS], fragment);
@@ -52,8 +52,8 @@ export function complete(line: string, earlier: string, names: SchemaNames, dots
 }
 
 /**
- * The volume's name typed so far, where one stands; null where none does. For whoever asks for the names only
- * when they are needed.
+ * Returns the partial volume name at the cursor, or null if no volume name belongs there. This lets the
+ * caller fetch the list of volumes only when it is needed.
  */
 export function volumePlace(line: string, earlier: string): string | null {
   if (earlier === '' && /^\s*\.open\s+\S*$/.test(line)) return /\S*$/.exec(line)![0];

@@ -1,4 +1,4 @@
-/** The shell's own commands. Each is a name, what it takes, what it is for, and what it does with a shell. */
+/** The shell's dot-commands, each with its name, usage, help text and implementation. */
 import { withSemicolon } from '../../compute-node/engine/sql-tokens.ts';
 import { STATEMENT_FORMS } from '../../compute-node/volumes/timelines/sql/statement.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -25,9 +25,9 @@ export interface DotCommand {
   readonly aliases?: readonly string[];
   readonly usage: string;
   readonly help: string;
-  /** Words that its argument may be, for completion; TABLE stands for the tables, VOLUME for the volumes. */
+  /** The argument words for tab completion. TABLE expands to the table names, VOLUME to the volume names. */
   readonly completes?: readonly string[];
-  /** Awaited. False: it failed, and has said so. */
+  /** Runs the command. The result is awaited; false means that it failed and has printed the error. */
   run(shell: Shell, args: readonly string[]): unknown;
 }
 
@@ -126,7 +126,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
     help: 'Go to another volume, or to a moment: .open main@-15m',
     completes: ['VOLUME'],
     run: async (shell, args) => {
-      // A moment may be written with a blank: 2026-11-21 10:00.
+      // A point in time may contain a space, as in 2026-11-21 10:00.
       const where = args.join(' ');
       if (where === '') throw usage('.open VOLUME[@WHEN]|URL');
       await shell.open(parsePlace(where, shell.target));
@@ -268,7 +268,7 @@ function helpText(): string {
   return `${lines.join('\n')}\n\nBeside SQL, volumes have statements of their own (a moment is '-15m', a time, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and may take several lines. Ctrl-C drops it, or stops what runs.\n`;
 }
 
-/** Names beside each other, as `ls` does. */
+/** Lays out names in columns, as `ls` does. */
 function inColumns(given: readonly string[], width = 80): string {
   if (given.length === 0) return '';
   const names = given.map(printableLine);
@@ -286,7 +286,7 @@ function inColumns(given: readonly string[], width = 80): string {
   return text;
 }
 
-/** SQL's LIKE. A word without wildcards is the beginning of a name. */
+/** Converts a SQL LIKE pattern to a RegExp. A pattern without wildcards matches as a prefix. */
 function like(pattern: string): RegExp {
   const escaped = pattern.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
   if (!/[%_]/.test(pattern)) return new RegExp(`^${escaped}`, 'i');

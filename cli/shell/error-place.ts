@@ -1,12 +1,12 @@
 /**
- * Points at the place in a statement that an error is about: under the byte offset that SQLite gave, else
- * under the token that the message names, when it stands in the statement just once.
+ * Formats a SQL error with a caret under its position in the statement. The position is SQLite's byte offset
+ * or, failing that, the token that the message names, if it occurs exactly once.
  */
 import type { SqlError } from '../../compute-node/engine/api.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, printable } from '../terminal/width.ts';
 
-/** Columns of a long line shown around the place. */
+/** The number of columns of a long line that are shown around the error position. */
 const SHOWN_COLUMNS = 100;
 const NAMED = [
   /^near "((?:[^"]|"")+)"/,
@@ -26,7 +26,7 @@ export function describeError(error: SqlError, sql: string, where: string | null
   return `${head}${place}${next}`;
 }
 
-/** Index into `sql`, in UTF-16 units. */
+/** Returns the error position as an index into `sql` in UTF-16 code units, or null if it is unknown. */
 export function placeOf(error: Pick<SqlError, 'message' | 'offset'>, sql: string): number | null {
   if (error.offset !== null && error.offset >= 0) {
     const bytes = Buffer.from(sql, 'utf8');

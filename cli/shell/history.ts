@@ -1,12 +1,12 @@
 /**
- * The shell's history: one line each, appended as typed, so that shells side by side and a killed one lose
+ * The shell's history file. Each line is appended as it is entered, so that concurrent or killed shells lose
  * nothing.
  */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 
-/** Lines kept; the file is cut back to these at start once it has twice as many. */
+/** The number of lines to keep. The file is trimmed at startup once it has more than twice as many. */
 const KEPT_LINES = 2_000;
 
 export function defaultHistoryPath(env: Readonly<Record<string, string | undefined>>): string {
@@ -16,12 +16,12 @@ export function defaultHistoryPath(env: Readonly<Record<string, string | undefin
 export class History {
   readonly #path: string | null;
 
-  /** `null` or an empty path: nothing is kept. */
+  /** No history is saved if `path` is null or empty. */
   constructor(path: string | null) {
     this.#path = path === '' ? null : path;
   }
 
-  /** Newest first, as readline wants it. An unreadable file is an empty history. */
+  /** Returns the lines newest first, as readline expects. An unreadable file counts as an empty history. */
   load(): string[] {
     if (this.#path === null || !existsSync(this.#path)) return [];
     try {
@@ -38,8 +38,8 @@ export class History {
   }
 
   /**
-   * Lines that begin with a blank are not kept (a way to type a secret). Failing to write never stops the
-   * shell.
+   * Appends a line, unless it begins with a space, which lets the user keep a secret out of the history.
+   * Write errors are ignored.
    */
   add(line: string): void {
     if (this.#path === null || line.trim() === '' || line.startsWith(' ')) return;

@@ -1,6 +1,6 @@
 /**
- * `.import` as the shell has it: its words, the questions that a file leaves open, progress, and what is told
- * at the end.
+ * The shell side of `.import`. It parses the arguments, asks the user about ambiguous files, shows progress
+ * and prints the summary.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { ProgressBar } from '../terminal/progress.ts';

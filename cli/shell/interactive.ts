@@ -1,6 +1,6 @@
 /**
- * The shell at a terminal: prompt, history, completion, Ctrl-C and Ctrl-D. Lines are taken one after another,
- * those typed (or pasted) while a statement runs wait their turn.
+ * The interactive shell: prompt, history, completion, Ctrl-C and Ctrl-D. Lines run one at a time, and those
+ * typed or pasted while a statement runs are queued.
  */
 import { createInterface, type Interface } from 'node:readline';
 import { AdminClient } from '../client/admin.ts';
@@ -18,7 +18,7 @@ export interface InteractiveOptions {
   readonly input: NodeJS.ReadableStream;
   readonly output: NodeJS.WritableStream;
   readonly greeting: string;
-  /** Resolves when the shell should end although nobody asked (the cluster stopped). */
+  /** Resolves when the shell must end without the user asking for it, because the cluster is stopping. */
   readonly stopped?: Promise<void>;
 }
 
@@ -27,7 +27,7 @@ const DOTS: DotWords = {
   args: Object.fromEntries(DOT_COMMANDS.map(({ name, completes }) => [name, completes ?? []])),
 };
 
-/** Resolves when the person left. */
+/** Runs the shell until the user quits. */
 export async function runInteractive(options: InteractiveOptions): Promise<void> {
   const session = new InteractiveSession(options);
   options.output.write(options.greeting);
@@ -43,9 +43,9 @@ class InteractiveSession {
   #isRunning = false;
   #isClosed = false;
   #onClosed: () => void = () => {};
-  /** Ends a question without an answer. */
+  /** The controller that cancels a pending question. */
   #stopAsking: AbortController | null = null;
-  /** Text of the statement before the current line, for completion. */
+  /** The statement's text before the current line, for completion. */
   #earlier = '';
 
   constructor(options: InteractiveOptions) {
@@ -102,7 +102,7 @@ class InteractiveSession {
     else this.#prompt();
   }
 
-  /** Of a command that runs: its next line is the answer, not a statement. */
+  /** Asks a question for the running command. The next line is read as the answer, not as a statement. */
   async #ask(question: string): Promise<string | null> {
     if (this.#isClosed) return null;
     const stop = new AbortController();
@@ -138,7 +138,7 @@ class InteractiveSession {
     this.#splitter.reset();
     this.#earlier = '';
     output.write(wasEmpty ? '^C  (Ctrl-D or .quit leaves)\n' : '^C\n');
-    // Empties readline's line, without a way of its own to do so.
+    // Readline has no method to clear its line, so this simulates Ctrl-E and Ctrl-U.
     this.#readline.write(null, { ctrl: true, name: 'e' });
     this.#readline.write(null, { ctrl: true, name: 'u' });
     this.#prompt();
@@ -152,7 +152,7 @@ class InteractiveSession {
     return [candidates.filter((word) => printableLine(word) === word), fragment];
   }
 
-  /** Not within a transaction: asking would fix its read point, and not while a statement runs. */
+  /** Reloads stale names, unless a statement is running or the query would fix a transaction's read point. */
   async #refreshNames(): Promise<void> {
     const { shell } = this.#options;
     if (!shell.isSchemaStale || this.#isRunning || !shell.client.isAutocommit) return;
@@ -169,13 +169,13 @@ class InteractiveSession {
     else if (this.#waitingLines.length > 0) void this.#drain();
   }
 
-  /** Asked anew each time: others make and drop volumes too. */
+  /** Fetches the volume names every time, because other clients create and drop volumes too. */
   async #refreshVolumes(): Promise<void> {
     try {
       const volumes = await new AdminClient(this.#options.shell.target).volumes();
       this.#names = { ...this.#names, volumes: volumes.map(({ name }) => name) };
     } catch {
-      // As above: the names known before will do.
+      // Completion falls back to the names that were fetched earlier.
     }
   }
 }

@@ -1,9 +1,9 @@
 /**
- * The SQL shell without its terminal: takes lines, runs statements and dot-commands, writes results.
- * Interactive use (interactive.ts), scripts and `-e` all feed this.
+ * The core of the SQL shell, independent of the terminal. It takes lines, runs statements and dot-commands,
+ * and writes results. The interactive shell (interactive.ts), scripts and `-e` all use it.
  *
- * In scripts, statements that stand together travel in one message (they still run one after another, and
- * stop at the first error), so that a long script is not slowed by a round trip for each.
+ * In scripts, consecutive statements are sent as one batch to avoid a round trip for each. They still run in
+ * order and stop at the first error.
  */
 import type { ProgramEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -24,15 +24,15 @@ export interface Settings {
   mode: Mode;
   headers: boolean;
   nullText: string | null;
-  /** Between the fields of list mode, and of csv mode. */
+  /** The field separators of list mode and of csv mode. */
   separator: string;
   csvSeparator: string;
-  /** Looked for first in files that are imported; null: nobody has named one. */
+  /** The separator that `.import` tries first, or null if the user has not set one. */
   fileSeparator: string | null;
   timer: boolean;
-  /** Of files that are read; null: found out. */
+  /** The encoding of input files, or null to detect it. */
   encoding: Encoding | null;
-  /** Scripts stop at their first error. */
+  /** Whether scripts stop at their first error. */
   bail: boolean;
 }
 
@@ -51,18 +51,18 @@ export const DEFAULT_SETTINGS: Readonly<Settings> = {
 export interface ShellOptions {
   readonly client: SqlClient;
   readonly target: Target;
-  /** For `.open`. */
+  /** Connects to another volume for `.open`. */
   readonly connect: (target: Target) => Promise<SqlClient>;
   readonly write: Write;
   readonly writeError: Write;
   readonly style: Style;
   readonly errorStyle: Style;
-  /** A person sits in front of it: row counts and changes are told. */
+  /** True if a user is typing. The shell then prints how many rows were returned or changed. */
   readonly isInteractive: boolean;
-  /** Results go to a terminal, so even the formats that keep every byte escape control characters. */
+  /** True if results go to a terminal, where even the lossless formats escape control characters. */
   readonly isTerminal?: boolean;
   readonly settings?: Partial<Settings>;
-  /** Where progress bars go, null for nowhere. */
+  /** The stream for progress bars, or null for none. */
   readonly progress: {
     readonly isTTY?: boolean;
     readonly columns?: number;
@@ -70,7 +70,7 @@ export interface ShellOptions {
   } | null;
 }
 
-/** Statements, and characters, of one message. */
+/** The most statements and characters in one batch. */
 const BATCH_STATEMENTS = 64;
 const BATCH_CHARS = 256 * 1024;
 const MAX_READ_DEPTH = 16;
@@ -80,13 +80,15 @@ export class Shell {
   target: Target;
   readonly settings: Settings;
   readonly options: ShellOptions;
-  /** A statement or command failed since the start. */
+  /** True if any statement or command has failed since the shell started. */
   hasFailed = false;
-  /** `.quit` was given. */
+  /** True after `.quit`, or after a script was interrupted. */
   isQuitting = false;
-  /** The schema may have changed since completion last looked. */
+  /** True if the schema may have changed since completion last loaded it. */
   isSchemaStale = true;
-  /** Puts a question to the person in front, null where nobody is. Null: no answer. */
+  /**
+   * Asks the user a question and resolves with the answer, or null for none. Only interactive shells set it.
+   */
   ask: ((question: string) => Promise<string | null>) | null = null;
   #isInterrupted = false;
   #stop = new AbortController();
@@ -99,7 +101,7 @@ export class Shell {
     this.settings = { ...DEFAULT_SETTINGS, ...options.settings };
   }
 
-  /** One line typed by a person. `splitter` carries a statement over lines. */
+  /** Runs one line that the user typed. `splitter` holds a statement that spans several lines. */
   async typeLine(line: string, splitter: SqlSplitter): Promise<void> {
     this.#isInterrupted = false;
     this.#stop = new AbortController();
@@ -116,7 +118,7 @@ export class Shell {
     }
   }
 
-  /** A whole script. `name` stands before the line in messages. False when it ended at an error. */
+  /** Runs a script and returns false if it stopped at an error. `name` precedes line numbers in errors. */
   async runScript(chunks: AsyncIterable<string> | Iterable<string>, name: string | null): Promise<boolean> {
     if (this.#depth >= MAX_READ_DEPTH) {
       throw new TidemarkError('BAD_REQUEST', `.read within .read is ${MAX_READ_DEPTH} deep`, {
@@ -136,7 +138,7 @@ export class Shell {
     return this.runScript(readScript(path, encoding), path);
   }
 
-  /** True to go on. `where`: what stands before an error's line number, null when typed. */
+  /** Runs a batch and returns true to continue. `where` names the script in errors, or is null if typed. */
   async run(statements: readonly SplitStatement[], where: string | null): Promise<boolean> {
     if (statements.length === 0) return true;
     if (
@@ -164,7 +166,7 @@ export class Shell {
     } catch (error) {
       await view.breakOff();
       await this.failWith(error, where === null ? null : placeText(where, statements[0]!.line));
-      // The connection itself failed: what was to follow may depend on what was lost.
+      // The connection itself failed. Later statements may depend on the lost state, so the run stops.
       return false;
     }
     if (this.settings.timer) await this.note(view.timing(performance.now() - startedMs));
@@ -173,7 +175,7 @@ export class Shell {
     return this.run(statements.slice(failed + 1), where);
   }
 
-  /** Of the command that runs. */
+  /** The abort signal of the running command. */
   get signal(): AbortSignal {
     return this.#stop.signal;
   }
@@ -182,14 +184,16 @@ export class Shell {
   readonly writeData: Write = (text) =>
     this.options.write(this.options.isTerminal === true ? printable(text) : text);
 
-  /** What is no result: beside one that a program reads, not among it. */
+  /**
+   * Writes a message that is not a result. In json and csv mode it goes to stderr, to keep stdout parsable.
+   */
   async note(text: string): Promise<void> {
     const { write, writeError } = this.options;
     const { mode } = this.settings;
     await (mode === 'json' || mode === 'csv' ? writeError : write)(text);
   }
 
-  /** Between fields: of list mode, of csv mode while that is on, and of files that are imported. */
+  /** Sets the field separator for list mode, for csv mode if it is active, and for `.import`. */
   setSeparator(text: string): void {
     const { settings } = this;
     settings.separator = text;
@@ -207,7 +211,7 @@ export class Shell {
     }
   }
 
-  /** Ctrl-C while something runs. */
+  /** Handles Ctrl-C while a statement or command runs. */
   async interrupt(): Promise<void> {
     this.#isInterrupted = true;
     this.#stop.abort(new TidemarkError('INTERRUPTED', 'interrupted'));
@@ -248,14 +252,14 @@ export class Shell {
   }
 }
 
-/** A terminal that is not set to UTF-8 sends bytes that are none; they arrive as U+FFFD. */
+/** A terminal that is not set to UTF-8 sends invalid bytes, which arrive as U+FFFD. */
 function notTyped(): TidemarkError {
   return new TidemarkError('BAD_REQUEST', 'the line holds U+FFFD, which stands for what is not UTF-8', {
     nextStep: 'Set the terminal to UTF-8. For the character itself write char(65533).',
   });
 }
 
-/** `load.sql:12`, or `line 12` of what has no name. */
+/** Formats a position as `load.sql:12`, or as `line 12` for an unnamed script. */
 function placeText(name: string, line: number): string {
   return name === '' ? `line ${line}` : `${printable(name)}:${line}`;
 }
@@ -273,7 +277,7 @@ function findCommand(name: string): DotCommand {
   });
 }
 
-/** Cuts a script into statements and commands, and gathers statements into batches. */
+/** Splits a script into statements and dot-commands, and groups the statements into batches. */
 class ScriptRun {
   readonly #shell: Shell;
   readonly #name: string;
@@ -293,7 +297,7 @@ class ScriptRun {
       const lines = (rest + chunk).split('\n');
       rest = lines.pop() ?? '';
       for (const line of lines) if (!(await this.#takeLine(line))) return false;
-      // What has come so far runs now: more may be long in coming.
+      // The statements read so far run now, because more input may be slow to arrive.
       if (!(await this.#flush())) return false;
       if (this.#shell.isQuitting) return true;
     }
@@ -329,7 +333,7 @@ class ScriptRun {
       return false;
     }
     if (!this.#splitter.isPending && /^\s*\./.test(line)) {
-      this.#splitter.pushLine(''); // keeps its count of lines right
+      this.#splitter.pushLine(''); // This keeps the splitter's line count correct.
       if (!(await this.#flush())) return false;
       const isDone = await this.#shell.dotCommand(line, placeText(this.#name, this.#line));
       return isDone || !this.#shell.settings.bail;
@@ -346,7 +350,7 @@ class ScriptRun {
     const batch = this.#batch;
     this.#batch = [];
     this.#batchChars = 0;
-    // A batch may hold a few statements more than a message should.
+    // One line can add several statements, so the batch may exceed the limit.
     const size = this.#shell.settings.timer ? 1 : BATCH_STATEMENTS;
     for (let i = 0; i < batch.length; i += size) {
       if (!(await this.#shell.run(batch.slice(i, i + size), this.#name))) return false;
@@ -355,7 +359,7 @@ class ScriptRun {
   }
 }
 
-/** Shows the results of one run, each by the mode of the moment. */
+/** Renders the results of one run in the current output mode. */
 class ResultView {
   readonly #shell: Shell;
   #renderer: Renderer | null = null;
@@ -403,7 +407,7 @@ class ResultView {
     }
   }
 
-  /** The result will not be completed. */
+  /** Ends the current result early after an error. */
   async breakOff(): Promise<void> {
     await this.#renderer?.end(false);
     this.#renderer = null;

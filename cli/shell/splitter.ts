@@ -1,20 +1,21 @@
 /**
- * Cuts SQL text into statements, line by line, without parsing it: a statement ends at a `;` outside of
- * strings, quoted names and comments, and, inside CREATE TRIGGER, only at the `;` after END. The same state
- * machine as sqlite3_complete(), but incremental: a line is scanned once, however long the statement grows.
+ * Splits SQL text into statements, line by line, without parsing it. A statement ends at a `;` outside of
+ * strings, quoted names and comments; CREATE TRIGGER ends only at the `;` after END. This is the state
+ * machine of sqlite3_complete(), but incremental: each line is scanned once, however long the statement
+ * grows.
  */
 
 export interface SplitStatement {
-  /** With its closing `;`. */
+  /** The statement's text, including its closing `;`. */
   readonly text: string;
-  /** 1-based line, in the text fed so far, where the statement's first token stands. */
+  /** The 1-based input line of the statement's first token. */
   readonly line: number;
 }
 
-/** What the scanner is inside of between two lines. */
+/** The lexical context that the scanner carries from one line to the next. */
 type Inside = 'code' | 'single-quoted' | 'double-quoted' | 'backquoted' | 'bracketed' | 'block-comment';
 
-/** How far towards "complete" the statement is; see the table below. */
+/** The state that decides whether a `;` ends the statement. See `#onWord` and `#onSemicolon`. */
 type Progress = 'start' | 'normal' | 'explain' | 'create' | 'trigger' | 'trigger-semicolon' | 'trigger-end';
 
 type Word = 'explain' | 'create' | 'temp' | 'trigger' | 'end' | 'other';
@@ -27,8 +28,8 @@ const CLOSING: Readonly<Record<Exclude<Inside, 'code' | 'block-comment'>, string
 };
 
 /**
- * Blanks of web pages and word processors, and marks between files put together: to SQLite they are letters
- * of a name.
+ * Unicode spaces from web pages and word processors, and the byte-order marks of concatenated files. SQLite
+ * would read them as part of a name, so the splitter replaces them with spaces.
  */
 const STRANGE_BLANKS = '\u00a0\u2007\u202f\u3000\ufeff';
 
@@ -81,13 +82,13 @@ export class SqlSplitter {
     return this.#hasToken || this.#inside !== 'code';
   }
 
-  /** What a continuation prompt can show: the open quote or comment, else null. */
+  /** The delimiter that closes the open quote or comment, or null. The continuation prompt shows it. */
   get openDelimiter(): string | null {
     if (this.#inside === 'code') return null;
     return this.#inside === 'block-comment' ? '*/' : CLOSING[this.#inside];
   }
 
-  /** At the end of the input: what is left, as a statement without `;`. Null when nothing is. Starts anew. */
+  /** Ends the input and resets the splitter. Returns any trailing statement that lacks a `;`, or null. */
   finish(): { readonly statement: SplitStatement; readonly isUnterminated: boolean } | null {
     const statement = { text: this.#parts.join('\n').trim(), line: this.#startLine };
     const isUnterminated = this.#inside !== 'code';
@@ -96,7 +97,7 @@ export class SqlSplitter {
     return hadToken || isUnterminated ? { statement, isUnterminated } : null;
   }
 
-  /** Forgets a statement that was begun. */
+  /** Discards the pending statement. */
   reset(): void {
     this.#inside = 'code';
     this.#clear();
@@ -174,7 +175,7 @@ export class SqlSplitter {
     return at + 1;
   }
 
-  /** True when the statement is complete here. */
+  /** Handles a `;` and returns true if it ends the statement. */
   #onSemicolon(): boolean {
     if (this.#progress === 'trigger' || this.#progress === 'trigger-semicolon') {
       this.#progress = 'trigger-semicolon';

@@ -1,9 +1,9 @@
-/** Asks before something is done that cannot be taken back. */
+/** Prompts for confirmation before an irreversible action. */
 import { createInterface } from 'node:readline/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { CliContext } from './context.ts';
 
-/** Throws BAD_REQUEST where nobody can be asked. */
+/** Returns true if the user answers yes. Throws BAD_REQUEST if stdin is not a terminal. */
 export async function isConfirmed(context: CliContext, question: string): Promise<boolean> {
   if (context.stdin.isTTY !== true) {
     throw new TidemarkError('BAD_REQUEST', `nobody is there to be asked: ${question}`, {

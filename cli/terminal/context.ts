@@ -1,4 +1,4 @@
-/** What commands get from the process they run in. Handed in, so that tests need no process. */
+/** The parts of the process that commands use. They are injected, so that tests need no real process. */
 import type { Readable } from 'node:stream';
 import type { Style } from './style.ts';
 
@@ -12,18 +12,18 @@ export interface CliContext {
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** This command's own script, for commands that start others. */
+  /** The path of the `tidemark` script, for commands that start child processes. */
   readonly commandPath: string;
-  /** For stdout and for stderr. */
+  /** The styles for stdout and for stderr. */
   readonly style: Style;
   readonly errorStyle: Style;
-  /** Sets what the process exits with once all is done. */
+  /** Sets the code that the process exits with when the command has finished. */
   setExitCode(code: number): void;
   /** From now on the command runs to its end even if its output is no longer read (`| head`). */
   finishWithoutReader(): void;
 }
 
-/** Writes with the reader's pace. */
+/** Returns a write function that applies backpressure by waiting for the stream to drain. */
 export function paced(stream: NodeJS.WritableStream): (text: string) => void | Promise<void> {
   return (text) => {
     if (text === '' || stream.write(text)) return;

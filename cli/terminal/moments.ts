@@ -1,13 +1,13 @@
-/** Moments and stretches of time as people read them. */
+/** Formats and parses points in time and durations. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatTime, parseMoment } from '../../src/timeline/moment.ts';
 
-/** `lsn:12 (2026-11-21T10:00:00Z)`. */
+/** Formats a point in time as `lsn:12 (2026-11-21T10:00:00Z)`. */
 export function momentText(lsn: number, committedAtMicros: number | null): string {
   return committedAtMicros === null ? `lsn:${lsn}` : `lsn:${lsn} (${formatTime(committedAtMicros)})`;
 }
 
-/** As `tidemark window` takes it: 24h, 90m, 1d12h. */
+/** Formats a duration in a form that `tidemark window` accepts, such as 24h or 1h30m. */
 export function formatWindow(ms: number): string {
   let seconds = Math.round(ms / 1_000);
   if (seconds === 0) return '0s';
@@ -24,7 +24,7 @@ export function formatWindow(ms: number): string {
   return text;
 }
 
-/** Written as a while ago is, without its minus. */
+/** Parses a duration, which is written like a relative point in time without the minus sign. */
 export function durationMs(text: string): number {
   if (text === '0') return 0;
   const moment = /^\d/.test(text) && !text.includes(':') ? tryMoment(`-${text}`) : null;

@@ -1,6 +1,6 @@
 /**
- * A progress bar that redraws one line of a terminal. Off a terminal it draws nothing: a log full of bars
- * helps nobody.
+ * A progress bar that redraws one line of a terminal. It draws nothing on other outputs, where it would
+ * clutter logs.
  */
 
 import { formatBytes } from '../../src/base/format-bytes.ts';
@@ -19,7 +19,7 @@ export class ProgressBar {
   readonly #target: ProgressTarget;
   readonly #label: string;
   readonly #unit: 'bytes' | 'rows';
-  /** What was done by then has taken longer than anybody here knows. */
+  /** The first update. The rate is measured from it, because the duration of earlier work is unknown. */
   #first: { readonly atMs: number; readonly done: number } | null = null;
   #drawnMs = 0;
   #isDrawn = false;
@@ -30,7 +30,7 @@ export class ProgressBar {
     this.#unit = unit;
   }
 
-  /** `total` null: not known. */
+  /** Redraws the bar. `total` is null if it is unknown. */
   update(done: number, total: number | null): void {
     if (this.#target.isTTY !== true) return;
     const nowMs = performance.now();
@@ -47,7 +47,7 @@ export class ProgressBar {
     this.#target.write(`\r\u001b[2K${line.slice(0, Math.max(20, (this.#target.columns ?? 80) - 1))}`);
   }
 
-  /** Takes the bar away, before other output. */
+  /** Erases the bar, which must happen before other output is written. */
   clear(): void {
     if (this.#isDrawn) this.#target.write('\r\u001b[2K');
     this.#isDrawn = false;
@@ -63,7 +63,7 @@ function percent(share: number): string {
   return `${Math.floor(Math.min(1, share) * 100)}%`.padStart(4);
 }
 
-/** Nothing for what is over before anybody has read it. */
+/** Formats the remaining time, or returns an empty string if it is under a second. */
 function timeLeft(ms: number): string {
   return ms < 1_000 ? '' : `  ${formatDuration(Math.ceil(ms / 1_000) * 1_000).replace('.0 s', ' s')} left`;
 }

@@ -1,4 +1,4 @@
-/** Colours, only where a person reads them: on a terminal, and never against NO_COLOR (no-color.org). */
+/** Text colours. They are used only on a terminal, and never if NO_COLOR (no-color.org) is set. */
 
 export interface Style {
   readonly dim: (text: string) => string;

@@ -1,10 +1,9 @@
 /**
- * Columns that text takes on a terminal: East Asian wide characters and emoji take two, combining and format
- * characters none. Also makes text safe to print: control characters become visible escapes, so that data
- * cannot drive the terminal.
+ * Measures text in terminal columns: East Asian wide characters and emoji take two, and combining and format
+ * characters take none. It also escapes control characters, so that data cannot control the terminal.
  */
 
-/** Ranges that Unicode's EastAsianWidth.txt marks W or F, coarsened to blocks. Sorted. */
+/** The sorted ranges that Unicode's EastAsianWidth.txt marks W or F, coarsened to blocks. */
 const WIDE: readonly (readonly [number, number])[] = [
   [0x1100, 0x115f],
   [0x231a, 0x231b],
@@ -33,10 +32,12 @@ const WIDE: readonly (readonly [number, number])[] = [
 const ZERO = /^[\p{Mn}\p{Me}\p{Cf}]$/u;
 const EMOJI = /\p{Emoji_Presentation}/u;
 const SIMPLE = /^[\x20-\x7e]*$/;
-/** Latin, Greek, Cyrillic and the like: one column per code unit, no combining marks. */
+/**
+ * Matches Latin, Greek, Cyrillic and similar text, which has one column per code unit and no combining marks.
+ */
 const NARROW = /^[\x20-\x7e\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482\u048a-\u0590]*$/;
 
-/** Made when it is needed: its tables take longer to load than all else here. */
+/** The segmenter is created lazily, because its tables take longer to load than the rest of this module. */
 let graphemes: Intl.Segmenter | null = null;
 
 export function displayWidth(text: string): number {
@@ -81,7 +82,7 @@ export function padStart(text: string, width: number): string {
 // biome-ignore lint/suspicious/noControlCharactersInRegex: finding control characters is what it is for
 const CONTROL = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g;
 
-/** Newlines and tabs stay; other control characters (and bidi overrides) become `\x1b`-like escapes. */
+/** Escapes control characters and bidi overrides in the style of `\x1b`, but keeps newlines and tabs. */
 export function printable(text: string): string {
   return text.replace(CONTROL, (char) => {
     if (char === '\r') return '\\r';
@@ -90,12 +91,14 @@ export function printable(text: string): string {
   });
 }
 
-/** For names and other text inside one line of a report, where a newline could forge the next line. */
+/**
+ * Also escapes newlines and tabs, for text inside one line of a report, where a newline could forge another.
+ */
 export function printableLine(text: string): string {
   return printable(text).replaceAll('\n', '\\n').replaceAll('\t', '\\t');
 }
 
-/** A copy of parsed JSON in which every string is a printable line. */
+/** Returns a copy of parsed JSON in which every string is a printable line. */
 export function printableFields<T>(value: T): T {
   if (typeof value === 'string') return printableLine(value) as T;
   if (Array.isArray(value)) return value.map(printableFields) as T;
@@ -103,7 +106,7 @@ export function printableFields<T>(value: T): T {
   return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, printableFields(field)])) as T;
 }
 
-/** JSON with the same value that is safe to print: `JSON.stringify` leaves C1 controls and bidi overrides raw. */
+/** Returns JSON that is safe to print. `JSON.stringify` alone leaves C1 controls and bidi overrides raw. */
 export function printableJson(value: unknown, indent?: number): string {
   return JSON.stringify(value, null, indent).replace(
     CONTROL,

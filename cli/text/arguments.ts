@@ -1,6 +1,6 @@
 /**
- * Arguments of the command line. The runtime decodes them as UTF-8 before anybody sees them, and puts U+FFFD
- * in place of what is not.
+ * Checks the encoding of command-line arguments. Node.js decodes them as UTF-8 before the command sees them,
+ * and replaces invalid bytes with U+FFFD.
  */
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
@@ -10,8 +10,8 @@ const REPLACED = '\ufffd';
 const SHOWN_CHARS = 20;
 
 /**
- * Throws when an argument is not what was typed. `given`: the bytes as the system has them, null where it
- * does not tell.
+ * Throws BAD_REQUEST if decoding changed an argument. `given` is the raw command line, or null if the
+ * operating system does not expose it.
  */
 export function checkArguments(args: readonly string[], given: Uint8Array | null = givenBytes()): void {
   const changed = args.find((text) => text.includes(REPLACED));
@@ -25,7 +25,7 @@ export function checkArguments(args: readonly string[], given: Uint8Array | null
 }
 
 function givenBytes(): Uint8Array | null {
-  // There they are UTF-16, and come whole.
+  // Windows passes arguments as UTF-16, so none is changed by decoding.
   if (process.platform === 'win32') return new Uint8Array(0);
   try {
     return readFileSync('/proc/self/cmdline');

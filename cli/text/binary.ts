@@ -1,7 +1,4 @@
-/**
- * Files that are no text at all, told by their first bytes: what people hand over in place of the file they
- * mean.
- */
+/** Recognizes binary files by their first bytes, to help a user who passed one in place of a text file. */
 
 export interface Binary {
   readonly what: string;
@@ -36,7 +33,9 @@ const KINDS: readonly (Binary & { readonly head: readonly number[] })[] = [
   },
 ];
 
-/** Of bytes that were found to be no text: a text may begin with the same letters. */
+/**
+ * Identifies a binary format. Call it only for bytes that are not text, since text may begin the same way.
+ */
 export function describeBinary(bytes: Uint8Array): Binary | null {
   return KINDS.find(({ head }) => head.every((byte, i) => bytes[i] === byte)) ?? null;
 }

@@ -1,27 +1,26 @@
 /**
- * The encodings that people's text files come in, by the names people call them. The platform's TextDecoder
- * knows most; the code pages of DOS, in which Windows' command line and Excel's "CSV (MS-DOS)" write, have
- * tables here.
+ * Looks up text encodings by their common names. The platform's TextDecoder supports most of them. This file
+ * has tables for the DOS code pages, which the Windows command line and Excel's "CSV (MS-DOS)" write.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 
 export interface Encoding {
-  /** As messages and `--encoding` name it. */
+  /** The name used in messages and by `--encoding`. */
   readonly name: string;
-  /** As iconv names it. */
+  /** The name that iconv uses. */
   readonly iconvName: string;
-  /** Throws on bytes that have no character in it. */
+  /** Returns a decoder that throws on bytes that are invalid in this encoding. */
   decoder(): Decoder;
 }
 
 export interface Decoder {
-  /** `isLast`: no more bytes follow, so that half a character is an error. */
+  /** Decodes a chunk. If `isLast` is true, no more bytes follow and an incomplete character is an error. */
   decode(bytes: Uint8Array, isLast: boolean): string;
 }
 
 /**
- * The characters of the bytes 80 to FF; U+FFFD where there is none. Windows-1252 is here, too, because some
- * releases of Node.js decode it as ISO-8859-1, which has control characters for "€" and typographic quotes.
+ * The characters for bytes 80 to FF, with U+FFFD for unassigned bytes. Windows-1252 is included because some
+ * Node.js releases decode it as ISO-8859-1, which has control characters for "€" and typographic quotes.
  */
 const PAGES: Readonly<Record<string, string>> = {
   'windows-1252': `€\ufffd‚ƒ„…†‡ˆ‰Š‹Œ\ufffdŽ\ufffd\ufffd‘’“”•–—˜™š›œ\ufffdžŸ${latin1Beyond(0xa0)}`,
@@ -33,7 +32,7 @@ const PAGES: Readonly<Record<string, string>> = {
     'ÇüéâäůćçłëŐőîŹÄĆÉĹĺôöĽľŚśÖÜŤťŁ×čáíóúĄąŽžĘę¬źČş«»░▒▓│┤ÁÂĚŞ╣║╗╝Żż┐└┴┬├─┼Ăă╚╔╩╦╠═╬¤đĐĎËďŇÍÎě┘┌█▄ŢŮ▀ÓßÔŃńňŠšŔÚŕŰýÝţ´\u00ad˝˛ˇ˘§÷¸°¨˙űŘř■\u00a0',
 };
 
-/** Names that TextDecoder does not know, as Python, Java and Windows have them. */
+/** Names that Python, Java and Windows use but TextDecoder does not know. */
 const ALIASES: Readonly<Record<string, string>> = {
   ansi: 'windows-1252',
   cp1252: 'windows-1252',
@@ -50,7 +49,7 @@ const ALIASES: Readonly<Record<string, string>> = {
   'utf-16-be': 'utf-16be',
 };
 
-/** What iconv calls otherwise than TextDecoder. */
+/** The iconv names that differ from TextDecoder's. */
 const ICONV_NAMES: Readonly<Record<string, string>> = {
   shift_jis: 'CP932',
   'euc-kr': 'CP949',
@@ -59,7 +58,7 @@ const ICONV_NAMES: Readonly<Record<string, string>> = {
   'x-mac-cyrillic': 'MAC-CYRILLIC',
 };
 
-/** For help and messages: the ones that files most often come in. */
+/** The most common encodings, for help and error messages. */
 export const COMMON_ENCODINGS =
   'windows-1252, windows-1250, windows-1251, cp850, shift_jis, gb18030, big5, euc-kr, utf-16le';
 
@@ -94,8 +93,8 @@ function platformName(label: string): string | null {
 const WITHOUT_CHARACTER = 'a byte that stands for no character';
 
 /**
- * What the standard maps to control characters are bytes without a character: such text is in another
- * encoding.
+ * The standard maps unassigned bytes to these control characters, so they indicate that the text is in
+ * another encoding.
  */
 const UNDEFINED = /[\u0080-\u0084\u0086-\u009f]/;
 

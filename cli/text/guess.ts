@@ -1,18 +1,18 @@
 /**
- * Which encoding a text that is not UTF-8 may be in. Its bytes do not say; what is asked here is in which
- * encoding its words look like words: letters of one script, capitals where capitals stand, no signs between
- * letters. The guess is shown to whoever knows the text, never acted upon.
+ * Guesses the encoding of text that is not UTF-8. It scores each candidate by how plausible the decoded words
+ * look: letters of one script, no misplaced capitals, no symbols between letters. The guess is only shown to
+ * the user and is never applied automatically.
  */
 import { isUtf8 } from 'node:buffer';
 import { type Encoding, encodingNamed } from './encodings.ts';
 
 export interface Reading {
   readonly encoding: Encoding;
-  /** A word of the text, as it reads in that encoding. */
+  /** A sample word from the text, decoded in that encoding. */
   readonly word: string;
 }
 
-/** The more common first: of those that read equally well, it is the answer. */
+/** The candidate encodings, most common first. The earlier one wins a tie. */
 const CANDIDATES = [
   'windows-1252',
   'windows-1250',
@@ -35,10 +35,10 @@ const CANDIDATES = [
 ] as const;
 
 const MAX_WORDS = 400;
-/** Of a reading that is not to be mentioned. */
+/** A reading that scores below this is not suggested. */
 const UNLIKELY = 0.5;
 
-/** The first bytes of the characters that texts mostly consist of, in encodings that order them so. */
+/** The range of lead bytes of the common characters, in encodings that group those together. */
 const COMMON_LEADS: Readonly<Record<string, readonly [number, number]>> = {
   gb18030: [0xb0, 0xd7],
   shift_jis: [0x82, 0x97],
@@ -46,12 +46,12 @@ const COMMON_LEADS: Readonly<Record<string, readonly [number, number]>> = {
   big5: [0xa4, 0xc6],
 };
 
-/**
- * Words with bytes beyond ASCII; of a double-byte character the second byte may be an ASCII letter or sign.
- */
+/** Matches words with non-ASCII bytes. A double-byte character may end in an ASCII letter or symbol. */
 const WORD = /[A-Za-z]*[\u0080-\u00ff][A-Za-z@-~\u0080-\u00ff]*/g;
 
-/** The best reading, and others that are as good but read otherwise. Empty: nothing fits. */
+/**
+ * Returns the best reading and up to two distinct ones that score nearly as well, or none if nothing fits.
+ */
 export function readingsOf(bytes: Uint8Array): readonly Reading[] {
   const words = [...new Set(Buffer.from(bytes).toString('latin1').match(WORD) ?? [])]
     .map((word) => Buffer.from(word, 'latin1'))
@@ -98,11 +98,11 @@ const SCRIPTS = [
   /^[\p{Script=Han}\p{Script=Hiragana}\p{Script=Katakana}ー]+$/u,
 ];
 const [LATIN] = SCRIPTS as [RegExp];
-/** Letters of few languages: where they would be frequent, the text is rather in a neighbouring code page. */
+/** Matches letters that few languages use. If they are frequent, a related code page is more likely. */
 const RARE = /[þðýÞÐÝ]|[\uff61-\uff9f]/u;
 const CAPITALS_WITHIN = /\p{Ll}\p{Lu}/u;
 
-/** 0 to 1. */
+/** Scores how much `text` looks like a word, from 0 to 1. */
 function likelihood(text: string): number {
   const letters = text.replace(/[\p{P}\p{S}\p{Zs}]+$/u, '').replace(/\p{Script=Inherited}/gu, '');
   if (letters === '') return text === '' ? 0 : /^[€£§°µ–—…“”„‘’«»]+$/u.test(text) ? 0.9 : 0.3;
@@ -114,7 +114,7 @@ function likelihood(text: string): number {
   return RARE.test(letters) ? 0.7 : 1;
 }
 
-/** Double-byte text that is read as another double-byte encoding gives characters that nobody writes. */
+/** Returns the share of common characters. Decoding with the wrong double-byte encoding yields rare ones. */
 function commonShare(name: string, word: Uint8Array): number {
   const range = COMMON_LEADS[name];
   if (range === undefined) return 1;

@@ -1,4 +1,4 @@
-/** Text out of files and streams, decoded by the one TextReader. */
+/** Reads text from files and streams, always through TextReader. */
 import { createReadStream, fstatSync, readFileSync, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -9,11 +9,11 @@ const CHUNK_BYTES = 256 * 1024;
 
 export interface TextPiece {
   readonly text: string;
-  /** Of the file, so far. */
+  /** The number of bytes read from the file so far. */
   readonly doneBytes: number;
 }
 
-/** `encoding` null: found out. */
+/** Yields a file's text in chunks. A null `encoding` is detected. */
 export async function* readText(path: string, encoding: Encoding | null): AsyncGenerator<TextPiece> {
   const reader = new TextReader({ name: path, path, encoding, takesEncoding: true });
   let doneBytes = 0;
@@ -24,7 +24,7 @@ export async function* readText(path: string, encoding: Encoding | null): AsyncG
   yield { text: reader.end(), doneBytes };
 }
 
-/** A script. The whole file is looked at first: one that cannot be read is refused before any of it runs. */
+/** Reads a script. A regular file is validated first, so that none of it runs if it cannot be decoded. */
 export async function* readScript(path: string, encoding: Encoding | null): AsyncGenerator<string> {
   const source: TextSource = { name: path, path, encoding, takesEncoding: true };
   const isFile = await stat(path).then(
@@ -35,20 +35,20 @@ export async function* readScript(path: string, encoding: Encoding | null): Asyn
   yield* withUnixLineEnds(decoded(fileBytes(path), source));
 }
 
-/** A script on standard input; what has come so far is given out at once. */
+/** Reads a script from standard input and yields text as soon as it arrives. */
 export async function* streamScript(
   stream: AsyncIterable<Uint8Array | string> & { readonly fd?: unknown },
   encoding: Encoding | null,
 ): AsyncGenerator<string> {
   const source: TextSource = { name: 'standard input', path: null, encoding, takesEncoding: true };
-  // A file that was redirected can be looked at first, too: reading at a position moves nothing.
+  // A redirected file can be validated first too, because positional reads do not move its offset.
   if (typeof stream.fd === 'number' && fstatSync(stream.fd).isFile()) {
     await check(createReadStream('', { fd: stream.fd, autoClose: false, start: 0 }), source);
   }
   yield* withUnixLineEnds(decoded(stream, source));
 }
 
-/** A small file as a whole: settings. */
+/** Reads a small file, such as a settings file, in one piece. */
 export function readWholeText(path: string): string {
   const reader = new TextReader({ name: path, path, encoding: null, takesEncoding: false });
   return reader.push(readFileSync(path)) + reader.end();
@@ -68,8 +68,8 @@ async function* decoded(
 }
 
 /**
- * Lines of old Macs end with `\r` alone. To SQL that is a blank, and a comment would go on to the end of the
- * file.
+ * Converts the lone `\r` line endings of classic Mac OS to `\n`. SQLite treats `\r` as a space, so a `--`
+ * comment would otherwise run to the end of the file.
  */
 export async function* withUnixLineEnds(texts: AsyncIterable<string>): AsyncGenerator<string> {
   let isOldMac: boolean | null = null;

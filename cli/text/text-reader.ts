@@ -1,7 +1,7 @@
 /**
- * Bytes that users bring, made into text: the one place where SQL, CSV, JSON and settings are decoded. UTF-8
- * and UTF-16 are recognised, byte-order marks are taken away. Anything else is refused, never replaced: the
- * error says where it stands, what it may be and how to have it read.
+ * Decodes all user-supplied SQL, CSV, JSON and settings. It detects UTF-8 and UTF-16 and strips byte-order
+ * marks. Invalid bytes are rejected, never replaced, and the error gives their line, the likely encoding and
+ * a way to read the file.
  */
 import { isUtf8 } from 'node:buffer';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -10,17 +10,17 @@ import { type Reading, readingsOf } from './guess.ts';
 import { describeBinary } from './binary.ts';
 
 export interface TextSource {
-  /** As messages name it: a path, or "standard input". */
+  /** The name used in messages: a path, or "standard input". */
   readonly name: string;
-  /** Null: no file of that name can be converted. */
+  /** The file's path for the suggested iconv command, or null if the source is not a file. */
   readonly path: string | null;
-  /** Given by whoever asked for the text; null: found out. */
+  /** The encoding that the user specified, or null to detect it. */
   readonly encoding: Encoding | null;
-  /** The command that reads it takes `--encoding`. */
+  /** True if the command that reads the source accepts `--encoding`. */
   readonly takesEncoding: boolean;
 }
 
-/** A text in an encoding that nobody has named yet. */
+/** The error for text in an encoding that the user has not specified. */
 export class UnknownEncodingError extends TidemarkError {
   readonly readings: readonly Reading[];
 
@@ -49,7 +49,7 @@ export class TextReader {
   #decoder: Decoder | null = null;
   #encodingName = 'utf-8';
   #hasBegun = false;
-  /** Bytes of a mark, or of a character, of which more must come. */
+  /** The bytes of an incomplete byte-order mark or character, kept for the next chunk. */
   #rest: Buffer = NOTHING;
   #lines = 0;
 
@@ -83,14 +83,14 @@ export class TextReader {
     return text;
   }
 
-  /** Settles the encoding. Returns the length of the mark. */
+  /** Chooses the encoding and returns the length of the byte-order mark. */
   #begin(head: Buffer): number {
     if (head.includes(0)) this.#refuseBinary(head);
     const mark = MARKS.find(({ bytes }) => startsWith(head, bytes));
     if (mark?.encoding === 'utf-32') {
       throw this.#refusal('is UTF-32 text', conversion(this.#source, 'UTF-32'), []);
     }
-    // A mark says more than an option that was given for many files.
+    // A byte-order mark overrides the option, which may have been set for many files.
     const name = mark?.encoding ?? this.#source.encoding?.name ?? unmarkedUtf16(head);
     if (name !== null && name !== 'utf-8') {
       this.#encodingName = name;
@@ -155,7 +155,7 @@ export class TextReader {
   }
 }
 
-/** How to have the text read: by an option where there is one, and by a file that is converted. */
+/** Builds the next step for an encoding error: `--encoding` where it applies, and an iconv command. */
 function conversion({ path, takesEncoding }: TextSource, iconvName: string | null, name?: string): string {
   const iconv = `iconv -f ${iconvName ?? 'ENCODING'} -t UTF-8`;
   const command =
@@ -168,7 +168,7 @@ function conversion({ path, takesEncoding }: TextSource, iconvName: string | nul
     : `Convert it: ${command}`;
 }
 
-/** As a POSIX shell takes it. */
+/** Quotes `text` for a POSIX shell. */
 function shellWord(text: string): string {
   return /^[\w./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
@@ -184,7 +184,7 @@ function mayBecomeMark(bytes: Uint8Array): boolean {
   );
 }
 
-/** How many bytes come before a character that is not complete yet. */
+/** Returns the length of `bytes` without an incomplete UTF-8 character at the end. */
 function wholeCharacters(bytes: Uint8Array): number {
   for (let back = 1; back <= Math.min(3, bytes.length); back++) {
     const byte = bytes[bytes.length - back]!;
@@ -198,7 +198,7 @@ function wholeCharacters(bytes: Uint8Array): number {
 interface Fault {
   readonly line: number;
   readonly byte: number;
-  /** Most other characters beyond ASCII are right. */
+  /** True if most non-ASCII sequences in the input are valid UTF-8. */
   readonly isStray: boolean;
 }
 
@@ -224,8 +224,9 @@ function firstFault(bytes: Buffer): Fault {
 }
 
 /**
- * UTF-16 without a mark, where it is certain: the text begins with an ASCII character, half of it are such,
- * and every line feed is a whole one. A text in UTF-8 may hold NUL, too, but not so.
+ * Detects UTF-16 without a byte-order mark when it is certain: the text begins with an ASCII character, at
+ * least half of it is ASCII, and every 0A byte is a whole line feed. UTF-8 may contain NULs, but not in this
+ * pattern.
  */
 function unmarkedUtf16(head: Buffer): 'utf-16le' | 'utf-16be' | null {
   if (head.length < 4) return null;

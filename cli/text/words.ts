@@ -1,6 +1,6 @@
 /**
- * Cuts the words of a dot-command: separated by blanks, quoted by '…' or "…" (a backslash escapes inside
- * double quotes).
+ * Splits a dot-command into words at whitespace. Words may be quoted with '…' or "…", and a backslash escapes
+ * a character inside double quotes.
  */
 import { existsSync } from 'node:fs';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -26,13 +26,13 @@ export function splitWords(text: string): string[] {
 
 export interface Options {
   readonly words: readonly string[];
-  /** By name without dashes; '' for those without a value. */
+  /** The option values, keyed by name without dashes. An option without a value maps to ''. */
   readonly options: ReadonlyMap<string, string>;
 }
 
 /**
- * Tells `--name`, `--name VALUE` and `--name=VALUE` from other words. Null: one that is not known, or lacks
- * its value.
+ * Separates `--name`, `--name VALUE` and `--name=VALUE` from other words. Returns null for an unknown option,
+ * or for a missing or unexpected value.
  */
 export function parseOptions(
   args: readonly string[],
@@ -55,8 +55,8 @@ export function parseOptions(
 }
 
 /**
- * The path that a command was given; null: none, or too many. One with blanks may stand without quotes, where
- * there is such a file.
+ * Returns the path that `words` name, or null if there are none or too many. A path with spaces needs no
+ * quotes if the file exists.
  */
 export function fileOf(words: readonly string[]): string | null {
   const path = words.join(' ');

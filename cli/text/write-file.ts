@@ -1,4 +1,4 @@
-/** Output files of commands. A failure never leaves part of one, and never destroys the file that was there. */
+/** Writes output files atomically. A failure never leaves a partial file or destroys the existing one. */
 import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { sync } from '../../src/adapters/durable-files.ts';
@@ -20,7 +20,7 @@ export async function writeWhole<T>(
   try {
     const result = await withFile(open(temporary, 'wx', existing === null ? 0o666 : 0o600), async (file) => {
       if (existing !== null) {
-        // Only root can give a file away, and some file systems have no permissions.
+        // Only root can change a file's owner, and some file systems have no permissions.
         await file.chown(existing.uid, existing.gid).catch(() => undefined);
         await file.chmod(existing.mode & 0o777).catch(() => undefined);
       }

@@ -1,37 +1,36 @@
 /**
- * A streaming reader of separated values (RFC 4180, and what people make of it). A field without quotes and
- * without characters is null, a quoted empty one is the empty string, so that what the shell's csv mode
- * writes reads back as it was.
+ * A streaming parser for CSV (RFC 4180 and its common variants). An unquoted empty field is null and a quoted
+ * one is the empty string, so that the output of the shell's csv mode round-trips.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 
 export interface CsvRow {
   readonly fields: readonly (string | null)[];
-  /** 1-based line where the row begins. */
+  /** The 1-based line on which the row begins. */
   readonly line: number;
 }
 
 export interface CsvForm {
   readonly separator: string;
   /**
-   * What ends a row. `\n` takes a `\r` before it along; `\r` alone is how old Macs end their lines, in quotes
-   * too.
+   * The row terminator. `\n` also consumes a preceding `\r`. A lone `\r` is the classic Mac OS line ending,
+   * and is converted to `\n` inside quoted fields.
    */
   readonly newline: '\n' | '\r';
-  /** Blanks before a field belong to the separator. */
+  /** True if spaces before a field are skipped as part of the separator. */
   readonly skipsBlanks: boolean;
-  /** In a table of one column, an empty line is a row without a value; elsewhere it is none. */
+  /** True for a one-column table, where an empty line is a row. In other tables, empty lines are skipped. */
   readonly hasOneColumn: boolean;
 }
 
 export const PLAIN_CSV: CsvForm = { separator: ',', newline: '\n', skipsBlanks: false, hasOneColumn: false };
 
-/** How fields behind a separator begin. */
+/** Counts how the fields that follow a separator begin. */
 export interface Leads {
-  /** With a blank, and with a character of their own. */
+  /** Unquoted fields that begin with a space (`blank`) or without one (`plain`). */
   blank: number;
   plain: number;
-  /** With a quote behind a blank. */
+  /** Quoted fields that have a space before the quote. */
   blankQuote: number;
 }
 
@@ -48,7 +47,7 @@ export class CsvParser {
   #hasQuotes = false;
   #hasLead = false;
 
-  /** `line`: the number of the first line that is pushed. */
+  /** `line` is the number of the first line that will be pushed. */
   constructor(form: CsvForm = PLAIN_CSV, line = 1) {
     this.#form = form;
     this.#line = line;
@@ -62,7 +61,7 @@ export class CsvParser {
     return rows;
   }
 
-  /** The last row may lack its newline. */
+  /** Ends the input and returns the last row if it had no trailing newline. */
   end(): CsvRow[] {
     if (this.#where === 'quoted') {
       throw new TidemarkError(

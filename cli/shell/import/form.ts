@@ -1,22 +1,22 @@
 /**
- * What a file of separated values looks like: what separates its fields, how its lines end, whether blanks
- * follow the separators. Found in its first rows: the right separator cuts them all into equally many fields,
- * others do not. Where two do, whoever imports has to say.
+ * Detects the dialect of a CSV file from its first rows: the separator, the line ending, and whether spaces
+ * follow separators. The right separator splits every row into the same number of fields. If two do and the
+ * result is ambiguous, the user must choose.
  */
 import { type CsvForm, CsvParser, type CsvRow } from './csv.ts';
 import { ImportQuestion } from './question.ts';
 
 export const SEPARATORS = [',', ';', '\t', '|'] as const;
 
-/** Characters looked at. */
+/** The number of characters that detection examines. */
 export const SAMPLE_CHARS = 64 * 1024;
 
 export interface Sample {
-  /** From the first line that counts. */
+  /** The text, starting after any skipped lines. */
   readonly text: string;
   readonly firstLine: number;
   readonly newline: '\n' | '\r';
-  /** The file goes on behind it. */
+  /** True if the file continues after the sample. */
   readonly isCut: boolean;
 }
 
@@ -24,18 +24,18 @@ export interface Found {
   readonly form: CsvForm;
   /** The rows of the sample. */
   readonly rows: readonly CsvRow[];
-  /** Fields of most rows. */
+  /** The most common number of fields per row. */
   readonly columnCount: number;
 }
 
 interface Cut extends Found {
-  /** Rows above the first that has as many fields as most. */
+  /** The number of rows before the first row that has `columnCount` fields. */
   readonly above: number;
-  /** Of the rows from there on, the share that has them. */
+  /** The share of the remaining rows that have `columnCount` fields. */
   readonly regular: number;
 }
 
-/** `only`: it separates, whatever the file looks like. `first`: looked for before others. */
+/** Detects the dialect. `only` forces a separator, and `first` is tried before the others. */
 export function findForm(
   sample: Sample,
   { only, first }: { readonly only: string | null; readonly first: string | null },
@@ -51,13 +51,13 @@ export function findForm(
     if (best.form.separator !== first) refuseDoubt(best, even);
     return best;
   }
-  // One column: nothing in it is a separator.
+  // No separator fits every row. Use the one that fits most, or fall back to the comma.
   const comma = cuts.find(({ form }) => form.separator === ',')!;
   const [uneven] = several.filter(({ regular }) => regular > 0.5).sort((a, b) => b.regular - a.regular);
   return uneven ?? comma;
 }
 
-/** `1;2,5` may be two numbers with a decimal comma, or one in the middle of two odd fields. */
+/** Throws an ImportQuestion for rows like `1;2,5`, whose comma may be a decimal comma or a separator. */
 function refuseDoubt(best: Cut, even: readonly Cut[]): void {
   const other = even.find((candidate) => candidate !== best);
   if (other === undefined || best.form.separator !== ',') return;
@@ -84,10 +84,10 @@ function cut({ text, firstLine, newline, isCut }: Sample, separator: string): Cu
   try {
     for (const line of text.split(newline)) rows.push(...parser.push(`${line}${newline}`));
     if (!isCut) rows.push(...parser.end());
-    // Its last line may go on behind the sample.
+    // The last line may be cut off by the end of the sample.
     else if (rows.length > 1) rows.pop();
   } catch {
-    // A quote where none may stand: the rows so far have to do.
+    // A quote is misplaced, so only the rows before it are used.
     isBroken = true;
   }
   const columnCount = mostFrequent(rows.map(({ fields }) => fields.length));
@@ -109,14 +109,14 @@ function cut({ text, firstLine, newline, isCut }: Sample, separator: string): Cu
   };
 }
 
-/** Of equally frequent ones the largest; 1 of none. */
+/** Returns the most frequent value, the largest in a tie, or 1 for an empty list. */
 function mostFrequent(counts: readonly number[]): number {
   const times = new Map<number, number>();
   for (const count of counts) times.set(count, (times.get(count) ?? 0) + 1);
   return [...times].sort(([a, timesA], [b, timesB]) => timesB - timesA || b - a)[0]?.[0] ?? 1;
 }
 
-/** Lines of old Macs end with `\r` alone; those in quoted fields may be of another kind. */
+/** Detects the line ending (classic Mac OS uses a lone `\r`). Line breaks in quoted fields may differ. */
 export function newlineOf(text: string): '\n' | '\r' {
   let isQuoted = false;
   let hasReturn = false;

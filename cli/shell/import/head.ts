@@ -1,40 +1,39 @@
 /**
- * Where the table in a file of separated values begins, and whether its first row names the columns.
- * Spreadsheets and reports put titles above it. What is plain to see is recognised; where rows could be both,
- * whoever imports is asked.
+ * Finds where the table in a CSV file begins and whether its first row is a header. Spreadsheets and reports
+ * often put titles above it. Clear cases are detected, and ambiguous ones become a question to the user.
  */
 import type { CsvRow } from './csv.ts';
 import { ImportQuestion } from './question.ts';
 
 export interface Head {
-  /** Of the first row that counts. */
+  /** The line of the table's first row, which may be the header. */
   readonly line: number;
   readonly hasNames: boolean;
-  /** Text that stands above and is left out, null where nothing does. */
+  /** The skipped text above the table, or null if there is none. */
   readonly title: string | null;
 }
 
 export interface Sampled {
   readonly rows: readonly CsvRow[];
-  /** Fields of most of them. */
+  /** The most common number of fields per row. */
   readonly columnCount: number;
 }
 
 export interface Target {
   readonly name: string;
-  /** Empty: the table is made. */
+  /** The columns of the existing table, or an empty list if the table will be created. */
   readonly columns: readonly string[];
 }
 
 type Fields = CsvRow['fields'];
 
-/** Rows that are looked through for the table's beginning. */
+/** The number of rows that are searched for the start of the table. */
 const MAX_ROWS_ABOVE = 20;
 
 export function findHead(sampled: Sampled, target: Target): Head {
   const { rows, columnCount } = sampled;
   const first: Head = { line: rows[0]?.line ?? 1, hasNames: true, title: null };
-  // A column of texts: any of them could be a title.
+  // With a single column, any row could be a title, so none is skipped.
   const from =
     columnCount === 1 ? 0 : rows.slice(0, MAX_ROWS_ABOVE).findIndex((row) => !isTitle(row, columnCount));
   if (target.columns.length > 0)
@@ -58,7 +57,7 @@ export function findHead(sampled: Sampled, target: Target): Head {
   return first;
 }
 
-/** Null: no row names columns of the table. */
+/** Finds the header row for an existing table. Returns null if no row names its columns. */
 function headFor(rows: readonly CsvRow[], from: number, target: Target): Head | null {
   const known = new Set(target.columns.map((column) => column.toLowerCase()));
   const isKnown = (name: string): boolean => known.has(name.toLowerCase());
@@ -118,7 +117,7 @@ function isTitle({ fields }: CsvRow, columnCount: number): boolean {
   return fields.length < columnCount || fields.filter((field) => field !== null).length <= 1;
 }
 
-/** An empty line between, a comment, or a column of numbers below leave no doubt. */
+/** Returns true if the rows before `from` must be a title, given a blank line, a `#` or a numeric column. */
 function isSurelyAbove(rows: readonly CsvRow[], from: number): boolean {
   const above = rows.slice(0, from);
   const [names, ...data] = rows.slice(from, from + 50);
@@ -132,7 +131,7 @@ function isSurelyAbove(rows: readonly CsvRow[], from: number): boolean {
   );
 }
 
-/** Spreadsheets have rows of groups above the names: Details,,,Values,, */
+/** Throws an ImportQuestion if the header may have a row of groups above it, like `Details,,,Values,,`. */
 function refuseTwoRowsOfNames([groups, names]: readonly CsvRow[]): void {
   if (groups === undefined || names === undefined || !looksLikeNames(names.fields)) return;
   const gaps = groups.fields.filter((field) => field === null).length;
@@ -146,7 +145,7 @@ function refuseTwoRowsOfNames([groups, names]: readonly CsvRow[]): void {
   );
 }
 
-/** Different words in every field. */
+/** Returns true if there are several fields, all distinct, and none begins like a number. */
 function looksLikeNames(fields: Fields): boolean {
   const last = fields.findLastIndex((field) => field !== null);
   const names = fields.slice(0, last + 1).map((field) => field?.trim().toLowerCase() ?? '');

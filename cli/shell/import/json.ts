@@ -1,18 +1,18 @@
 /**
- * A streaming reader of JSON rows: an array of objects, or objects one after another (NDJSON). Elements are
- * cut out by counting brackets and parsed one by one, so that a file larger than a string may be works too.
+ * A streaming parser for JSON rows: an array of objects, or a sequence of objects (NDJSON). It finds each
+ * object by counting brackets and parses it separately, so the file may exceed the maximum string length.
  * Numbers stay exact.
  */
 import { parseExactJson } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 
 export interface JsonRow {
-  /** Numbers that a double may not hold as they were written are `JsonNumber`s. */
+  /** The parsed object. Numbers that a double may not represent exactly are `JsonNumber`s. */
   readonly object: Readonly<Record<string, unknown>>;
   readonly line: number;
 }
 
-/** Longer than this is not a row. */
+/** A row that is longer than this is rejected. */
 const MAX_ROW_CHARS = 64 * 1024 * 1024;
 
 export class JsonRowParser {
@@ -27,7 +27,7 @@ export class JsonRowParser {
   #hasEnded = false;
   #rowCount = 0;
   #isFirst = true;
-  /** In the array, behind an element: a comma or the end must come. Behind a comma: an element must. */
+  /** The next token in the array: a comma or the end follows an element, and an element follows a comma. */
   #expects: 'element' | 'comma' | 'either' = 'either';
 
   push(chunk: string): JsonRow[] {
@@ -76,7 +76,7 @@ export class JsonRowParser {
     if (!this.#isInArray && this.#rowCount === 0) throw bad(1, 'there is no JSON in the file');
   }
 
-  /** Outside of any object: true where one begins. */
+  /** Handles a character outside of any object. Returns true if it opens an object. */
   #between(char: number): boolean {
     if (char === 32 || char === 9 || char === 10 || char === 13) return false;
     const wasFirst = this.#isFirst;

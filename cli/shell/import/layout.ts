@@ -1,6 +1,6 @@
 /**
- * The first look at a file that is imported: JSON or separated values, and of these the form and the place
- * where the table begins.
+ * Inspects a file before its import to decide whether it is JSON or CSV. For CSV, it also finds the dialect
+ * and the line on which the table begins.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { readText } from '../../text/text-file.ts';
@@ -18,19 +18,19 @@ export interface JsonLayout {
 export interface TableLayout {
   readonly kind: 'table';
   readonly form: CsvForm;
-  /** Lines before it are left out. */
+  /** The table's first line. Earlier lines are skipped. */
   readonly firstLine: number;
   readonly hasNames: boolean;
-  /** Nobody has said that there are none. */
+  /** True if the user gave neither `--header` nor `--no-header`. */
   readonly isHeadGuessed: boolean;
-  /** What stands above the table and was not named by `--skip`. */
+  /** The title that was detected above the table, or null. Lines that `--skip` covers do not count. */
   readonly title: string | null;
 }
 
 export interface Look {
   readonly path: string;
   readonly options: ImportOptions;
-  /** Of the shell: looked for before others. */
+  /** The shell's separator setting, which is tried before the others. */
   readonly separator: string | null;
   readonly target: Target;
 }
@@ -73,7 +73,7 @@ export async function layoutOf({ path, options, separator, target }: Look): Prom
   };
 }
 
-/** What the user may want to hear about how the file was taken. */
+/** Returns notes for the user on how the file was interpreted. */
 export function layoutNotes(layout: Layout): readonly string[] {
   if (layout.kind === 'json') return [];
   const { form, title, firstLine } = layout;
@@ -100,7 +100,7 @@ async function beginning(
   return { text, isCut: false };
 }
 
-/** Excel takes a first line like `sep=;` for a word to itself. */
+/** Handles a first line like `sep=;`, which Excel uses to declare the separator. */
 function separatorLine(
   text: string,
   { skip, separator }: ImportOptions,
@@ -109,7 +109,7 @@ function separatorLine(
   return named === undefined ? { lines: skip, only: separator } : { lines: 1, only: separator ?? named };
 }
 
-/** The index behind so many lines. */
+/** Returns the index just after the first `count` lines. */
 export function behindLines(text: string, count: number, newline: string): number {
   let at = 0;
   for (let i = 0; i < count; i++) {

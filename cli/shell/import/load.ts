@@ -1,11 +1,11 @@
 /**
- * `.import`: rows of a file into a table, which is created, with columns that hold the values unchanged, when
- * it is missing.
+ * Implements `.import`, which loads the rows of a file into a table. A missing table is created with column
+ * types that preserve the values.
  *
- * The whole file is read and checked before anything is written. Its rows then appear at once, or not at all.
- * What is too large for one transaction goes in by parts, of which each is recorded: an import that was
- * stopped can be gone on with, and never loads a row twice. Inside an open transaction everything belongs to
- * that one.
+ * The whole file is validated before anything is written, and its rows are then committed atomically. A file
+ * that is too large for one transaction is committed in parts, each of which records its progress, so that an
+ * interrupted import can resume without loading a row twice. Inside an open transaction, all rows belong to
+ * that transaction.
  */
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -25,9 +25,9 @@ export interface ImportRequest {
   readonly path: string;
   readonly table: string;
   readonly options: ImportOptions;
-  /** Of the shell: looked for before others. */
+  /** The shell's separator setting, which is tried before the others. */
   readonly separator: string | null;
-  /** A person can answer questions that a script only gets a warning about. */
+  /** True if a user can answer questions. A script gets only a warning for some of them. */
   readonly canAsk: boolean;
   readonly signal: AbortSignal;
   readonly onProgress: (phase: 'check' | 'load', done: number, total: number) => void;
@@ -36,7 +36,7 @@ export interface ImportRequest {
 export interface ImportResult {
   readonly rowCount: number;
   readonly isNewTable: boolean;
-  /** What the user may want to know of how the file was taken. */
+  /** Notes for the user on how the file was interpreted. */
   readonly notes: readonly string[];
 }
 
@@ -44,7 +44,7 @@ export async function importRows(client: SqlClient, request: ImportRequest): Pro
   try {
     return await importFile(client, request);
   } catch (cause) {
-    // Before its first row was on its way.
+    // An interrupt without a next step happened before the first row was sent.
     if (!isTidemarkError(cause, 'INTERRUPTED') || cause.nextStep !== undefined) throw cause;
     const nextStep = `Nothing of ${request.path} is in ${request.table}.`;
     throw new TidemarkError('INTERRUPTED', cause.message, { cause, nextStep });
@@ -69,7 +69,7 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const plan = planImport({ path, table, existing, layout, survey, options, canAsk: request.canAsk });
   const record = new ImportRecord(table, resolve(path));
   const recorded = await record.find(client);
-  // A table that was dropped meanwhile holds nothing of it.
+  // If the table has been dropped since, no rows of the earlier import remain.
   const unfinished = existing.length === 0 ? null : recorded;
   checkAgain(unfinished, request);
   const resumed = options.again === 'resume' ? unfinished : null;
@@ -98,7 +98,9 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   };
 }
 
-/** Some of its rows may be in already: whoever imports says what to do about them. */
+/**
+ * Requires `--resume` or `--restart` if an earlier import is unfinished, and rejects `--resume` otherwise.
+ */
 function checkAgain(unfinished: Unfinished | null, { path, table, options }: ImportRequest): void {
   if (unfinished === null && options.again === 'resume') {
     throw new TidemarkError('BAD_REQUEST', `no import of ${path} into ${table} was stopped on its way`, {

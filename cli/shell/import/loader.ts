@@ -1,6 +1,6 @@
 /**
- * Takes an import's rows to their table: at once, or by parts where they are too many, and says what is there
- * when it is stopped.
+ * Loads the rows of an import into the table, in one transaction or, if they are too many, in parts. If the
+ * import stops, the error states which rows were loaded.
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -12,11 +12,12 @@ import { RowError, Stage } from './stage.ts';
 import type { ImportRecord, Unfinished } from './unfinished.ts';
 
 /**
- * Characters of values, and rows, of one transaction: far below what a compute node allows, and soon over.
+ * The most characters of values, and the most rows, in one transaction. Both are far below the compute node's
+ * limit and keep the transaction short.
  */
 const PART_CHARS = 32_000_000;
 const PART_ROWS = 1_000_000;
-/** Where a transaction turns out too large after all, it is divided at such rows. */
+/** A mark is set every this many rows. A transaction that is still too large is split at a mark. */
 const MARKED_ROWS = 1_000;
 
 export interface LoaderOptions {
@@ -26,25 +27,25 @@ export interface LoaderOptions {
   readonly options: ImportOptions;
   readonly plan: Plan;
   readonly record: ImportRecord;
-  /** An import of the file was stopped before. */
+  /** True if an earlier import of this file left a progress record. */
   readonly hasRecord: boolean;
-  /** Its rows are in the table, and this one goes on behind them. */
+  /** The unfinished import to resume, whose rows are already in the table. */
   readonly resumed: Unfinished | null;
   readonly limits?: { readonly chars: number; readonly rows: number };
 }
 
-/** A place between two rows. */
+/** A position between two rows, at which a transaction may end. */
 interface Mark {
-  /** Rows on the stage before it. */
+  /** The number of rows in the staging table before the mark. */
   readonly staged: number;
-  /** Rows of the file before it, and the line of the last one. */
+  /** The number of rows of the file before the mark. `line` is the line of the last of them. */
   readonly rows: number;
   readonly line: number;
   readonly digest: string;
 }
 
 export class Loader {
-  /** Rows of the file, so far. */
+  /** The number of rows read from the file so far. */
   rowCount = 0;
   readonly #options: LoaderOptions;
   readonly #limits: { readonly chars: number; readonly rows: number };
@@ -55,7 +56,7 @@ export class Loader {
   #chars = 0;
   #line = 0;
   #marks: Mark[] = [];
-  /** What is in the table, for certain. */
+  /** The rows that are known to be in the table. */
   #done: { readonly rows: number; readonly line: number } = { rows: 0, line: 0 };
   #hasRecord: boolean;
   #isMoving = false;
@@ -100,9 +101,9 @@ export class Loader {
     await this.#stage!.close(true);
   }
 
-  /** What to tell about an import that ended with an error. */
+  /** Cleans up after a failed import and returns the error to report. */
   async fail(error: unknown): Promise<unknown> {
-    // The connection may be gone, and the stage with it.
+    // The connection may have been lost, and the staging table with it.
     await this.#stage?.close(false).catch(() => undefined);
     const { path } = this.#options;
     if (error instanceof RowError) {
@@ -119,7 +120,7 @@ export class Loader {
     return new TidemarkError(error.code, error.message, { cause: error, nextStep: this.#state(isUnknown) });
   }
 
-  /** What of the file is in the table, and how to go on. */
+  /** Describes how much of the file is in the table and how to resume. */
   #state(isUnknown: boolean): string {
     const { path, table, options } = this.#options;
     if (!this.#isOwnTransaction)
@@ -153,7 +154,7 @@ export class Loader {
     if (isLast && this.#hasRecord) await this.#options.record.tidy(this.#options.client);
   }
 
-  /** The rows before the marks `from` to `to`. */
+  /** Moves the staged rows that end at the marks `from` to `to` into the table. */
   async #move(from: number, to: number, isLast: boolean): Promise<void> {
     const end = this.#marks[to]!;
     const after = isLast ? this.#lastWords() : this.#partWords(end);
@@ -163,7 +164,7 @@ export class Loader {
       this.#isMoving = false;
     } catch (error) {
       this.#isMoving = !(error instanceof RowError);
-      // A table with many indexes changes more than its rows take.
+      // With many indexes, a transaction can be much larger than its rows, so it is retried in halves.
       const isTooLarge = error instanceof RowError && error.error.code === 'SQLITE_FULL';
       if (!isTooLarge || !this.#isOwnTransaction || from === to) throw error;
       const middle = Math.floor((from + to) / 2);

@@ -1,21 +1,18 @@
-/**
- * What an import tells beside its result: where a value keeps a column from being what it may have been meant
- * to be.
- */
+/** Builds the notes that an import prints when a value gives a column a type that the user may not expect. */
 import { numberIn } from './numbers.ts';
 import type { ImportOptions } from './options.ts';
 import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Seen } from './survey.ts';
 
-/** Beside so many numbers, a text is an exception. */
+/** Text values count as exceptions if the column has at least this many numbers for each of them. */
 const NUMBERS_PER_TEXT = 3;
 
 const AS_TEXT = 'so it compares and sorts as text';
-/** An amount with a currency or a percent sign, or with spaces or apostrophes between thousands. */
+/** Matches an amount with a currency or percent sign, or with spaces or apostrophes between thousands. */
 const FORMATTED = /^-?[$€£¥]\s?-?\d[\d.,]*$|^-?\d[\d.,]*\s?[$€£¥%]$|^-?[1-9]\d{0,2}(?:[\s'’]\d{3})+[.,]\d+$/;
 const MAYBE_THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
-/** Of a new column that is TEXT. */
+/** Explains why a new column is TEXT, if it may have been meant to be numeric. */
 export function textNote(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): string[] {
   if (numbers === false) return [];
   const { seen, firstNonNumber } = column;
@@ -42,7 +39,7 @@ export function textNote(column: FileColumn, name: string, { numbers, decimal }:
   return isMeant && firstNonNumber !== null ? [`${what}, because of ${quoted(firstNonNumber)}`] : [];
 }
 
-/** Of a new numeric column, in a file whose other columns have decimal commas. */
+/** Warns that 1.234 in a new numeric column may mean thousands, as other columns have decimal commas. */
 export function thousandsNote({ seen }: FileColumn, name: string): string[] {
   const value = seen.get('real') ?? seen.get('number-like');
   if (value === undefined || !MAYBE_THOUSANDS.test(value.value)) return [];
@@ -51,7 +48,7 @@ export function thousandsNote({ seen }: FileColumn, name: string): string[] {
   ];
 }
 
-/** A value that shows why a column is TEXT although it seems to hold amounts, and `--numbers` would convert it. */
+/** Returns a sample value if a TEXT column seems to hold amounts that `--numbers` would convert. */
 export function likelyNumber({ seen, firstNonNumber }: FileColumn): Seen | undefined {
   if (firstNonNumber !== null) return undefined;
   return decimalIn(seen) ?? seen.get('text') ?? seen.get('grouped') ?? seen.get('comma');
@@ -63,7 +60,7 @@ function decimalIn(seen: FileColumn['seen']): Seen | undefined {
   return like !== undefined && (like.value.includes('.') || seen.has('real')) ? like : seen.get('whole-real');
 }
 
-/** Of a column that is there, and declared to hold numbers. */
+/** Warns about non-numeric values that are loaded into an existing numeric column. */
 export function strangerNote({ seen }: FileColumn, { name, type }: InsertableColumn): string[] {
   const text = seen.get('text') ?? seen.get('comma');
   if (text === undefined) return [];

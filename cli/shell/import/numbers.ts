@@ -1,14 +1,14 @@
 /**
- * Which texts may be kept as numbers. A column of a new table is numeric only where every value comes back as
- * it was written, so that versions (1.10), article numbers (1e5), postcodes (00501) and the like stay what
- * they are.
+ * Decides which text values may be stored as numbers. A column of a new table is numeric only if every value
+ * reads back exactly as written, which preserves versions (1.10), article numbers (1e5) and postcodes
+ * (00501).
  */
 import { realText } from '../../../compute-node/dump/literals.ts';
 
 /**
- * integer: an INTEGER of SQLite, in the one way to write it; real: a REAL with a fraction; whole-real: 2.0;
- * comma: a number with a decimal comma; grouped: 1.234, where the comma is known to be the decimal one;
- * number-like: a number that would come back otherwise; text: none.
+ * The class of a text value. `integer` is a SQLite INTEGER in canonical form, `real` a REAL with a fraction,
+ * and `whole-real` one like 2.0. `comma` has a decimal comma, and `grouped` is like 1.234 when the comma is
+ * the decimal mark. `number-like` is a number that would read back differently, and `text` is not a number.
  */
 export type Kind = 'integer' | 'real' | 'whole-real' | 'comma' | 'grouped' | 'number-like' | 'text';
 
@@ -18,12 +18,12 @@ const GROUPED = /^[+-]?\d{1,3}(?:\.\d{3})+$/;
 const WITH_COMMA = /^[+-]?(?:\d+|\d{1,3}(?:\.\d{3})+),\d+$/;
 const NUMBER_LIKE = /^\s*[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?\s*$/;
 const MAX_INTEGER = 2n ** 63n - 1n;
-/** Shorter ones fit for certain. */
+/** An integer with at most this many digits always fits in 64 bits. */
 const SAFE_DIGITS = 18;
 
-/** `decimal`: what is said to stand before the fraction; null: nothing is. */
+/** Classifies `text`. `decimal` is the decimal mark that the user specified, or null. */
 export function kindOf(text: string, decimal: ',' | '.' | null = null): Kind {
-  // Most texts are none.
+  // Most non-numeric text is recognized by its first character.
   const first = text.charCodeAt(0);
   if (first > 0x39) return 'text';
   if (INTEGER.test(text))
@@ -43,7 +43,7 @@ function fitsInteger(value: bigint): boolean {
   return value <= MAX_INTEGER && value >= -MAX_INTEGER - 1n;
 }
 
-/** `1.234,50` is 1234.5. */
+/** Parses a number with a decimal comma, so that `1.234,50` becomes 1234.5. */
 export function withPoint(text: string): number {
   return Number(text.replaceAll('.', '').replace(',', '.'));
 }
@@ -54,8 +54,8 @@ const COMMA_GROUPS = /^[+-]?[1-9]\d{0,2}(?:,\d{3})+(\.\d+)?$/;
 export const REAL_DIGITS = 15;
 
 /**
- * The value of a text under `--numbers`, which may change how a number is written (12.50, +5, 1e5, 1,234.50) but
- * never its value. null: it is no number, has leading zeros as a postcode does, or would be rounded.
+ * Parses text under `--numbers`, which may change how a number is written (12.50, +5, 1e5, 1,234.50) but
+ * never its value. Returns null for non-numbers, leading zeros (postcodes) and values that would be rounded.
  */
 export function numberIn(written: string, decimal: ',' | '.' | null): bigint | number | null {
   const text = withoutGroups(written.trim(), decimal);
@@ -71,7 +71,7 @@ export function numberIn(written: string, decimal: ',' | '.' | null): bigint | n
   return isInRange && (digits.length <= REAL_DIGITS || realText(value) === text) ? value : null;
 }
 
-/** With a decimal point and no thousands separators. null: it contradicts `decimal`. */
+/** Normalizes to a decimal point without thousands separators. Returns null if it contradicts `decimal`. */
 function withoutGroups(text: string, decimal: ',' | '.' | null): string | null {
   if (decimal === ',') {
     if (WITH_COMMA.test(text) || GROUPED.test(text)) return text.replaceAll('.', '').replace(',', '.');

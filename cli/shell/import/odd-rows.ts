@@ -1,4 +1,4 @@
-/** Rows that spreadsheets put around their data: units below the header, totals at the end. */
+/** Detects rows that spreadsheets put around their data: units below the header, totals at the end. */
 import type { FileRow } from './records.ts';
 import type { FileColumn } from './survey.ts';
 
@@ -8,16 +8,16 @@ const BEGINS_AS_NUMBER = /^[\s+\-.$€£¥]*\d/;
 /** With fewer rows, one value is too easily the sum of the others. */
 const MIN_SUMMED_ROWS = 3;
 
-/** Watches the rows of a file of separated values. They are imported all the same; this only warns. */
+/** Watches the rows of a CSV file and warns about suspicious ones, which are still imported. */
 export class OddRows {
   #first: FileRow | null = null;
   #last: FileRow | null = null;
-  /** Of each column, over the rows before the last. */
+  /** The sum and the count of values in each column, over all rows but the last. */
   readonly #sums: number[] = [];
   readonly #counts: number[] = [];
   #rowsBefore = 0;
 
-  /** `row` has at least one value. */
+  /** Records a row, which must have at least one value. */
   add(row: FileRow): void {
     this.#first ??= row;
     if (this.#last !== null) {
@@ -50,7 +50,7 @@ export class OddRows {
   #isTotalRow({ values }: FileRow): boolean {
     const texts = values.filter((value) => typeof value === 'string');
     if (texts.some((text) => TOTAL.test(text))) return texts.some((text) => /\d/.test(text));
-    // Without a label: a sum, beside a gap in a column that has no other.
+    // An unlabelled total row has a column's sum, and a gap in a column that is otherwise full.
     const hasGap = values.some((value, i) => value === null && this.#counts[i] === this.#rowsBefore);
     const hasSum = values.some((value, i) => {
       const sum = this.#sums[i] ?? 0;
@@ -60,7 +60,7 @@ export class OddRows {
   }
 }
 
-/** It holds no number, and some column has nothing but numbers below it. */
+/** Returns true if the row holds no number and some column has only numbers below it. */
 function isUnitsRow({ values, line }: FileRow, columns: readonly FileColumn[]): boolean {
   const hasOnlyText = values.every((value) => value === null || !BEGINS_AS_NUMBER.test(value as string));
   const isAboveNumbers = ({ seen }: FileColumn): boolean =>
@@ -68,7 +68,7 @@ function isUnitsRow({ values, line }: FileRow, columns: readonly FileColumn[]): 
   return hasOnlyText && columns.some(isAboveNumbers);
 }
 
-/** NaN for a text. */
+/** Parses an amount, or returns NaN for text. */
 function amountOf(text: string): number {
   return text.charCodeAt(0) > 0x39 ? Number.NaN : Number(text.replace(',', '.'));
 }

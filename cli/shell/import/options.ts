@@ -1,7 +1,4 @@
-/**
- * What can be said about a file that is imported: by options of `.import`, or in answer to a question about
- * it.
- */
+/** The options of `.import`. The user gives them as flags or by answering a question about the file. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Encoding, encodingNamed } from '../../text/encodings.ts';
 import { fileOf, parseOptions } from '../../text/words.ts';
@@ -9,22 +6,22 @@ import { fileOf, parseOptions } from '../../text/words.ts';
 export type Format = 'csv' | 'json';
 
 export interface ImportOptions {
-  /** Null: by the file's name, or by its content. */
+  /** The file format, or null to detect it from the file's name or content. */
   readonly format: Format | null;
-  /** Null: found out. */
+  /** The field separator, or null to detect it. */
   readonly separator: string | null;
-  /** The first row names the columns; null: found out. */
+  /** Whether the first row is a header, or null to detect that. */
   readonly header: boolean | null;
-  /** Lines at the top that are left out. */
+  /** The number of lines to skip at the top of the file. */
   readonly skip: number;
-  /** Columns that the table does not have are left out. */
+  /** Whether to skip columns that the table does not have. */
   readonly skipUnknown: boolean;
   readonly encoding: Encoding | null;
-  /** How numbers are written: 12,50 is a number only where somebody has said so. */
+  /** The decimal mark. 12,50 is a number only if the user has chosen the comma. */
   readonly decimal: ',' | '.' | null;
-  /** Whether 12.50 in a new table is a number, although it comes back as 12.5. Null: text, with a warning. */
+  /** Whether 12.50 in a new table becomes the number 12.5. If null, it stays text, with a warning. */
   readonly numbers: boolean | null;
-  /** Of a file whose import was stopped: go on behind the rows that are in, or load all of them again. */
+  /** Whether an unfinished import continues after its loaded rows or loads all rows again. */
   readonly again: 'resume' | 'restart' | null;
 }
 
@@ -54,7 +51,7 @@ export interface ImportWords {
   readonly options: ImportOptions;
 }
 
-/** Null: not the form of the command. */
+/** Parses the arguments of `.import`. Returns null if they do not match its usage. */
 export function parseImport(args: readonly string[], encoding: Encoding | null): ImportWords | null {
   const parsed = parseOptions(args, KNOWN);
   const table = parsed?.words.at(-1);
@@ -82,7 +79,7 @@ export function parseImport(args: readonly string[], encoding: Encoding | null):
   };
 }
 
-/** As they are typed. */
+/** Formats options as the flags that a user would type. */
 export function optionsText(options: Partial<ImportOptions>): string {
   const words: string[] = [];
   if (options.format != null) words.push(`--${options.format}`);

@@ -1,6 +1,6 @@
 /**
- * Where the columns of a file go: to those of a table that is there, by name or in order, or to a new table
- * whose columns hold the values unchanged; and what each value becomes on its way.
+ * Plans an import. It maps the file's columns to those of an existing table, by name or position, or defines
+ * a new table whose types preserve the values. It also chooses how each value is converted.
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -14,16 +14,16 @@ import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
 export interface PlannedColumn {
-  /** Of the table. */
+  /** The column's name in the table. */
   readonly name: string;
   readonly from: FileColumn;
-  /** Null: values are taken as they are. */
+  /** The conversion for each value, or null to insert values unchanged. */
   readonly convert: ((text: string) => SqlValue) | null;
 }
 
 export interface Plan {
   readonly columns: readonly PlannedColumn[];
-  /** The statement that makes the table, null when it is there. */
+  /** The CREATE TABLE statement, or null if the table exists. */
   readonly create: string | null;
   readonly notes: readonly string[];
 }
@@ -31,7 +31,7 @@ export interface Plan {
 export interface PlanRequest {
   readonly path: string;
   readonly table: string;
-  /** Empty: the table is made. */
+  /** The columns of the existing table, or an empty list if the table will be created. */
   readonly existing: readonly InsertableColumn[];
   readonly layout: Layout;
   readonly survey: Survey;
@@ -74,7 +74,7 @@ function converterOf(type: string, { numbers, decimal }: ImportOptions): (text: 
   return decimal === ',' && type === 'REAL' ? withPoint : numberOf;
 }
 
-/** 12.50 may be a price and 1.10 a version: only the person who imports knows. */
+/** Throws an ImportQuestion for values that only the user can judge: 12.50 may be a price, 1.10 a version. */
 function askAboutNumbers(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): void {
   if (numbers === false) return;
   const asText = {
@@ -157,8 +157,8 @@ function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
 }
 
 /**
- * The first row is all words, and below one of them are only numbers: it names the columns, by other names
- * than the table's.
+ * Throws an ImportQuestion if the first row is all text and one of its columns has only numbers below it.
+ * That row is probably a header whose names differ from the table's.
  */
 function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, layout }: PlanRequest): void {
   const isAllText = columns.every(({ first }) => first === 'text');
@@ -197,7 +197,7 @@ function refuseDecimalComma(
 
 type Affinity = 'INTEGER' | 'TEXT' | 'BLOB' | 'REAL' | 'NUMERIC';
 
-/** By the rules of SQLite, in their order. */
+/** Returns the affinity of a declared type by applying SQLite's rules in order. */
 function affinityOf(type: string): Affinity {
   if (/int/i.test(type)) return 'INTEGER';
   if (/char|clob|text/i.test(type)) return 'TEXT';
@@ -207,8 +207,8 @@ function affinityOf(type: string): Affinity {
 }
 
 /**
- * SQLite itself makes numbers of texts in numeric columns, but rounds some of the longest otherwise than they
- * were. `Inf` is what the shell's csv mode writes for what SQLite has no text for.
+ * Converts text for a numeric column. SQLite would do that itself, but it rounds some very long numbers
+ * differently from how they were written. `Inf` is what the shell's csv mode writes for infinity.
  */
 function exactNumber(text: string, affinity: Affinity, { decimal, numbers }: ImportOptions): SqlValue {
   const number = numbers === true ? numberIn(text, decimal) : null;
@@ -220,7 +220,7 @@ function exactNumber(text: string, affinity: Affinity, { decimal, numbers }: Imp
   return isReal && realText(Number(text)) === text ? Number(text) : text;
 }
 
-/** The type that holds all values unchanged; '' for no affinity. JSON tells numbers from texts. */
+/** Returns the type that preserves all of a JSON column's values, or '' for no affinity. */
 function jsonType({ seen }: FileColumn): string {
   const has = (...kinds: readonly Kind[]): boolean => kinds.some((kind) => seen.has(kind));
   if (!has('integer', 'number-like', 'real', 'whole-real')) return 'TEXT';
@@ -233,11 +233,11 @@ function textType(column: FileColumn, options: ImportOptions): string {
   const type = exactType(column, options.decimal);
   const isNumbers = options.numbers === true && column.seen.size > 0 && column.firstNonNumber === null;
   if (type !== 'TEXT' || !isNumbers) return type;
-  // REAL, so that 3.00 / 2 is 1.5; but a REAL column would round a large integer.
+  // REAL makes 3.00 / 2 equal 1.5, but it would round a large integer.
   return column.hasLargeInteger ? 'NUMERIC' : 'REAL';
 }
 
-/** The type from which every value comes back as it was written. */
+/** Returns the type with which every value reads back exactly as written. */
 function exactType({ seen }: FileColumn, decimal: ImportOptions['decimal']): string {
   const has = (kind: Kind): boolean => seen.has(kind);
   if (seen.size === 0 || has('text') || has('number-like')) return 'TEXT';
@@ -245,7 +245,7 @@ function exactType({ seen }: FileColumn, decimal: ImportOptions['decimal']): str
   if (has('grouped')) return 'TEXT';
   if (!has('integer')) return 'REAL';
   if (!has('real') && !has('whole-real')) return 'INTEGER';
-  // Integers stay integers beside fractions, but 2.0 would become one.
+  // NUMERIC preserves both integers and fractions, but it would turn 2.0 into an integer.
   return has('whole-real') ? 'TEXT' : 'NUMERIC';
 }
 

@@ -1,10 +1,10 @@
-/** What a file leaves open. At a terminal it is asked; a script is refused, and told how to say it. */
+/** An ambiguity in an imported file. An interactive shell asks; a script fails with the flags to use. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type ImportOptions, optionsText } from './options.ts';
 
 export interface Choice {
   readonly label: string;
-  /** What the answer means, as options. */
+  /** The import options that this answer selects. */
   readonly options: Partial<ImportOptions>;
 }
 

@@ -1,4 +1,4 @@
-/** Rows of a file, read twice by an import: once to learn (and check) what they hold, once to load them. */
+/** Reads the rows of a file. An import does so twice: once to survey and validate them, once to load them. */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { JsonNumber } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -9,7 +9,8 @@ import { JsonRowParser } from './json.ts';
 import type { Layout, TableLayout } from './layout.ts';
 
 /**
- * One row, by column name; a name that is missing means "not given". Rows of separated values use positions.
+ * One row of the file. A JSON row has `names`, and a missing name means that no value was given. A CSV row is
+ * positional and has none.
  */
 export interface FileRow {
   readonly line: number;
@@ -19,13 +20,13 @@ export interface FileRow {
 
 export interface RowPiece {
   readonly rows: readonly FileRow[];
-  /** Of the file, so far. */
+  /** The number of bytes read from the file so far. */
   readonly doneBytes: number;
-  /** What the rows were read from. */
+  /** The text that the rows were parsed from. */
   readonly text: string;
 }
 
-/** Separated values: the names, where there are any, are the first row. */
+/** Yields the file's rows in batches. The header of a CSV file, if it has one, is the first row. */
 export async function* readRows(
   path: string,
   layout: Layout,
@@ -106,7 +107,7 @@ function integer(digits: string, line: number): SqlValue {
   });
 }
 
-/** With its numbers as they were written. */
+/** Serializes a value as JSON and keeps its numbers exactly as written. */
 function jsonText(value: unknown): string {
   if (value instanceof JsonNumber) return value.digits;
   if (Array.isArray(value)) return `[${value.map(jsonText).join(',')}]`;
@@ -118,8 +119,8 @@ function jsonText(value: unknown): string {
 }
 
 /**
- * JSON can name half of a surrogate pair, which is what is left of an emoji that was cut in two. No text of a
- * volume can hold it.
+ * Rejects a lone surrogate, such as half of a truncated emoji. JSON can encode one, but text in a volume
+ * cannot hold it.
  */
 function wellFormed(text: string, line: number): string {
   if (!/\p{Surrogate}/u.test(text)) return text;

@@ -3,15 +3,15 @@ import { query, type SqlClient } from '../../../compute-node/dump/sql-client.ts'
 
 export interface SchemaNames {
   readonly tables: readonly string[];
-  /** Table name in lower case → its columns. */
+  /** The columns of each table, keyed by its name in lower case. */
   readonly columns: ReadonlyMap<string, readonly string[]>;
-  /** Of the cluster, not of the volume. */
+  /** The names of all volumes in the cluster. */
   readonly volumes: readonly string[];
 }
 
 export const NO_NAMES: SchemaNames = { tables: [], columns: new Map(), volumes: [] };
 
-/** For completion. */
+/** Loads the table and column names for tab completion. */
 export async function loadNames(client: SqlClient): Promise<Omit<SchemaNames, 'volumes'>> {
   const rows = await query(
     client,

@@ -1,7 +1,6 @@
 /**
- * Rows on their way into a table. They first gather in a temporary table of the connection, which holds up
- * nobody and is gone with it; from there they go into the real one within the compute node, in one short
- * transaction: all of them, or none.
+ * Stages imported rows in a temporary table, which blocks no other client and disappears with the connection.
+ * The compute node then copies them into the target table atomically, in one short transaction.
  */
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import {
@@ -14,21 +13,21 @@ import { quoteName, sqlLiteral } from '../../../compute-node/dump/literals.ts';
 
 const STAGE = 'temp.tidemark_import_rows';
 const SAVEPOINT = 'tidemark_import';
-/** Rows and bound values of one INSERT; SQLite takes 32,766 values. */
+/** The most rows and bound values in one INSERT. SQLite allows 32,766 values. */
 const STATEMENT_ROWS = 250;
 const STATEMENT_VALUES = 30_000;
-/** Characters of one message to the stage. */
+/** The most characters and rows in one request that fills the staging table. */
 const MESSAGE_CHARS = 2_000_000;
 const MESSAGE_ROWS = 10_000;
 /**
- * Rows that one statement takes from the stage to the table: between two of them other clients get their
- * turn.
+ * The number of rows that one statement copies to the target table. Other clients' statements can run between
+ * two such statements.
  */
 const MOVED_ROWS = 5_000;
 
-/** A row was refused. */
+/** The error for a row that could not be inserted. */
 export class RowError extends StatementError {
-  /** Of the file; null: it could not be told. */
+  /** The row's line in the file, or null if it could not be determined. */
   readonly line: number | null;
 
   constructor({ error, sql }: StatementError, line: number | null) {
@@ -42,7 +41,7 @@ export class Stage {
   readonly #table: string;
   readonly #columns: readonly string[];
   readonly #fields: string;
-  /** Otherwise the rows belong to a transaction that was open before. */
+  /** False if the rows belong to a transaction that the user had already opened. */
   readonly #isOwnTransaction: boolean;
   #waiting: SqlValue[][] = [];
   #waitingChars = 0;
@@ -72,8 +71,8 @@ export class Stage {
   }
 
   /**
-   * Takes the rows `from` to `to` to the table, counted from 1. `before` and `after` belong to the same
-   * transaction. Throws RowError; none of the rows is in the table then.
+   * Copies the staged rows `from` to `to` (1-based) into the table. `before` and `after` run in the same
+   * transaction. If it throws RowError, the rows are rolled back here or by `close(false)`.
    */
   async move(
     from: number,
@@ -104,7 +103,7 @@ export class Stage {
     await runAll(this.#client, [{ sql: `DELETE FROM ${STAGE}` }]);
   }
 
-  /** Not complete: what was moved within an open transaction is taken back, and what came before stays. */
+  /** Drops the staging table. An incomplete import in the user's transaction rolls back to its savepoint. */
   async close(isComplete: boolean): Promise<void> {
     if (!this.#isOwnTransaction && this.#client.isAutocommit) return;
     const end = this.#isOwnTransaction
@@ -142,7 +141,7 @@ export class Stage {
     this.#waitingChars = 0;
   }
 
-  /** The first row from `first` on that the table refuses, found by trying. */
+  /** Finds the first row at or after `first` that the table rejects, by bisection. */
   async #refusedRow(error: StatementError, first: number, last: number): Promise<RowError> {
     if (error.error.code !== 'SQLITE_CONSTRAINT') return new RowError(error, null);
     let from = first;
@@ -158,7 +157,7 @@ export class Stage {
     return new RowError(error, row === undefined ? null : Number(row[0]));
   }
 
-  /** Foreign keys are looked at when the transaction ends: rows may stand in any order. */
+  /** Finds a row that violates a foreign key. Keys are checked at commit, so rows may be in any order. */
   async #orphan(error: StatementError): Promise<RowError> {
     if (error.error.extendedCode !== 'SQLITE_CONSTRAINT_FOREIGNKEY' || this.#client.isAutocommit)
       return new RowError(error, null);
@@ -175,7 +174,7 @@ export class Stage {
   }
 }
 
-/** JSON has no infinities and no negative zero. */
+/** Returns true for infinities and negative zero, which JSON cannot represent. */
 function hasNoJson(value: SqlValue): boolean {
   return typeof value === 'number' && (!Number.isFinite(value) || Object.is(value, -0));
 }

@@ -1,5 +1,5 @@
 /**
- * The first pass of an import: what each column of the file holds. It is judged by all rows, because a
+ * The first pass of an import, which finds out what each column holds. It examines every row, because a
  * column's affinity would silently rewrite a value that a sample had missed ('007' in an INTEGER column).
  */
 import { createHash } from 'node:crypto';
@@ -13,34 +13,34 @@ import { type FileRow, readRows } from './records.ts';
 
 export interface Seen {
   readonly count: number;
-  /** Where it was first. */
+  /** The line and the value of the first occurrence. */
   readonly line: number;
   readonly value: string;
 }
 
 export interface FileColumn {
-  /** Of the header, or of the objects' members; null where there is none. */
+  /** The name from the CSV header or the JSON key, or null if there is none. */
   readonly name: string | null;
-  /** Its place in rows of separated values. */
+  /** The column's position in a CSV row. */
   readonly index: number;
   readonly seen: ReadonlyMap<Kind, Seen>;
-  /** The value of the first row is of this kind. */
+  /** The kind of the value in the first row. */
   readonly first: Kind | null;
-  /** The first value that is no number even with `--numbers`. */
+  /** The first value that is not a number even with `--numbers`. */
   readonly firstNonNumber: Seen | null;
-  /** An integer that a REAL may not hold exactly. */
+  /** True if the column has an integer that a REAL may not represent exactly. */
   readonly hasLargeInteger: boolean;
 }
 
 export interface Survey {
   readonly columns: readonly FileColumn[];
-  /** Without the header. */
+  /** The number of rows, excluding the header. */
   readonly rowCount: number;
-  /** Rows at the end in which no field has a value. */
+  /** The number of trailing rows in which no field has a value. */
   readonly emptyAtEnd: number;
-  /** Warnings about rows that seem to be no data. */
+  /** Warnings about rows that do not look like data. */
   readonly notes: readonly string[];
-  /** Tells this file from others. */
+  /** The SHA-256 of the file's text. */
   readonly digest: string;
 }
 
@@ -108,7 +108,7 @@ class ColumnList {
     return this.#columns.length;
   }
 
-  /** The first row of separated values. */
+  /** Creates the columns from the first row of a CSV file. */
   begin({ values, line }: FileRow, hasNames: boolean): void {
     const taken = new Set<string>();
     for (const value of values) {
@@ -123,7 +123,7 @@ class ColumnList {
     }
   }
 
-  /** True when it holds no value. */
+  /** Records a row. Returns true if it holds no value. */
   add(row: FileRow): boolean {
     let isEmpty = true;
     for (const [i, value] of row.values.entries()) {
@@ -146,7 +146,7 @@ class ColumnList {
     return isEmpty;
   }
 
-  /** Where rows end with a separator, the last column is none. */
+  /** Returns the columns, without the unnamed empty ones that trailing separators produce. */
   filled(): readonly FileColumn[] {
     if (this.#columns.every(({ name }) => name === null)) return this.#columns;
     const last = this.#columns.findLastIndex(({ name, seen }) => name !== null || seen.size > 0);
@@ -168,7 +168,7 @@ class ColumnList {
   }
 }
 
-/** Of JSON. An integer that a REAL column would round is number-like. */
+/** Classifies a JSON value. An integer that a REAL column would round is `number-like`. */
 function kindOfValue(value: Exclude<SqlValue, null>): Kind {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? 'integer' : 'number-like';
   if (typeof value === 'number') return Number.isInteger(value) ? 'whole-real' : 'real';

@@ -1,7 +1,7 @@
 /**
- * Imports that are too large for one transaction go in by parts, and each part writes down, in its own
- * transaction, how far the file is in. So whatever stops such an import, a lost connection as well as a power
- * cut, the next one knows exactly where to go on.
+ * Records the progress of an import that is too large for one transaction. Each part updates the record in
+ * the transaction that inserts its rows. The next import therefore knows exactly where to resume, even after
+ * a lost connection or a power failure.
  */
 import { createHash, type Hash } from 'node:crypto';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
@@ -10,9 +10,9 @@ import { query, type SqlClient, type SqlStatement } from '../../../compute-node/
 const RECORDS = 'tidemark_import';
 
 export interface Unfinished {
-  /** Rows of the file that are in the table. */
+  /** The number of the file's rows that are in the table. */
   readonly rowCount: number;
-  /** Of these rows, as they stand in the file. */
+  /** The digest of those rows, as they appear in the file. */
   readonly digest: string;
 }
 
@@ -26,7 +26,7 @@ export class ImportRecord {
     this.#path = path;
   }
 
-  /** Null: all of the file's imports have ended. */
+  /** Returns the unfinished import of this file into this table, or null if there is none. */
   async find(client: SqlClient): Promise<Unfinished | null> {
     const [exists] = await query(client, 'SELECT 1 FROM sqlite_schema WHERE name = ?', [RECORDS]);
     if (exists === undefined) return null;
@@ -42,12 +42,12 @@ export class ImportRecord {
     for (const value of values) this.#hash.update(value === null ? '\0' : `${value}\0\0`);
   }
 
-  /** Of the rows so far. */
+  /** Returns the digest of the rows added so far. */
   digest(): string {
     return this.#hash.copy().digest('hex');
   }
 
-  /** For the transaction of a part. */
+  /** Returns the statements that record progress in the transaction of a part. */
   written({ rowCount, digest }: Unfinished): readonly SqlStatement[] {
     return [
       {
@@ -60,12 +60,12 @@ export class ImportRecord {
     ];
   }
 
-  /** For that of the last one. */
+  /** Returns the statement that deletes the record in the transaction of the last part. */
   ended(): readonly SqlStatement[] {
     return [{ sql: `DELETE FROM ${RECORDS} WHERE target = ? AND file = ?`, args: [this.#table, this.#path] }];
   }
 
-  /** The table of records goes with the last one. */
+  /** Drops the progress table if it holds no more records. */
   async tidy(client: SqlClient): Promise<void> {
     await query(client, 'BEGIN IMMEDIATE');
     const left = await query(client, `SELECT 1 FROM ${RECORDS} LIMIT 1`);

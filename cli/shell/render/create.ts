@@ -1,4 +1,4 @@
-/** Mode name → renderer. */
+/** Creates the renderer for an output mode. */
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Mode, Renderer, RenderOptions, Write } from './renderer.ts';
 import { TableRenderer } from './table.ts';

@@ -1,6 +1,6 @@
 /**
- * How a result becomes text, one class per mode. A renderer is fed a result as it arrives and keeps no more
- * of it than its mode needs, so that a result of any size can be shown.
+ * The interface for rendering results as text in each output mode. A renderer receives rows as they arrive
+ * and buffers only what its mode needs, so that it can show a result of any size.
  */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import type { Style } from '../../terminal/style.ts';
@@ -10,23 +10,23 @@ export type Mode = (typeof MODES)[number];
 
 export interface RenderOptions {
   readonly headers: boolean;
-  /** Null: the mode's own marker. */
+  /** The text for NULL, or null for the mode's default. */
   readonly nullText: string | null;
-  /** Of list mode. */
+  /** The field separator of list mode. */
   readonly separator: string;
-  /** Of csv mode; a comma where none is given. */
+  /** The field separator of csv mode. The default is a comma. */
   readonly csvSeparator?: string;
   readonly style: Style;
-  /** Adds "(3 rows)" beneath tables. */
+  /** Whether to print a count such as "(3 rows)" below tables. */
   readonly showRowCount: boolean;
 }
 
-/** Takes text; a promise when the reader is slower than we are. */
+/** Writes text. Returns a promise if the reader is slow and the caller must wait. */
 export type Write = (text: string) => void | Promise<void>;
 
 export interface Renderer {
   begin(columns: readonly Column[]): void | Promise<void>;
   rows(rows: readonly (readonly SqlValue[])[]): void | Promise<void>;
-  /** The result is complete, or (not `isComplete`) ended early by an error. */
+  /** Ends the result. `isComplete` is false if an error cut it short. */
   end(isComplete: boolean): void | Promise<void>;
 }

@@ -1,13 +1,13 @@
 /**
- * Aligned output: `table` (with lines), `column` (without) and `markdown`. Column widths come from the first
- * rows of the result; rows past those are laid out by the same widths, so that nothing has to be collected.
+ * Renders the aligned modes: `table` (with rules), `column` (without) and `markdown`. The first rows of a
+ * result determine the column widths. Later rows reuse them, so that they need no buffering.
  */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { displayWidth, padEnd, padStart } from '../../terminal/width.ts';
 import { cellText } from '../../client/values.ts';
 import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
-/** Rows, and characters, looked at before widths are fixed. */
+/** The most rows and characters that are sampled before the widths are fixed. */
 const SAMPLE_ROWS = 2_000;
 const SAMPLE_CHARS = 1_000_000;
 
@@ -15,7 +15,7 @@ interface Lines {
   readonly left: string;
   readonly between: string;
   readonly right: string;
-  /** Null: no rule beneath the header. */
+  /** The rule below the header, or null for none. */
   readonly rule: {
     readonly fill: string;
     readonly left: string;
@@ -139,7 +139,7 @@ function lineWidth(text: string): number {
   return Math.max(...text.split('\n').map(displayWidth));
 }
 
-/** One row; a cell with newlines makes it several lines high. */
+/** Lays out one row. A cell with newlines makes the row several lines high. */
 function layOut(
   cells: readonly Cell[],
   widths: readonly number[],

@@ -1,4 +1,4 @@
-/** The modes that scripts read, and `line`: each row is written as it comes. */
+/** Renders the machine-readable modes and `line` mode, which all write each row as it arrives. */
 import type { Column, SqlValue } from '../../../compute-node/engine/api.ts';
 import { padStart, printable, printableJson } from '../../terminal/width.ts';
 import { realText } from '../../../compute-node/dump/literals.ts';
@@ -7,7 +7,7 @@ import type { Renderer, RenderOptions, Write } from './renderer.ts';
 
 type Row = readonly SqlValue[];
 
-/** Shared shape: a header at the beginning, one piece of text per row, a closing at the end. */
+/** The base class for modes that write a header, one piece of text per row, and a footer. */
 abstract class RowByRow implements Renderer {
   protected readonly write: Write;
   protected readonly options: RenderOptions;
@@ -59,7 +59,7 @@ export class ListRenderer extends RowByRow {
   }
 }
 
-/** RFC 4180, with `\n` line ends. An empty string is written `""`, NULL as nothing. */
+/** Writes RFC 4180 CSV with `\n` line endings. An empty string is written as `""`, and NULL as nothing. */
 export class CsvRenderer extends RowByRow {
   readonly #separator: string;
 
@@ -81,7 +81,7 @@ export class CsvRenderer extends RowByRow {
     return `${parts.join(this.#separator)}\n`;
   }
 
-  /** Whatever may separate fields elsewhere is quoted, too: readers find out by it what does here. */
+  /** Quotes a field that contains any common separator, so that readers can detect the one in use. */
   #field(text: string): string {
     const isPlain = text !== '' && !/[",;\t|\r\n]|^\s|\s$/.test(text) && !text.includes(this.#separator);
     return isPlain ? text : `"${text.replaceAll('"', '""')}"`;
@@ -89,8 +89,8 @@ export class CsvRenderer extends RowByRow {
 }
 
 /**
- * One array of objects per result. Integers keep all their digits, blobs are base64. A result without rows is
- * `[]`.
+ * Writes one JSON array of objects per result, or `[]` if it has no rows. Integers keep all their digits, and
+ * blobs are base64.
  */
 export class JsonRenderer extends RowByRow {
   #keys: readonly string[] = [];
@@ -120,7 +120,7 @@ function jsonValue(value: SqlValue): string {
   return realText(value);
 }
 
-/** Members of one name would hide each other: the second `a` becomes `a:1`. */
+/** Renames duplicate names, which would hide each other as keys. The second `a` becomes `a:1`. */
 function distinct(names: readonly string[]): string[] {
   const taken = new Set<string>();
   return names.map((name) => {
@@ -131,7 +131,7 @@ function distinct(names: readonly string[]): string[] {
   });
 }
 
-/** `name = value`, one line per column. */
+/** Writes one `name = value` line per column. */
 export class LineRenderer extends RowByRow {
   protected row(row: Row, index: number): string {
     const width = Math.max(...this.names.map((name) => name.length));
