@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * `npm run build`, and what `npm start`, `npm test` and npm's `prepare` begin with (`--if-changed`). Apart from the build itself, so that an old Node.js
- * gets as far as being told.
+ * Implements `npm run build`. `npm start`, `npm test` and npm's `prepare` run it first with `--if-changed`.
+ * The build itself is in another file, so that an old Node.js can still load this one and print the error.
  */
 import { nodeTooOld } from '../src/adapters/node-version.js';
 

@@ -1,18 +1,19 @@
 // @ts-check
 /**
- * Joins the compiled modules of the `tidemark` command, and those of its SQL threads, into fewer files in
- * `dist/bundle/`: finding and linking them one by one was a tenth of a cluster's start.
- * Packages stay where npm puts and updates them; programs that import Tidemark get the modules as they are.
+ * Bundles the compiled modules of the `tidemark` command and of its SQL threads into a few files in
+ * `dist/bundle/`, because resolving and linking them one by one took a tenth of a cluster's startup time.
+ * Packages stay external, so that npm can update them. Applications that import Tidemark get unbundled
+ * modules.
  */
 import { readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { build } from 'esbuild';
 
 const FOLDER = 'bundle';
-/** Where a process or a thread begins. Each comes to lead into the bundle. */
+/** The entry modules of a process and of a thread. Each is replaced by a stub that imports its bundle. */
 const ENTRIES = { command: 'cli/program', 'sql-thread': 'compute-node/engine/worker/main' };
 
-/** @param {string} dist as the compiler left it */
+/** @param {string} dist the compiler's output directory */
 export async function bundle(dist) {
   for (const [name, entry] of Object.entries(ENTRIES)) {
     const path = join(dist, `${entry}.js`);
@@ -22,12 +23,12 @@ export async function bundle(dist) {
   await bundleAnew(dist);
 }
 
-/** @param {string} dist that has been bundled; its modules may have changed since */
+/** @param {string} dist a directory that was bundled before and whose modules may have changed since */
 export async function bundleAnew(dist) {
   const root = realpathSync(dist);
   const outdir = join(root, FOLDER);
   rmSync(outdir, { recursive: true, force: true });
-  // Each by itself: what they shared would be cut into more files.
+  // Each entry is bundled separately, because shared code would be split into more files.
   const builds = Object.entries(ENTRIES).map(([name, entry]) =>
     build({
       absWorkingDir: root,
@@ -50,7 +51,7 @@ export async function bundleAnew(dist) {
 }
 
 /**
- * Modules find files by where they lie themselves.
+ * Rewrites `import.meta.url` to each module's original location, from which it locates other files.
  * @param {string} outdir
  * @returns {import('esbuild').Plugin}
  */

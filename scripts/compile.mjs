@@ -1,7 +1,8 @@
 // @ts-check
 /**
- * Compiles the sources and builds the console's page into `dist/`, beside commands that run from there: into a folder of its own first, then what has changed goes into place file by file,
- * each at once, so that none is missing or half written at any moment. What no source stands for any more goes last.
+ * Compiles the sources and builds the console into `dist/`, even while commands are running from there. The
+ * build goes to a temporary folder, and each changed file is then moved into place atomically, so that no
+ * file is ever missing or half written. Obsolete files are deleted last.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -26,14 +27,15 @@ import { buildConsole, CONSOLE_SOURCES, missingConsolePackage } from './console.
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const DIST = join(ROOT, 'dist');
 const CONFIG = 'tsconfig.build.json';
-/** What else the result depends on: the compiler's version stands in the lockfile. */
+/** The other inputs of the build. The lockfile is one because it pins the compiler's version. */
 const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json', 'scripts/bundle.mjs'];
-/** In `dist/`: of which sources it was made; its first line is about the commands, its second about the page. */
+/** The file in `dist/` that holds the source digests: one line for the commands, one for the console. */
 const STAMP = '.sources';
 const PAGE = 'console';
 
 /**
- * @param {{ readonly ifChanged: boolean }} options `ifChanged`: only when the sources are not those that `dist/` was made of
+ * Builds `dist/`. With `ifChanged`, it does nothing if `dist/` was built from the current sources.
+ * @param {{ readonly ifChanged: boolean }} options
  */
 export async function build({ ifChanged }) {
   const sources = digestOf([...SETTINGS, ...compiledFolders(), 'proto']);
@@ -50,7 +52,7 @@ export async function build({ ifChanged }) {
     tellWithoutCompiler();
     return;
   }
-  // As deep as `dist/`: source maps name the sources from where they lie.
+  // The folder is at the same depth as `dist/`, because source maps use relative paths.
   const made = mkdtempSync(join(ROOT, 'dist-'));
   try {
     const args = [compiler, '-p', join(ROOT, CONFIG), '--outDir', made];
@@ -59,11 +61,11 @@ export async function build({ ifChanged }) {
       process.exitCode = status ?? 1;
       return;
     }
-    // A development dependency, as the compiler is.
+    // The import is lazy because the bundler, like the compiler, is a development dependency.
     await (await import('./bundle.mjs')).bundle(made);
     cpSync(join(ROOT, 'proto'), join(made, 'proto'), { recursive: true });
     await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
-    // A command that npm has linked to stays one.
+    // The command must stay executable, because npm may have linked to it.
     chmodSync(join(made, 'cli', 'main.js'), 0o755);
     writeFileSync(join(made, STAMP), stamp);
     putInPlace(made, DIST);
@@ -73,7 +75,7 @@ export async function build({ ifChanged }) {
 }
 
 /**
- * @param {string} made what `dist` is to hold
+ * @param {string} made the folder with the new contents of `dist`
  * @param {string} dist
  */
 export function putInPlace(made, dist) {
@@ -90,15 +92,15 @@ export function putInPlace(made, dist) {
   for (const place of readdirSync(dist, { recursive: true, encoding: 'utf8' })) {
     if (!wanted.has(place)) rmSync(join(dist, place), { recursive: true, force: true });
   }
-  // Last: a build that was interrupted is made again.
+  // The stamp moves last, so that an interrupted build runs again.
   renameSync(join(made, STAMP), join(dist, STAMP));
 }
 
 /**
- * The bundler takes longer than the compiler: what it made is kept while its sources stay.
+ * Builds the console. That takes longer than compiling, so an up-to-date build is reused.
  * @param {string} outDir
- * @param {{ readonly isMade: boolean; readonly missing: string | null }} options `isMade`: `dist/` has the page of these
- *   sources; `missing`: a package that it needs, and that is not installed
+ * @param {{ readonly isMade: boolean; readonly missing: string | null }} options `isMade` is true if the
+ *   console in `dist/` is up to date. `missing` names a required package that is not installed.
  */
 async function makePage(outDir, { isMade, missing }) {
   if (isMade && existsSync(join(DIST, PAGE))) {
@@ -135,7 +137,7 @@ function digestOf(places) {
 
 /**
  * @param {string} folder
- * @returns {string[]} paths below it, in order
+ * @returns {string[]} the sorted relative paths of all files under it
  */
 function filesIn(folder) {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
@@ -163,7 +165,7 @@ function findCompiler() {
   }
 }
 
-/** No fault of an installation that was asked to leave development dependencies out. */
+/** Reports the missing compiler. This does not fail an install that omits development dependencies. */
 function tellWithoutCompiler() {
   const isInstalling = process.env.npm_lifecycle_event === 'prepare';
   process.stderr.write(

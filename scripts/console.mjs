@@ -1,19 +1,19 @@
 // @ts-check
 /**
- * Builds the console's page: bundled, each file in gzip and in Brotli, with the licences of what went into it.
+ * Bundles the web console, with the licences of its packages, and compresses each file with gzip and Brotli.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, sep } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 
-/** What the page is made of, in the project: whether it must be built again is told by these. */
+/** The console's sources in this project. A change to any of them triggers a rebuild. */
 export const CONSOLE_SOURCES = ['console', 'cli/shell/splitter.ts', 'src/access/roles.ts'];
 
-/** What it is bundled with. */
+/** The packages that are needed to bundle the console. */
 const PACKAGES = ['vite', 'preact', '@codemirror/view'];
 
-/** Why it cannot be built here; null: it can. */
+/** Returns the name of a required package that is not installed, or null if all are. */
 export function missingConsolePackage() {
   const { resolve } = createRequire(import.meta.url);
   return (
@@ -29,7 +29,7 @@ export function missingConsolePackage() {
 }
 
 /**
- * @param {string} root of the project
+ * @param {string} root the project's root directory
  * @param {string} outDir
  */
 export async function buildConsole(root, outDir) {
@@ -37,7 +37,7 @@ export async function buildConsole(root, outDir) {
   await build({
     configFile: false,
     root: join(root, 'console'),
-    // The page may stand behind a proxy, below another path.
+    // A proxy may serve the console under another path.
     base: './',
     logLevel: 'warn',
     esbuild: { jsx: 'automatic', jsxImportSource: 'preact', legalComments: 'none' },
@@ -45,7 +45,7 @@ export async function buildConsole(root, outDir) {
       outDir,
       emptyOutDir: true,
       target: 'es2022',
-      // The policy lets no `data:` address through.
+      // The Content Security Policy blocks `data:` URLs.
       assetsInlineLimit: 0,
       modulePreload: { polyfill: false },
       reportCompressedSize: false,
@@ -69,7 +69,7 @@ function compressAll(folder) {
 }
 
 /**
- * Their texts have to come along with the code.
+ * Emits the licence texts of the bundled packages, which must be distributed with their code.
  * @param {string} root
  * @returns {import('vite').Plugin}
  */
