@@ -1,6 +1,6 @@
 /**
- * What callers give → statements of the engine. The rules of `@libsql/client`: so that a program binds the
- * same values by either.
+ * Converts a caller's statements and arguments to engine statements. It follows the rules of
+ * `@libsql/client`, so that an application binds the same values with either client.
  */
 import type { SqlValue, Statement } from '../compute-node/engine/api.ts';
 import type { InArgs, InStatement, InValue } from './types.ts';
@@ -19,7 +19,7 @@ export function toStatement(stmt: InStatement | [string, InArgs?], wantRows = tr
   return { sql, args: NOTHING, namedArgs, wantRows };
 }
 
-/** Throws RangeError, TypeError. */
+/** Converts one argument. Throws RangeError or TypeError if it cannot be bound. */
 export function toSqlValue(value: InValue): SqlValue {
   switch (typeof value) {
     case 'string':
@@ -44,9 +44,7 @@ export function toSqlValue(value: InValue): SqlValue {
   return String(value);
 }
 
-/**
- * SQLite has text in UTF-8, which has nothing for half of a surrogate pair: something else would be stored.
- */
+/** Throws RangeError for a lone surrogate. UTF-8 cannot encode one, so SQLite would store something else. */
 export function wellFormed(text: string): string {
   if (text.isWellFormed()) return text;
   throw new RangeError(

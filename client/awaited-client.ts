@@ -1,4 +1,4 @@
-/** A client whose calls keep the process alive until they are answered; nothing else of it does. */
+/** Wraps a client so that it keeps the process alive only while a call is pending. */
 import { awaited } from '../src/adapters/guest.ts';
 import type { Client } from './types.ts';
 
@@ -8,7 +8,7 @@ export function awaitedClient(client: Client): Client {
   return wrapped(client);
 }
 
-/** Transactions and clients of other volumes, which its methods give, are wrapped as well. */
+/** Wraps the methods of `target`, and also the transactions and volume clients that they return. */
 function wrapped<T extends object>(target: T): T {
   const methods = new Map<PropertyKey, Method>();
   return new Proxy(target, {

@@ -1,6 +1,6 @@
 /**
- * Programs of several statements, each run only if the one before it succeeded and the transaction is still
- * open; and what came of them.
+ * Builds the steps of a batch and extracts their results. Each statement runs only if the previous one
+ * succeeded and the transaction is still open.
  */
 import type { Condition, Statement, Step } from '../compute-node/engine/api.ts';
 import { batchError, libsqlError } from './convert-errors.ts';
@@ -10,7 +10,7 @@ import type { IntMode, ResultSet, TransactionMode } from './types.ts';
 
 const IN_TRANSACTION: Condition = { kind: 'not', cond: { kind: 'is-autocommit' } };
 
-/** Throws RangeError for a mode there is not. */
+/** Returns the BEGIN step for `mode`. Throws RangeError for an unknown mode. */
 export function beginStep(mode: TransactionMode): Step {
   return plainStep(beginSql(mode));
 }
@@ -28,7 +28,9 @@ function beginSql(mode: TransactionMode): string {
   }
 }
 
-/** In an open transaction; `after`: the steps before these, the last of which must have succeeded. */
+/**
+ * Returns steps for an open transaction. They follow `after` earlier steps, of which the last must succeed.
+ */
 export function statementSteps(statements: readonly Statement[], after: number): Step[] {
   return statements.map((statement, i) => ({
     statement,
@@ -36,7 +38,7 @@ export function statementSteps(statements: readonly Statement[], after: number):
   }));
 }
 
-/** A whole transaction: `first` begins it, what fails rolls it back. */
+/** Returns the steps of a whole transaction, which `first` begins and any failure rolls back. */
 export function transactionSteps(first: readonly Step[], statements: readonly Statement[]): Step[] {
   const steps = [...first, ...statementSteps(statements, first.length)];
   const commit = steps.length;
@@ -51,7 +53,10 @@ export function plainStep(sql: string, condition: Condition | null = null): Step
   return { statement: { sql, args: [], namedArgs: [], wantRows: false }, condition };
 }
 
-/** Of `count` statements from step `from` on. Throws LibsqlBatchError for the first without a result. */
+/**
+ * Returns the results of `count` steps starting at `from`. Throws LibsqlBatchError for the first that failed
+ * or did not run.
+ */
 export function resultsOf(
   { steps }: ProgramOutcome,
   from: number,
@@ -74,7 +79,7 @@ export function resultsOf(
   return results;
 }
 
-/** Throws what step `index` failed with. */
+/** Throws the error of step `index` if that step failed. */
 export function requireStep({ steps }: ProgramOutcome, index: number): void {
   const outcome = steps[index];
   if (outcome?.kind === 'failed') throw libsqlError(outcome.error);

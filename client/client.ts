@@ -1,6 +1,6 @@
 /**
- * The in-process client over a volume's sessions: no protocol between. Errors, rows and transactions are as
- * `@libsql/client` has them; what it runs on (a compute node in this process) is opened by open.ts.
+ * The in-process client, which calls a volume's sessions directly without a wire protocol. Errors, rows and
+ * transactions behave as in `@libsql/client`. in-process.ts starts the compute node that it uses.
  */
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
@@ -26,12 +26,12 @@ import type {
   VolumeOptions,
 } from './types.ts';
 
-/** A compute node of this process, as its clients need it. */
+/** The parts of an in-process compute node that its clients use. */
 export interface ClientNode {
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
   createVolume(name: string, options: NewVolumeOptions): Promise<void>;
-  /** Gives its volumes back. */
+  /** Closes the node and releases its volumes. */
   close(): Promise<void>;
 }
 
@@ -45,7 +45,7 @@ export interface ClientSettings {
 export interface InProcessOptions {
   readonly settings: ClientSettings;
   readonly node: Promise<ClientNode>;
-  /** Opens the node anew; null: it is another client's. */
+  /** Reopens the node. It is null if another client owns the node. */
   readonly reopen: (() => Promise<ClientNode>) | null;
 }
 
@@ -58,11 +58,11 @@ export class InProcessClient implements Client {
   readonly #reopen: (() => Promise<ClientNode>) | null;
   #node: Promise<ClientNode>;
   #streams: Promise<Streams>;
-  /** The same once they are there, so that a call need not wait for what has happened. */
+  /** The resolved value of `#streams`, cached so that a call need not await it. */
   #ready: Streams | null = null;
   #isClosed = false;
   #closing: Promise<void> | null = null;
-  /** Highest LSN that any result depended on: what `session` reads must show. */
+  /** The highest LSN that any result has depended on. `session` reads must include it. */
   #seenLsn: Lsn = NO_LSN;
 
   constructor({ settings, node, reopen }: InProcessOptions) {
@@ -76,7 +76,7 @@ export class InProcessClient implements Client {
     return this.#isClosed;
   }
 
-  /** Resolves when the volume is open. Rejects with whatever opening it can meet. */
+  /** Resolves when the volume is open, or rejects with the error from opening it. */
   async opened(): Promise<this> {
     try {
       const streams = await this.#streams;

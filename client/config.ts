@@ -1,48 +1,46 @@
-/** The options of `open()`. These types are published, so they import nothing of the engine. */
+/** The options of `open()`. These types are published, so they import nothing from the engine. */
 import type { Logger } from '../src/adapters/logger.ts';
 import type { VolumeOptions } from './types.ts';
 
 export interface OpenConfig {
-  /** Storage nodes that run: `az1-a=az1@10.0.0.1:7100,…`, or the same as a list. */
+  /** The storage nodes of a running cluster, as `az1-a=az1@10.0.0.1:7100,…` or as a list. */
   readonly nodes?: string | readonly StorageNodeAddress[];
   /**
-   * Or: where six storage nodes of this machine keep their data. They are started, and stop with the last
-   * program that uses them. The one that `tidemark up` uses.
+   * An alternative to `nodes`: the data directory of six local storage nodes, in the layout that
+   * `tidemark up` uses. The nodes start on demand and stop with the last application that uses them.
    */
   readonly directory?: string;
   /**
-   * With `directory`: processes that the storage nodes share. 1, 3 (one for each zone, the default) or 6 (one
-   * for each node).
+   * The number of processes that the storage nodes of `directory` share: 1, 3 (one per zone, the default) or
+   * 6 (one per node).
    */
   readonly storageProcesses?: number;
-  /** For a cluster with mutual TLS. */
+  /** The certificates for a cluster that uses mutual TLS. */
   readonly tls?: OpenTls;
-  /** Default `main`; a moment, read-only, as `main@-15m`. */
+  /** The volume to open, `main` by default. A point in time, such as `main@-15m`, is read-only. */
   readonly volume?: string;
-  /** Make the volume when there is none of its name. `main` is always made. */
+  /** Whether to create the volume if it does not exist. `main` is always created. */
   readonly create?: boolean;
-  /** Default `number`. */
+  /** How integers are returned. The default is `number`. */
   readonly intMode?: VolumeOptions['intMode'];
-  /** Calls at once; more wait for their turn. Default 256; 0: any number. */
+  /** The maximum number of concurrent calls; further calls wait. The default is 256, and 0 means no limit. */
   readonly concurrency?: number;
-  /** How fresh reads are; default `strong`. */
+  /** The read consistency level. The default is `strong`. */
   readonly consistency?: VolumeOptions['consistency'];
-  /**
-   * The compute node's name, as `tidemark status` shows it. Default: by the machine and the process.
-   */
+  /** The compute node's name in `tidemark status`. The default derives from the host name and process id. */
   readonly computeId?: string;
   readonly pageCacheBytes?: number;
   readonly maxTransactionBytes?: number;
-  /** For SQL statements, of all volumes that the process has open. */
+  /** The memory limit for SQL statements, shared by all volumes that the process has open. */
   readonly sqlMemoryBytes?: number;
-  /** 0: none. */
+  /** The time limit for one statement, or 0 for none. */
   readonly statementTimeoutMs?: number;
   readonly transactionTimeoutMs?: number;
   readonly busyTimeoutMs?: number;
   readonly commitTimeoutMs?: number;
-  /** Back up continuously. The master key, if any, comes from the same variables as the storage nodes'. */
+  /** Enables continuous backup. Any master key comes from the same variables as the storage nodes' key. */
   readonly backup?: OpenBackup;
-  /** Default: says nothing. */
+  /** The logger. By default, nothing is logged. */
   readonly logger?: Logger;
 }
 
@@ -51,19 +49,19 @@ export interface OpenTls {
   readonly cert: string;
   readonly key: string;
   readonly clusterCa: string;
-  /** `all` while the cluster moves to TLS: processes without it are still spoken to. Default `no`. */
+  /** Set `all` to keep talking to processes without TLS while the cluster migrates. The default is `no`. */
   readonly allowPlain?: 'no' | 'all';
 }
 
 export interface StorageNodeAddress {
   readonly nodeId: string;
   readonly az: string;
-  /** host:port */
+  /** The node's address, as host:port. */
   readonly address: string;
 }
 
 export interface OpenBackup {
-  /** A directory, or `s3://BUCKET/PREFIX`. */
+  /** The backup location: a directory or `s3://BUCKET/PREFIX`. */
   readonly url: string;
   /** How long every point in time stays restorable. Default 35. */
   readonly days?: number;

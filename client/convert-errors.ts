@@ -9,9 +9,9 @@ import {
 import { LibsqlBatchError, LibsqlError } from './errors.ts';
 
 /**
- * What a call rejects with. A failed assertion ends the process, as it does everywhere: its memory cannot be
- * trusted any more. Errors of the caller's own (RangeError for a number that does not fit) stay what they
- * are.
+ * Returns the error that a call rejects with. A failed assertion also ends the process, as it does
+ * everywhere, because in-memory state can no longer be trusted. The caller's own errors, such as a RangeError
+ * for a number that does not fit, pass through unchanged.
  */
 export function toClientError(error: unknown): unknown {
   if (error instanceof LibsqlError || error instanceof RangeError || error instanceof TypeError) return error;

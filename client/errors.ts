@@ -1,14 +1,14 @@
 /**
- * Errors as `@libsql/client` has them: SQLite's base names, or codes of Tidemark, in `code`; the same words
- * in the message.
+ * An error in the form that `@libsql/client` uses. `code` is SQLite's primary result code or a Tidemark error
+ * code, and the message begins with it.
  */
 
 export class LibsqlError extends Error {
-  /** `SQLITE_CONSTRAINT`, `NO_QUORUM` … */
+  /** The error code, such as `SQLITE_CONSTRAINT` or `NO_QUORUM`. */
   code: string;
-  /** `SQLITE_CONSTRAINT_UNIQUE`, where it says more. */
+  /** SQLite's extended code if it is more specific, such as `SQLITE_CONSTRAINT_UNIQUE`. */
   extendedCode?: string;
-  /** SQLite's number: never known here. */
+  /** SQLite's numeric code, which this client never sets. */
   rawCode?: number;
 
   constructor(message: string, code: string, extendedCode?: string, rawCode?: number, cause?: Error) {
@@ -21,7 +21,7 @@ export class LibsqlError extends Error {
 }
 
 export class LibsqlBatchError extends LibsqlError {
-  /** Of the statement that failed, from 0. */
+  /** The 0-based index of the statement that failed. */
   statementIndex: number;
 
   constructor(

@@ -1,10 +1,10 @@
 /**
- * What `open` does: a compute node in the caller's own process, over storage nodes that run elsewhere
- * (`nodes`) or are started for it (`directory`), with the interface of `@libsql/client`. SQLite runs in a
- * worker thread of this process; between it and the caller is no protocol.
+ * Implements `open`. It starts a compute node in the caller's process and gives it the interface of
+ * `@libsql/client`. The storage nodes run elsewhere (`nodes`) or are started for it (`directory`). SQLite
+ * runs in a worker thread, with no wire protocol between it and the caller.
  *
- * The compute node it runs is one like any other: of several programs with `open` one holds the volume, the
- * others forward to it, read beside it, and take over when it ends.
+ * This is an ordinary compute node. If several applications open a volume, one is the primary. The others
+ * forward writes to it, act as read replicas, and take over when it exits.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -37,12 +37,12 @@ import { parseAllowPlain, plainWarning, type TlsOptions } from '../src/adapters/
 const DEFAULT_DIRECTORY = 'tidemark-data';
 const DEFAULT_VOLUME = 'main';
 const DEFAULT_CONCURRENCY = 256;
-/** This package's command, as built: what runs as a storage node. */
+/** The path of the built `tidemark` command, which runs the storage nodes. */
 const COMMAND_PATH = fileURLToPath(new URL('../cli/main.js', import.meta.url));
 
 /**
- * Ready when it resolves: the volume is taken over and open. Rejects with a LibsqlError: VOLUME_HELD,
- * NO_QUORUM, IN_USE …
+ * Resolves with a client once the volume is open. Rejects with a LibsqlError such as VOLUME_HELD, NO_QUORUM
+ * or IN_USE.
  */
 export function openInProcess(config: OpenConfig): Promise<Client> {
   becomeGuest();
@@ -126,7 +126,7 @@ async function joinCluster(
     pgPages: DEFAULT_PG_PAGES,
     windowMs: DEFAULT_WINDOW_MS,
     backup: config.backup && { ...config.backup, keySource: keySourceIn(process.env) },
-    // Whoever starts the storage nodes starts all of them, with this release.
+    // The storage nodes of a shared directory all start together, with this release.
     isLevelRaised: shared !== null,
     logger: config.logger ?? silentLogger,
   }).catch((error: unknown) => {
@@ -160,7 +160,7 @@ async function joinCluster(
   };
 }
 
-/** Checked the way a list on a command line is. */
+/** Validates a node list in the same way as the command line does. */
 function nodeList(nodes: string | readonly StorageNodeAddress[]): readonly ClusterNode[] {
   return parseNodeList(typeof nodes === 'string' ? nodes : formatNodeList(nodes as readonly ClusterNode[]));
 }

@@ -1,11 +1,12 @@
 /**
- * A program that ends may be the only compute node there is: nobody would upload its last commits, and nobody
- * reads its log. So it waits for its backups while they get on, and warns when they do not.
+ * Finishes backups before an application exits. It may be the only compute node, so no other would upload its
+ * last commits. It waits while the backups make progress, and otherwise emits a process warning, because its
+ * log may go unread.
  */
 import type { Backups } from '../compute-node/backup/backups.ts';
 import { awaited } from '../src/adapters/guest.ts';
 
-/** For a program that runs out of work. Returns what does the same for one that closes. */
+/** Uploads pending commits on `beforeExit`. Returns a function that does the same for an explicit close. */
 export function uploadBeforeExit(backups: Backups): () => Promise<void> {
   const upload = async (): Promise<boolean> => {
     const { held } = backups;

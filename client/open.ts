@@ -1,6 +1,6 @@
 /**
- * `import { open } from 'tidemark'`: the face of this package. What is behind it is loaded by the first call,
- * so that an older Node.js is named as the reason for what it cannot do.
+ * The package's entry point: `import { open } from 'tidemark'`. The first call loads the implementation, so
+ * that an old Node.js gets a clear error about its version.
  */
 import { nodeTooOld } from '../src/adapters/node-version.js';
 import { LibsqlError } from './errors.ts';
@@ -24,8 +24,8 @@ export type {
 } from './types.ts';
 
 /**
- * Ready when it resolves: the volume is taken over and open. Rejects with a LibsqlError: VOLUME_HELD,
- * NO_QUORUM, IN_USE …
+ * Resolves with a client once the volume is open. Rejects with a LibsqlError such as VOLUME_HELD, NO_QUORUM
+ * or IN_USE.
  */
 export async function open(config: OpenConfig = {}): Promise<Client> {
   const problem = nodeTooOld(process.versions.node);

@@ -1,4 +1,4 @@
-/** Runs a program on a session's stream and keeps what came of each step. */
+/** Runs a batch on a session's stream and collects the outcome of each step. */
 import type { Column, ProgramEvent, SqlValue, Step } from '../compute-node/engine/api.ts';
 import type { Consistency } from '../compute-node/session/consistency.ts';
 import { type ErrorReport, reportSqlError } from '../compute-node/session/errors.ts';
@@ -18,7 +18,7 @@ export type StepOutcome =
   | { readonly kind: 'failed'; readonly error: ErrorReport };
 
 export interface ProgramOutcome {
-  /** By step; a hole: skipped, or never come to. */
+  /** The outcomes by step index. A step that was skipped or never reached leaves a hole. */
   readonly steps: readonly (StepOutcome | undefined)[];
   readonly lsn: Lsn;
   readonly isAutocommit: boolean;

@@ -1,14 +1,14 @@
 /**
- * Rows as `@libsql/client` has them: by index and by column name, with the names alone enumerable. Indexes
- * and `length` live on a prototype made once for all results with those columns, which makes a row cost what
- * a plain object costs.
+ * Builds rows like those of `@libsql/client`: accessible by index and column name, with only the names
+ * enumerable. The indexes and `length` are on a prototype shared by all results with the same columns, so a
+ * row costs no more than a plain object.
  */
 import type { SqlValue } from '../compute-node/engine/api.ts';
 import type { IntMode, Row, Value } from './types.ts';
 
 /**
- * By column names; null: such rows are made one by one. A program has few statements and many results of
- * each.
+ * The row prototypes, keyed by column names. Null means that such rows must be built individually. An
+ * application typically has few distinct statements and many results of each.
  */
 const prototypes = new Map<string, object | null>();
 const MAX_PROTOTYPES = 1_000;
@@ -29,7 +29,7 @@ export function makeRows(
 }
 
 function prototypeOf(columns: readonly string[]): object | null {
-  // No name of SQLite's has a NUL in it.
+  // A SQLite column name never contains NUL.
   const key = columns.join('\0');
   let prototype = prototypes.get(key);
   if (prototype === undefined) {
@@ -40,7 +40,7 @@ function prototypeOf(columns: readonly string[]): object | null {
   return prototype;
 }
 
-/** Each column has a name of its own that means nothing else to an object. */
+/** Returns true if the names are unique and none is `length`, `__proto__` or an index. */
 function isPlain(columns: readonly string[]): boolean {
   return (
     new Set(columns).size === columns.length &&
@@ -64,7 +64,7 @@ function makePrototype(columns: readonly string[]): object {
   });
 }
 
-/** The first of several columns with one name has it. */
+/** Builds a row without a shared prototype. If columns share a name, the name refers to the first. */
 function exactRow(columns: readonly string[], row: readonly SqlValue[], intMode: IntMode): Row {
   const made = {} as Row;
   Object.defineProperty(made, 'length', { value: row.length });
@@ -78,10 +78,10 @@ function exactRow(columns: readonly string[], row: readonly SqlValue[], intMode:
   return made;
 }
 
-/** Throws RangeError. */
+/** Converts a value for the caller. Throws RangeError for an integer that `number` mode cannot hold. */
 export function toValue(value: SqlValue, intMode: IntMode): Value {
   if (typeof value === 'bigint') return toInteger(value, intMode);
-  // The caller's own: the bytes may lie in a larger buffer.
+  // The caller gets a copy, because the bytes may be a view into a larger buffer.
   if (value instanceof Uint8Array) return value.slice().buffer as ArrayBuffer;
   return value;
 }

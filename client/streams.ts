@@ -1,7 +1,7 @@
 /**
- * The streams of one client. Each statement runs on a connection of its own, as it would over a protocol;
- * opening one costs more than a statement, so connections are used again, but only where the next user cannot
- * tell: when nothing ran on them but plain reads and writes outside of a transaction.
+ * The connection pool of one client. Each statement appears to run on its own connection, as it would over
+ * the network. Opening a connection costs more than a statement, so connections are reused, but only if they
+ * carry no state: they ran only plain reads and writes and have no open transaction.
  */
 import type { EngineConnection } from '../compute-node/engine/api.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
@@ -9,7 +9,7 @@ import type { Sessions } from '../compute-node/session/sessions.ts';
 import { firstWords } from '../compute-node/engine/sql-words.ts';
 import { LibsqlError } from './errors.ts';
 
-/** Idle connections kept; each holds some tens of KB in the engine. */
+/** The maximum number of idle connections. Each uses a few tens of KB in the engine. */
 const MAX_IDLE = 256;
 const LEAVES_NOTHING = new Set([
   'SELECT',
@@ -25,7 +25,7 @@ const LEAVES_NOTHING = new Set([
 export interface StreamsOptions {
   readonly sessions: Sessions;
   readonly connect: () => Promise<EngineConnection>;
-  /** Calls at once; more wait for their turn. */
+  /** The maximum number of concurrent calls. Further calls wait. */
   readonly concurrency: number;
 }
 
@@ -42,7 +42,7 @@ export class Streams {
   }
 
   /**
-   * Runs `call` on a stream of its own. `isClean`, asked afterwards: nothing of it is left on the connection.
+   * Runs `call` on its own stream, which is reused if `isClean` then reports that no session state remains.
    */
   async use<T>(call: (stream: SessionStream) => Promise<T>, isClean: () => boolean): Promise<T> {
     if (this.#running >= this.#options.concurrency) {
@@ -67,11 +67,11 @@ export class Streams {
     }
   }
 
-  /** To be given back. Throws CLIENT_CLOSED, OVERLOADED. */
+  /** Takes a stream that the caller must return with `giveBack`. Throws CLIENT_CLOSED or OVERLOADED. */
   take(): SessionStream {
     if (this.#isClosed) throw clientClosed();
     let stream = this.#idle.pop();
-    // Nobody waits for what it says about its engine.
+    // Idle streams that have ended are discarded silently, because no caller is waiting for their error.
     for (; stream?.hasEnded === true; stream = this.#idle.pop()) closeQuietly(stream);
     if (stream === undefined) stream = this.#options.sessions.open(this.#options.connect);
     else stream.renew();
@@ -79,7 +79,7 @@ export class Streams {
     return stream;
   }
 
-  /** `isClean` false: what is open on it is rolled back, and the connection closed. */
+  /** Returns a stream to the pool. If it is not clean, it is closed, which rolls back any transaction. */
   giveBack(stream: SessionStream, isClean: boolean): void {
     if (!this.#taken.delete(stream)) return;
     if (isClean && !this.#isClosed && stream.isOpen && this.#idle.length < MAX_IDLE) this.#idle.push(stream);
@@ -95,7 +95,7 @@ export class Streams {
   }
 }
 
-/** Nothing is left on a connection that ran this outside of a transaction. */
+/** Returns true if `sql` leaves no session state when it runs outside of a transaction. */
 export function leavesNothing(sql: string): boolean {
   return LEAVES_NOTHING.has(firstWords(sql, 1)[0] ?? '');
 }
@@ -104,7 +104,7 @@ export function clientClosed(): LibsqlError {
   return new LibsqlError('the client is closed', 'CLIENT_CLOSED');
 }
 
-/** A connection that cannot be closed in order has an engine that has ended. */
+/** Closes a stream and ignores errors, which only mean that its engine has already ended. */
 function closeQuietly(stream: SessionStream): void {
   stream.close().catch(() => undefined);
 }

@@ -1,6 +1,6 @@
 /**
- * An interactive transaction. It begins with its first statement, in one request with it. `close()` may come
- * at any moment: what was not committed is rolled back.
+ * An interactive transaction. BEGIN is sent in the same request as the first statement. `close()` may be
+ * called at any time and rolls back uncommitted work.
  */
 import type { Statement } from '../compute-node/engine/api.ts';
 import type { Consistency } from '../compute-node/session/consistency.ts';
@@ -20,7 +20,7 @@ export interface TransactionOptions {
   readonly intMode: IntMode;
   readonly consistency: () => Consistency;
   readonly onSeen: (lsn: Lsn) => void;
-  /** Called once. */
+  /** Returns the stream to its pool. It is called exactly once. */
   readonly release: (stream: SessionStream, isClean: boolean) => void;
 }
 
@@ -28,11 +28,11 @@ export class StreamTransaction implements Transaction {
   readonly #options: TransactionOptions;
   readonly #stream: SessionStream;
   #hasBegun = false;
-  /** The transaction's end was asked for: nothing more is taken. */
+  /** True once commit, rollback or close has been called. No more statements are accepted then. */
   #isOver = false;
   #isClean = true;
 
-  /** Throws RangeError for a mode there is not. */
+  /** Throws RangeError for an unknown mode. */
   constructor(options: TransactionOptions) {
     beginStep(options.mode);
     this.#options = options;
@@ -106,7 +106,7 @@ export class StreamTransaction implements Transaction {
       if (first === 1) requireStep(outcome, 0);
       return { outcome, first };
     } catch (error) {
-      // What has not begun can take nothing more.
+      // If BEGIN failed, the transaction must accept no more statements.
       if (first === 1) this.close();
       throw error;
     }

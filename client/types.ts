@@ -1,11 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * The interface of the in-process client: that of `@libsql/client` 0.18 (its `Client` may be given wherever
- * one of these is asked for, and the other way round), with what only a client without a protocol can offer
- * beside it. Written down here so that users need no other package for its types.
+ * The interface of the in-process client. It is that of `@libsql/client` 0.18, so that either client can
+ * stand in for the other in code that uses that interface, plus a few methods that only an in-process client
+ * can offer. The types are declared here so that users need no other package for them.
  */
 
-/** How SQLite's integers come back. `number` throws a RangeError for those it cannot hold exactly. */
+/** How SQLite integers are returned. `number` throws a RangeError for those it cannot hold exactly. */
 export type IntMode = 'number' | 'bigint' | 'string';
 
 export type Value = null | string | number | bigint | ArrayBuffer;
@@ -15,12 +15,12 @@ export type InArgs = InValue[] | Record<string, InValue>;
 export type InStatement = { sql: string; args?: InArgs } | string;
 
 /**
- * `write`: BEGIN IMMEDIATE; `read`: read-only; `deferred`: becomes a writer with its first write, unless
- * another has committed since.
+ * The kind of transaction. `write` uses BEGIN IMMEDIATE, and `read` is read-only. `deferred` becomes a write
+ * transaction at its first write, unless another transaction has committed in the meantime.
  */
 export type TransactionMode = 'write' | 'read' | 'deferred';
 
-/** By index and by column name; `length` and the indexes are not enumerable. */
+/** A row, accessible by index and by column name. `length` and the indexes are not enumerable. */
 export interface Row {
   length: number;
   [index: number]: Value;
@@ -29,7 +29,7 @@ export interface Row {
 
 export interface ResultSet {
   columns: string[];
-  /** As declared; '' for expressions. */
+  /** The declared type of each column, or '' for an expression. */
   columnTypes: string[];
   rows: Row[];
   rowsAffected: number;
@@ -39,7 +39,7 @@ export interface ResultSet {
 
 export interface Transaction {
   execute(stmt: InStatement): Promise<ResultSet>;
-  /** A statement that fails ends the batch, not the transaction. */
+  /** Runs statements in order. A failed statement ends the batch but not the transaction. */
   batch(stmts: InStatement[]): Promise<ResultSet[]>;
   executeMultiple(sql: string): Promise<void>;
   rollback(): Promise<void>;
@@ -52,8 +52,8 @@ export interface Transaction {
 export interface VolumeOptions {
   readonly intMode?: IntMode;
   /**
-   * How fresh reads are. `strong`: linearizable; `session`: whatever this client has seen, at least;
-   * `snapshot`: whatever is durable.
+   * The read consistency level. `strong` is linearizable, `session` shows at least what this client has
+   * already seen, and `snapshot` shows any durable state.
    */
   readonly consistency?: 'strong' | 'session' | 'snapshot';
 }
@@ -63,30 +63,30 @@ export interface NewVolumeOptions {
 }
 
 export interface Client {
-  /** One statement, on a connection of its own. */
+  /** Runs one statement on its own connection. */
   execute(stmt: InStatement): Promise<ResultSet>;
   execute(sql: string, args?: InArgs): Promise<ResultSet>;
-  /** All of them in one transaction, or none. */
+  /** Runs the statements in one transaction, which commits all of them or none. */
   batch(stmts: (InStatement | [string, InArgs?])[], mode?: TransactionMode): Promise<ResultSet[]>;
-  /** The same with foreign keys off meanwhile. */
+  /** Runs the statements as `batch` does, with foreign keys turned off. */
   migrate(stmts: InStatement[]): Promise<ResultSet[]>;
   transaction(mode?: TransactionMode): Promise<Transaction>;
-  /** A script: statements until the first that fails. Their results are not given out. */
+  /** Runs a script until a statement fails. It returns no results. */
   executeMultiple(sql: string): Promise<void>;
-  /** There is no copy that could lag: resolves at once. */
+  /** Resolves immediately, because there is no local replica to synchronize. */
   sync(): Promise<undefined>;
-  /** Ends what is under way. Resolves when the compute node has given its volumes back. */
+  /** Ends the calls in progress. Resolves when the compute node has released its volumes. */
   close(): Promise<void>;
-  /** Opens anew what was closed. */
+  /** Closes the client if it is open, and opens it again. */
   reconnect(): void;
   readonly closed: boolean;
   readonly protocol: string;
   /**
-   * Another volume, or a moment of one (`main@-15m`), by the same compute node; otherwise as this one is.
-   * Closing it closes only itself.
+   * Returns a client for another volume or a point in time (`main@-15m`) on the same compute node. It
+   * inherits this client's settings. Closing it does not close this client.
    */
   volume(name: string, options?: VolumeOptions): Client;
-  /** Makes an empty volume. Foreign keys are enforced in it, unless `foreignKeys` is false. */
+  /** Creates an empty volume. It enforces foreign keys unless `foreignKeys` is false. */
   createVolume(name: string, options?: NewVolumeOptions): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }

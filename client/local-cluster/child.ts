@@ -1,7 +1,6 @@
 /**
- * One child process of `up`: a `tidemark storage-node` or `compute-node`. It runs in a session of its own, so
- * that a Ctrl-C at the terminal reaches `up` alone, which stops its children in order; and it holds an IPC
- * channel, so that it ends when `up` does.
+ * One child process of `up`: a `tidemark storage-node` or `compute-node`. It runs in its own session, so that
+ * Ctrl-C reaches only `up`, which stops its children in order. An IPC channel makes it exit when `up` does.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
@@ -11,14 +10,14 @@ import { parseReadyLine, type ReadyLine } from './ready-line.ts';
 
 export interface ChildSpec {
   readonly name: string;
-  /** This command's own script. */
+  /** The path of the `tidemark` script. */
   readonly commandPath: string;
   readonly args: readonly string[];
   readonly nodeArgs: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly logPath: string;
   readonly onNotice: (notice: NodeNotice) => void;
-  /** What it needs is there when this resolves; until then it loads its code. */
+  /** Resolves when the child's dependencies are ready. Until then, the child only loads its code. */
   readonly startsAfter?: Promise<unknown>;
 }
 
@@ -26,7 +25,7 @@ export type ExitReason =
   | { readonly kind: 'exit'; readonly code: number }
   | { readonly kind: 'signal'; readonly signal: string };
 
-/** What would tell a child other things than its flags do. */
+/** Variables that are removed from a child's environment because they could conflict with its flags. */
 const HIDDEN_VARIABLES = [
   'TIDEMARK_CONFIG',
   'TIDEMARK_AZ',
@@ -37,9 +36,9 @@ const HIDDEN_VARIABLES = [
   'NODE_OPTIONS',
 ];
 /**
- * glibc keeps memory that was freed in an arena per thread: 113 MB of a storage node under load, 100 with two
- * arenas. Only a parent can say so in time. And journals are written and read whole at starts, which six of
- * the usual size on one disk make felt.
+ * glibc keeps freed memory in one arena per thread: a storage node under load uses 113 MB, or 100 MB with two
+ * arenas. The limit must be set before the process starts. Journals are smaller than usual because startup
+ * reads and writes them in full, which is slow for six on one disk.
  */
 const DEFAULT_VARIABLES = { MALLOC_ARENA_MAX: '2', TIDEMARK_JOURNAL_BYTES: '16MiB' };
 const LOG_TAIL_CHARS = 2_000;
@@ -47,7 +46,7 @@ const LOG_TAIL_CHARS = 2_000;
 export class Child {
   readonly spec: ChildSpec;
   readonly ended: Promise<ExitReason>;
-  /** Settles once: the ready line, or why it did not come. */
+  /** Resolves with the child's ready line, or rejects with the reason why it did not start. */
   readonly ready: Promise<Extract<ReadyLine, { ready: true }>>;
   readonly #process: ChildProcess;
 
@@ -86,7 +85,7 @@ export class Child {
     return this.#process.exitCode !== null || this.#process.signalCode !== null;
   }
 
-  /** Asks it to end, and makes it after `graceMs`. `doAllEnd`: the whole cluster does. */
+  /** Sends SIGTERM, then SIGKILL after `graceMs`. `doAllEnd` announces that the whole cluster is stopping. */
   async stop(graceMs: number, doAllEnd = false): Promise<void> {
     if (this.hasEnded) return;
     if (doAllEnd) tellChild(this.#process, 'all end');
@@ -143,7 +142,7 @@ export class Child {
   }
 }
 
-/** What another process said of an error, as an error; `who` said it. */
+/** Rebuilds an error that another process reported. `who` names that process in the message. */
 export function errorOf(
   { code, message, nextStep }: ErrorBody,
   who?: string,

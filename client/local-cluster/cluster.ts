@@ -1,7 +1,7 @@
 /**
- * A whole cluster on this machine: storage nodes, those of a zone in one process, and compute nodes, all on
- * loopback (the compute nodes' clients may come from elsewhere when `host` says so). Used by `up`, by `open`
- * and by the benchmarks.
+ * Runs a whole cluster on this machine for `up`, `open` and the benchmarks. By default, the storage nodes of
+ * a zone share one process. All nodes listen on loopback, unless `host` opens the compute nodes to remote
+ * clients.
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -22,11 +22,11 @@ import { Supervisor, type SupervisorEvent } from './supervisor.ts';
 import { storageTlsVariables } from './tls-variables.ts';
 
 const STORAGE_HOST = '127.0.0.1';
-/** Children of a process that was killed need a moment to notice and let go of their ports. */
+/** The children of a killed process need this long, at most, to notice and release their ports. */
 const PORT_WAIT_MS = 5_000;
 /**
- * MiB for what was made just now: with thousands of clients all of it is in use still when it is collected,
- * and copied each time.
+ * Enlarges V8's young generation (in MiB). With thousands of clients, new objects are still live at each
+ * collection and would be copied every time.
  */
 const COMPUTE_NODE_ARGS = ['--max-semi-space-size=64', '--min-semi-space-size=16'];
 const COMPUTE_STOP_MS = 4_000;
@@ -35,21 +35,21 @@ const STORAGE_STOP_MS = 4_000;
 export interface LocalClusterOptions {
   readonly directory: string;
   readonly host: string;
-  /** 0: any free one. */
+  /** The port of the first compute node, or 0 for any free port. */
   readonly port: number;
-  /** They listen on `port` and those after it; absent: one. */
+  /** The number of compute nodes, one by default. They listen on consecutive ports from `port`. */
   readonly computeNodes?: number | undefined;
-  /** Null: as many as the directory has, six in a new one. */
+  /** The number of storage nodes. Null means as many as the directory has, or six for a new one. */
   readonly storageNodes: number | null;
-  /** That they share; absent: one for each zone. */
+  /** The number of processes that the storage nodes share. The default is one per zone. */
   readonly storageProcesses?: number | undefined;
   readonly commandPath: string;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** More flags for the compute node. */
+  /** Additional flags for the compute nodes. */
   readonly computeArgs?: readonly string[];
-  /** Storage nodes only: the caller brings its own compute node. */
+  /** True to start only storage nodes, because the caller runs its own compute node. */
   readonly withoutCompute?: boolean;
-  /** Of this directory, several of which may come and go (keeper.ts). */
+  /** True if the cluster serves the applications that share this directory (keeper.ts). */
   readonly isForPrograms?: boolean;
   readonly onEvent: (event: LocalClusterEvent) => void;
 }
@@ -82,7 +82,8 @@ export class LocalCluster {
   private isStopped = false;
 
   /**
-   * `whenStarted` is called before anything runs, so that a signal can stop a cluster that is still starting.
+   * Starts the cluster. It calls `whenStarted` before any process runs, so that a signal can stop a cluster
+   * that is still starting.
    */
   static async start(
     options: LocalClusterOptions,
@@ -143,35 +144,35 @@ export class LocalCluster {
     this.storage = processes.map((each) => new Supervisor(this.storageSpec(each), options.onEvent));
   }
 
-  /** Of the first compute node. */
+  /** The URL of the first compute node. */
   get url(): string {
     return this.urls[0] ?? '';
   }
 
-  /** Of all compute nodes. */
+  /** The URLs of all compute nodes. */
   get urls(): readonly string[] {
     return this.compute.map(({ url }) => url);
   }
 
-  /** Ids of the processes by name (storage-processes.ts), for tests and reports. */
+  /** The process ids by process name (storage-processes.ts), for tests and reports. */
   get pids(): ReadonlyMap<string, number | undefined> {
     const all = [...this.storage, ...this.compute.map(({ supervisor }) => supervisor)];
     return new Map(all.map((child) => [child.spec.name, child.pid]));
   }
 
-  /** Fresh compute nodes on the same storage nodes and ports: what they had in memory is gone. */
+  /** Restarts the compute nodes on the same storage nodes and ports, which discards their in-memory state. */
   async restartCompute(): Promise<void> {
     const ports = this.urls.map((url) => Number(new URL(url).port));
     await this.stopCompute();
     await Promise.all(ports.map((port, i) => this.startCompute(i, port, Promise.resolve())));
   }
 
-  /** Compute nodes that have died start again now, however often they did. */
+  /** Restarts dead compute nodes immediately, without waiting for the backoff. */
   reviveCompute(): void {
     for (const { supervisor } of this.compute) supervisor.hurry();
   }
 
-  /** In order: the compute nodes harden what they have, then the storage nodes go. */
+  /** Stops the compute nodes first, so that they can make pending commits durable, then the storage nodes. */
   async stop(): Promise<void> {
     if (this.isStopped) return;
     this.isStopped = true;
@@ -180,7 +181,7 @@ export class LocalCluster {
     this.lock.release();
   }
 
-  /** At once, whatever is under way. */
+  /** Kills all processes immediately, whatever they are doing. */
   kill(): void {
     this.isStopped = true;
     for (const { supervisor } of this.compute) supervisor.kill();
@@ -190,7 +191,7 @@ export class LocalCluster {
 
   private async startAll(): Promise<void> {
     const storage = this.startStorage();
-    // At once, too: they load their code meanwhile.
+    // The compute nodes are spawned now, so that they load their code while the storage nodes start.
     const compute = Promise.all(portsOf(this.options).map((port, i) => this.startCompute(i, port, storage)));
     compute.catch(() => undefined);
     await storage;
@@ -212,7 +213,7 @@ export class LocalCluster {
     this.hasStarted = true;
   }
 
-  /** All at once: none of them has another one to give its volumes to. */
+  /** Stops all compute nodes together and without failover, because none remains to take over a volume. */
   private async stopCompute(): Promise<void> {
     await Promise.all(this.compute.map(({ supervisor }) => supervisor.stop(COMPUTE_STOP_MS, true)));
   }
@@ -249,7 +250,7 @@ export class LocalCluster {
       `--data=${only === undefined ? directory : join(directory, only.nodeId)}`,
       `--nodes=${formatNodeList(this.nodes)}`,
     ]);
-    // A certificate without a CA of the cluster is for the compute nodes' clients alone.
+    // Without a cluster CA, the certificate is only for the compute nodes' clients.
     return spec.env.TIDEMARK_CLUSTER_CA
       ? spec
       : { ...spec, env: { ...spec.env, ...storageTlsVariables(null) } };
@@ -263,7 +264,7 @@ export class LocalCluster {
       `--host=${this.options.host}`,
       `--port=${port}`,
       `--nodes=${formatNodeList(this.nodes)}`,
-      // All its processes are of this release.
+      // All processes of a local cluster run this release.
       '--auto-upgrade=yes',
       ...(this.options.computeArgs ?? []),
     ];
@@ -288,7 +289,7 @@ export class LocalCluster {
       onEvent({ kind: 'notice', nodeId, notice });
       return;
     }
-    // A node that does not start at first ends the start of the cluster, which says why.
+    // A failure during the first start fails the start of the whole cluster, which reports it.
     if (!this.hasStarted || this.isStopped) return;
     if (notice.kind === 'restarted') {
       onEvent({ kind: 'restarted', name: nodeId });
@@ -303,7 +304,10 @@ export class LocalCluster {
   }
 }
 
-/** Stops storage nodes that no program uses, or that only stand in for `tidemark up`. Others keep their lock. */
+/**
+ * Asks a keeper to stop. It does so if no application uses it, or if it only stands in for `tidemark up`.
+ * Otherwise it keeps the directory lock.
+ */
 async function dismissKeeper(directory: string): Promise<void> {
   const door = readDoor(directory);
   const keeper = door === null ? null : await knock(door);
@@ -312,7 +316,7 @@ async function dismissKeeper(directory: string): Promise<void> {
   await sayBye(keeper);
 }
 
-/** Throws what kept the first of them from starting. */
+/** Returns the ids of the storage nodes that started. Throws the first error if any failed. */
 function startedNodes(ready: Extract<ReadyLine, { ready: true }>): readonly string[] {
   if (ready.kind === 'storage-node') return [ready.nodeId];
   if (ready.kind !== 'storage-nodes') {
@@ -323,7 +327,7 @@ function startedNodes(ready: Extract<ReadyLine, { ready: true }>): readonly stri
   return ready.nodes.map(({ nodeId }) => nodeId);
 }
 
-/** Of the compute nodes; 0: any free one. */
+/** Returns the ports of the compute nodes, where 0 means any free port. */
 function portsOf({ port, computeNodes = 1, withoutCompute }: LocalClusterOptions): readonly number[] {
   const count = withoutCompute === true ? 0 : computeNodes;
   return Array.from({ length: count }, (_, i) => (port === 0 ? 0 : port + i));

@@ -1,7 +1,7 @@
 /**
- * How programs that share a directory find the process that keeps its storage nodes, and tell it that they are
- * there. `programs.json` in the directory says where it listens; a program shows the token that stands there,
- * and is counted as long as its connection lasts.
+ * The protocol between the applications that share a directory and the keeper, the process that runs its
+ * storage nodes. `programs.json` in the directory holds the keeper's port and a token. An application
+ * connects, sends the token, and counts as a user of the directory while its connection stays open.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -16,13 +16,13 @@ export interface KeeperDoor {
   readonly nodes: readonly ClusterNode[];
 }
 
-/** Its last word to a program that says `BYE`: nothing uses the directory any more, or others do. */
+/** The keeper's responses to `BYE`: it has stopped the nodes, or other applications still use them. */
 export const STOPPED = 'stopped\n';
 export const OTHERS = 'others\n';
 export const BYE = 'bye\n';
-/** A program that first joined `tidemark up` says this: it lets a new `tidemark up` take the directory back. */
+/** An application that first joined `tidemark up` sends this to let a new `up` take the directory back. */
 export const YIELDS = 'yields\n';
-/** `tidemark up` says this before `BYE`. */
+/** `tidemark up` sends this before `BYE`. */
 export const UP = 'up\n';
 
 export function writeDoor(directory: string, door: KeeperDoor): void {
@@ -35,7 +35,7 @@ export function removeDoor(directory: string): void {
   rmSync(join(directory, FILE), { force: true });
 }
 
-/** null: nobody keeps the storage nodes for programs, or not yet. */
+/** Reads the keeper's address. Returns null if there is no keeper or it is not listening yet. */
 export function readDoor(directory: string): KeeperDoor | null {
   try {
     const door = JSON.parse(readFileSync(join(directory, FILE), 'utf8')) as Partial<KeeperDoor>;
@@ -47,7 +47,7 @@ export function readDoor(directory: string): KeeperDoor | null {
   }
 }
 
-/** null: nobody is there any more. */
+/** Connects and authenticates to the keeper. Returns null if it is gone or rejects the connection. */
 export function knock({ port, token }: KeeperDoor): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port });
@@ -56,7 +56,7 @@ export function knock({ port, token }: KeeperDoor): Promise<Socket | null> {
     socket.once('close', () => resolve(null));
     socket.once('data', () => {
       socket.on('error', () => socket.destroy());
-      // It says that this program is there, and is no reason for it to stay.
+      // The connection only registers this application and must not keep it alive.
       socket.unref();
       resolve(socket);
     });
@@ -64,7 +64,7 @@ export function knock({ port, token }: KeeperDoor): Promise<Socket | null> {
   });
 }
 
-/** Resolves when the storage nodes have stopped, or go on for others. */
+/** Sends `BYE`. Resolves when the storage nodes have stopped, or at once if others still use them. */
 export function sayBye(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     if (socket.destroyed) return resolve();

@@ -1,6 +1,6 @@
 /**
- * Keeps the storage nodes of a directory for the programs that use it, in a process of its own: a program that
- * ends takes nothing from the others. It ends with the last of them.
+ * The keeper runs the storage nodes of a directory for the applications that use it. It is a separate
+ * process, so that one application's exit does not affect the others. It exits after the last of them.
  */
 import { randomBytes } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -11,11 +11,11 @@ import { BYE, OTHERS, removeDoor, STOPPED, UP, writeDoor, YIELDS } from './keepe
 const HOST = '127.0.0.1';
 const TOKEN_BYTES = 16;
 /**
- * After a program that ended without a word: it may be started again at once, and has to load its code before
- * it comes here. Storage nodes take several times as long to stop and start.
+ * How long the keeper waits after the last application disconnects without `BYE`. That application may be
+ * restarting and loading its code, and restarting the storage nodes would take several times as long.
  */
 const LINGER_MS = 5_000;
-/** The program that has started this process comes first, or has died meanwhile. */
+/** How long the keeper waits for its first connection. The application that started it may have died. */
 const FIRST_PROGRAM_MS = 10_000;
 
 export type KeeperOptions = Pick<
@@ -35,7 +35,7 @@ export class Keeper {
   #isStopping = false;
   #lingering: NodeJS.Timeout;
 
-  /** Rejects as LocalCluster.start does. */
+  /** Starts the storage nodes and listens for applications. Rejects as LocalCluster.start does. */
   static async start(options: KeeperOptions): Promise<Keeper> {
     const cluster = await LocalCluster.start({
       ...options,

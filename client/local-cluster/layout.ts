@@ -1,11 +1,13 @@
 /**
- * What `up` keeps in its data directory:
+ * The layout of the data directory of `up`:
  *
- *     up.lock         who runs it (lock.ts)
- *     programs.json   where programs that share it find its storage nodes (keeper-protocol.ts)
- *     cluster.json    {"format": 1, "nodes": [{"nodeId", "az", "port"}]}: the storage nodes and their ports, kept over restarts
- *     nodes/az1-a/    a storage node's data directory
- *     logs/az1.log    what the storage nodes of a process said (storage-processes.ts); logs/compute.log the compute node
+ *     up.lock           the process that runs the cluster (lock.ts)
+ *     programs.json     the keeper's address, for applications that share the directory (keeper-protocol.ts)
+ *     cluster.json      the storage nodes and their ports, which persist across restarts:
+ *                       {"format": 1, "nodes": [{"nodeId", "az", "port"}]}
+ *     nodes/az1-a/      a storage node's data directory
+ *     logs/az1.log      the log of a storage process (storage-processes.ts)
+ *     logs/compute.log  the log of the compute node
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { readdirSync } from 'node:fs';
@@ -15,7 +17,7 @@ import { freePorts, isPortFreeBy } from './ports.ts';
 
 const FORMAT = 1;
 const FILE = 'cluster.json';
-/** Three availability zones, as quorums of six want them. */
+/** The six-replica quorum needs three availability zones. */
 const ZONES = 3;
 export const MIN_STORAGE_NODES = 6;
 export const MAX_STORAGE_NODES = 60;
@@ -29,12 +31,12 @@ export interface LocalNode {
 export interface Layout {
   readonly directory: string;
   readonly nodes: readonly LocalNode[];
-  /** Nodes whose kept port was taken by somebody else. */
+  /** The nodes that got a new port because their saved one was in use. */
   readonly movedNodes: readonly string[];
   readonly isNew: boolean;
 }
 
-/** az1-a, az1-b, az2-a …: `count` nodes spread evenly over three zones. */
+/** Names `count` nodes, spread evenly over three zones: az1-a, az1-b, az2-a and so on. */
 export function nodeNames(count: number): { readonly nodeId: string; readonly az: string }[] {
   const names = Array.from({ length: count }, (_, i) => {
     const az = `az${(i % ZONES) + 1}`;
@@ -44,8 +46,9 @@ export function nodeNames(count: number): { readonly nodeId: string; readonly az
 }
 
 /**
- * Makes the directory, or brings back what it holds. `portWaitMs`: for kept ports to be let go of, by which
- * programs know the storage nodes. Throws WRONG_FORMAT, NOT_EMPTY, BAD_REQUEST, IO_ERROR.
+ * Creates the layout or loads the existing one. It waits up to `portWaitMs` for saved ports to become free,
+ * because running applications know the storage nodes by them. Throws WRONG_FORMAT, NOT_EMPTY, BAD_REQUEST or
+ * IO_ERROR.
  */
 export async function prepareLayout(
   directory: string,
@@ -74,7 +77,7 @@ export async function prepareLayout(
   return { directory, nodes, movedNodes, isNew: false };
 }
 
-/** Of a cluster that runs there. Throws WRONG_FORMAT, NOT_EMPTY. */
+/** Returns the storage nodes of the cluster that runs in `directory`. Throws WRONG_FORMAT or NOT_EMPTY. */
 export function readNodes(directory: string): readonly LocalNode[] {
   const nodes = readLayout(directory);
   if (nodes !== null) return nodes;
@@ -83,7 +86,7 @@ export function readNodes(directory: string): readonly LocalNode[] {
   });
 }
 
-/** Refuses a directory that holds other things, before anything is made in it. */
+/** Throws NOT_EMPTY if the directory holds unrelated files. It runs before anything is created there. */
 export function checkDirectory(directory: string): void {
   if (!existsSync(directory) || existsSync(join(directory, FILE))) return;
   const foreign = readdirSync(directory).filter(

@@ -1,7 +1,6 @@
 /**
- * One `up` per data directory: a lock file naming the process that holds it. A process that died without
- * taking its lock away is recognised by its id and start time (ids are used again, start times with them
- * hardly ever are).
+ * A lock file that allows one cluster per data directory and names the process that holds it. A stale lock is
+ * detected by process id and start time, because ids are reused but rarely with the same start time.
  */
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,25 +10,25 @@ const LOCK_FILE = 'up.lock';
 
 export interface Holder {
   readonly pid: number;
-  /** Clock ticks since boot at which it began; null where /proc does not tell. */
+  /** The process's start time in clock ticks since boot, or null if /proc does not provide it. */
   readonly startedAt: string | null;
-  /** It keeps the storage nodes for any program that comes (keeper.ts); false: it runs a cluster of its own. */
+  /** True for a keeper (keeper.ts), and false for a process that runs its own cluster. */
   readonly isForPrograms: boolean;
 }
 
 export interface DirectoryLock {
-  /** A holder before us ended without taking its lock away: its child processes may still be ending. */
+  /** True if the previous owner exited without releasing the lock. Its children may still be exiting. */
   readonly wasStale: boolean;
   release(): void;
 }
 
-/** null: nobody that lives. */
+/** Returns the live process that holds the lock, or null if there is none. */
 export function holderOf(directory: string): Holder | null {
   const holder = readHolder(join(directory, LOCK_FILE));
   return holder !== null && isAlive(holder) ? holder : null;
 }
 
-/** Throws IN_USE, naming the process. */
+/** Takes the lock. Throws IN_USE, with the owner's process id, if it is held. */
 export function lockDirectory(directory: string, isForPrograms = false): DirectoryLock {
   const path = join(directory, LOCK_FILE);
   const own = `${path}.${process.pid}`;
@@ -38,7 +37,7 @@ export function lockDirectory(directory: string, isForPrograms = false): Directo
   let wasStale = false;
   try {
     for (;;) {
-      // link() makes the whole file appear at once, or not at all.
+      // link() creates the lock file and its content atomically.
       if (tryLink(own, path)) break;
       const holder = readHolder(path);
       if (holder !== null && isAlive(holder)) throw inUse(directory, holder);
@@ -67,8 +66,8 @@ function tryLink(from: string, to: string): boolean {
 }
 
 /**
- * Moved aside before it is removed: of two that found it stale, one moves it, and neither removes the other's
- * new lock.
+ * Removes a stale lock by first renaming it. If two processes find it stale, only one moves it, and a live
+ * lock that was moved by mistake is put back.
  */
 function takeAway(path: string, stale: Holder | null): void {
   const aside = `${path}.stale.${process.pid}`;
@@ -107,7 +106,7 @@ function isAlive(holder: Holder): boolean {
 function startTime(pid: number): string | null {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // Field 22; the second field is a name in brackets that may hold blanks.
+    // The start time is field 22. Field 2 is a name in parentheses that may contain spaces.
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? null;
   } catch {
     return null;

@@ -1,18 +1,18 @@
 /**
- * What a child process of a local cluster and its parent tell each other over their IPC channel, beside the
- * ready line on stdout, which others read too.
+ * The IPC messages between a local cluster's parent process and its children. The ready line goes to stdout
+ * instead, because scripts read it too.
  */
 import type { ChildProcess } from 'node:child_process';
 import type { ErrorBody } from '../../src/base/errors.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 
 export type Notice =
-  /** How far its start has come: whole percents of its store that were read. */
+  /** Startup progress, as the whole percentage of the store that has been read. */
   | { readonly kind: 'starting'; readonly percent: number }
-  /** Its disk has too little left for writes to begin; null: it has enough again. */
+  /** The disk has too little free space for new writes. A null `shortage` means that it has recovered. */
   | { readonly kind: 'shortage'; readonly shortage: DiskSpace | null };
 
-/** One of several storage nodes of a process failed, or did not start; the process starts it again by itself. */
+/** A notice that one of a process's storage nodes failed or did not start. The process restarts it itself. */
 export type RestartNotice =
   | {
       readonly kind: 'ended' | 'not-started';
@@ -26,24 +26,24 @@ export interface NodeNotice {
   readonly notice: Notice | RestartNotice;
 }
 
-/** Does nothing in a process that has no such parent. */
+/** Sends a notice to the parent. Does nothing if the process has no IPC channel. */
 export function tellParent(notice: NodeNotice): void {
-  // A parent that is gone hears nothing, and this process is about to end.
+  // Send errors are ignored: if the parent is gone, this process is about to exit.
   process.send?.(notice, undefined, undefined, () => undefined);
 }
 
-/** In the environment of a child that is started ahead of what it needs. */
+/** The environment variable that makes a child wait until its dependencies are ready. */
 export const AWAIT_PARENT = 'TIDEMARK_AWAIT_PARENT';
 const GO = 'go';
 const ALL_END = 'all end';
 
-/** `all end`: the whole cluster is about to, and nobody is left whom it could give anything to. */
+/** Sends `go`, or `all end` if the whole cluster is stopping and no node is left to fail over to. */
 export function tellChild(child: ChildProcess, word: typeof GO | typeof ALL_END = GO): void {
-  // One that has ended hears nothing, and whoever waits for it is told of that.
+  // Send errors are ignored, because a child's exit is reported to its waiters separately.
   if (child.connected) child.send(word, () => undefined);
 }
 
-/** Asked at the end: whether the parent has said so. */
+/** Returns a function that reports whether the parent has sent `all end`. */
 export function listenForAllEnd(): () => boolean {
   let doAllEnd = false;
   process.on('message', (message) => {
@@ -52,7 +52,7 @@ export function listenForAllEnd(): () => boolean {
   return () => doAllEnd;
 }
 
-/** Resolves when the parent says that all is there; at once in a process that need not wait. */
+/** Resolves when the parent sends `go`, or immediately if this process need not wait. */
 export async function parentsWord(env: Readonly<Record<string, string | undefined>>): Promise<void> {
   if (env[AWAIT_PARENT] === undefined || process.send === undefined) return;
   await new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-/** TCP ports of the machine: is one free, and which ones are. */
+/** Checks and finds free TCP ports on this machine. */
 import { createServer } from 'node:net';
 
 const LOOK_MS = 100;
@@ -14,7 +14,7 @@ export async function isPortFree(host: string, port: number): Promise<boolean> {
   }
 }
 
-/** Waits for it until then, by `performance.now()`. */
+/** Waits for the port to become free until `untilMs`, a `performance.now()` time. */
 export async function isPortFreeBy(untilMs: number, host: string, port: number): Promise<boolean> {
   for (;;) {
     if (await isPortFree(host, port)) return true;
@@ -23,7 +23,7 @@ export async function isPortFreeBy(untilMs: number, host: string, port: number):
   }
 }
 
-/** `count` different free ports, none of `taken`. */
+/** Returns `count` distinct free ports that are not in `taken`. */
 export async function freePorts(host: string, count: number, taken: ReadonlySet<number>): Promise<number[]> {
   const found = new Set<number>();
   while (found.size < count) {
@@ -33,7 +33,7 @@ export async function freePorts(host: string, count: number, taken: ReadonlySet<
   return [...found];
 }
 
-/** Listens for a moment; the port that it got. */
+/** Listens briefly and returns the port that was bound. */
 function probe(host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();

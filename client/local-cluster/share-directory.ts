@@ -1,7 +1,7 @@
 /**
- * The storage nodes of a directory, for a program of many that may use it: started by whoever comes first, in
- * a process that outlives it. A cluster that `tidemark up` runs there is joined as it is, and its
- * storage nodes are started again when `up` stops.
+ * Lets several applications share the storage nodes of a directory. The first one starts them in a keeper
+ * process that can outlive it. If `tidemark up` already runs a cluster there, the application joins that one
+ * and restarts its storage nodes when `up` stops.
  */
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -16,7 +16,9 @@ import { readNodes } from './layout.ts';
 import { holderOf } from './lock.ts';
 import { parseReadyLine } from './ready-line.ts';
 
-/** For others that are starting the storage nodes, which read their whole stores, or are stopping them. */
+/**
+ * How long to wait for another process to stop the storage nodes, or to start them, which reads their stores.
+ */
 const OTHERS_TIMEOUT_MS = 120_000;
 const LOOK_MS = 25;
 const JOIN_AGAIN_MS = 1_000;
@@ -30,11 +32,13 @@ export interface SharedDirectoryOptions {
 
 export interface SharedDirectory {
   readonly nodes: readonly ClusterNode[];
-  /** Resolves when the storage nodes have stopped, too, if nobody else uses them. */
+  /** Leaves the directory. If this was its last user, it resolves after the storage nodes have stopped. */
   leave(): Promise<void>;
 }
 
-/** The process that keeps them knows of this program by `keeper`; null: `tidemark up` runs them. */
+/**
+ * The result of joining. `keeper` is the connection to the keeper, or null if `tidemark up` runs the nodes.
+ */
 interface Joined {
   readonly nodes: readonly ClusterNode[];
   readonly keeper: Socket | null;
@@ -49,7 +53,10 @@ export async function shareDirectory(options: SharedDirectoryOptions): Promise<S
 class KeptDirectory implements SharedDirectory {
   readonly nodes: readonly ClusterNode[];
   readonly #options: SharedDirectoryOptions;
-  /** The directory belongs to `tidemark up`, which must be able to start again while this program runs. */
+  /**
+   * True if the directory belongs to `tidemark up`, which must be able to restart while this application
+   * runs.
+   */
   readonly #yieldsToUp: boolean;
   #keeper: Socket | null = null;
   #isLeaving = false;
@@ -71,7 +78,7 @@ class KeptDirectory implements SharedDirectory {
   #stayWith(keeper: Socket | null): void {
     this.#keeper = keeper;
     if (keeper === null) {
-      // `tidemark up` has no connection that would close, so the program looks at its lock again and again.
+      // `tidemark up` has no connection whose closing could be watched, so its lock is polled.
       this.#joinAgainIn(JOIN_AGAIN_MS);
       return;
     }
@@ -84,7 +91,7 @@ class KeptDirectory implements SharedDirectory {
       if (this.#isLeaving) return;
       this.#joining = join(this.#options).then(
         ({ keeper }) => this.#stayWith(keeper),
-        // The program's calls report that no storage node responds, and the nodes' logs say why.
+        // The application's calls report that no storage node responds, and the nodes' logs say why.
         () => this.#joinAgainIn(JOIN_AGAIN_MS),
       );
     });
@@ -117,7 +124,7 @@ async function join(options: SharedDirectoryOptions): Promise<Joined> {
   }
 }
 
-/** Keeps no program alive: who waits for a call does. */
+/** Sleeps without keeping the process alive, which only a pending client call does. */
 function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms).unref());
 }
@@ -130,7 +137,7 @@ function nodesOf(directory: string): readonly ClusterNode[] {
   }));
 }
 
-/** Resolves when its storage nodes are ready, or when another one was faster. */
+/** Starts a keeper. Resolves when its storage nodes are ready, or if another process took the lock first. */
 async function startKeeper({
   directory,
   storageProcesses,

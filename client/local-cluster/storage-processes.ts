@@ -1,17 +1,19 @@
-/** Which storage nodes of a local cluster share a process. */
+/** Assigns the storage nodes of a local cluster to processes. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 
-/** One for each zone: half the memory of one for each node, and every promise holds with a zone gone. */
+/**
+ * One process per zone uses half the memory of one per node, and all guarantees survive the loss of a zone.
+ */
 export const DEFAULT_STORAGE_PROCESSES = 3;
 
 export interface StorageProcess {
-  /** The node's, the zone's, or `storage`. */
+  /** The node id, the zone name, or `storage` if one process runs all nodes. */
   readonly name: string;
   readonly nodes: readonly ClusterNode[];
 }
 
-/** Throws BAD_REQUEST unless `count` is 1, the number of zones, or that of the nodes. */
+/** Groups the nodes. Throws BAD_REQUEST unless `count` is 1, the number of zones or the number of nodes. */
 export function storageProcesses(nodes: readonly ClusterNode[], count: number): readonly StorageProcess[] {
   const zones = [...new Set(nodes.map(({ az }) => az))];
   if (count === nodes.length) return nodes.map((node) => ({ name: node.nodeId, nodes: [node] }));

@@ -1,6 +1,6 @@
 /**
- * Keeps one child process running: tells when it dies and starts it again, after a pause that grows while it
- * keeps dying.
+ * Keeps one child process running. It reports each exit and restarts the child, with a backoff that grows
+ * while the child keeps failing.
  */
 import { RestartPauses, startWhenFree } from '../../src/adapters/restarts.ts';
 import { Child, type ChildSpec, type ExitReason, reasonText } from './child.ts';
@@ -32,12 +32,12 @@ export class Supervisor {
     return this.#child?.pid;
   }
 
-  /** The next restart uses this instead. */
+  /** Sets the spec for later restarts. */
   respawnWith(spec: ChildSpec): void {
     this.spec = spec;
   }
 
-  /** First start: rejects with what the child said when it cannot. */
+  /** Starts the child for the first time. Rejects with the child's error if it cannot start. */
   start(): Promise<Awaited<Child['ready']>> {
     return startWhenFree(
       async () => {
@@ -55,14 +55,14 @@ export class Supervisor {
     );
   }
 
-  /** Ends the pause before a restart, where there is one. */
+  /** Skips the backoff if a restart is pending. */
   hurry(): void {
     if (this.#timer === null || this.#isStopping) return;
     clearTimeout(this.#timer);
     void this.#restart();
   }
 
-  /** See Child. */
+  /** Stops the child as `Child.stop` does, and cancels any restart. */
   async stop(graceMs: number, doAllEnd = false): Promise<void> {
     this.#isStopping = true;
     if (this.#timer !== null) clearTimeout(this.#timer);

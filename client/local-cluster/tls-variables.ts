@@ -1,8 +1,8 @@
-/** How storage nodes that are started on this machine learn of TLS. */
+/** Passes TLS settings to locally started storage nodes through environment variables. */
 import { resolve } from 'node:path';
 import type { TlsOptions } from '../../src/adapters/tls/options.ts';
 
-/** null: they are plain, whatever else the environment says. */
+/** Returns the variables. A null `tls` turns TLS off, even if the inherited environment enables it. */
 export function storageTlsVariables(tls: TlsOptions | null): Readonly<Record<string, string>> {
   const absolute = (path: string | null | undefined): string => (path ? resolve(path) : '');
   return {
