@@ -1,14 +1,13 @@
 /**
- * Assertions: a broken invariant is a bug of ours, never something a network, a disk or a client can cause.
- * It throws `AssertionError`; a process that meets one stops (see the mains), because its memory can no
- * longer be trusted.
+ * A failed assertion is a bug in Tidemark; the network, a disk or a client can never cause one. It throws
+ * `AssertionError`, and the process stops (see the entry points) because its memory can no longer be trusted.
  */
 
 export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
-/** A value is outside its range. No shared state is known to be broken, so a server ends only the request. */
+/** A value is out of range. No shared state is known to be broken, so a server ends only the request. */
 export class ValueAssertionError extends AssertionError {}
 
 export function assertValue(condition: unknown, message: string): asserts condition {

@@ -1,4 +1,4 @@
-/** Nominal types over primitives. A branded value is made only in the module that owns the brand. */
+/** Defines nominal types over primitives. Only the module that owns a brand creates values of it. */
 
 declare const brand: unique symbol;
 

@@ -1,10 +1,10 @@
 /**
- * CRC-32 (ISO-HDLC, as in zlib) in plain JavaScript: for small values that carry their own checksum where no
- * checksum port is at hand (register values), and for tests. The way of a write uses the port
- * (src/env/env.ts) with zlib's much faster one.
+ * Implements CRC-32 (ISO-HDLC, as in zlib) in plain JavaScript, for tests and for small checksummed values
+ * (register values) where no checksum port is available. The write path uses the port (src/env/env.ts), which
+ * is backed by zlib's much faster implementation.
  */
 
-/** CRC-32 (ISO-HDLC, as in zlib) of `bytes`, continuing from `seed`. */
+/** Returns the CRC-32 (ISO-HDLC, as in zlib) of `bytes`, continuing from `seed`. */
 export type Crc32 = (bytes: Uint8Array, seed?: number) => number;
 
 const POLYNOMIAL = 0xedb88320;

@@ -1,14 +1,14 @@
 /**
- * The envelope around every encoded value of ours that travels or is stored:
+ * Every encoded value that Tidemark sends or stores is wrapped in this envelope:
  *
  *     +---------+-------------+------------------------+
  *     | version | crc32       | payload (MessagePack)  |
  *     | 1 byte  | 4 bytes, BE | …                      |
  *     +---------+-------------+------------------------+
  *
- * The checksum covers the payload and is seeded with the version and a tag that says what kind of value it
- * is, so that intact bytes of one kind are never taken for another. An unknown version is refused
- * (WRONG_FORMAT) before anything else is looked at.
+ * The checksum covers the payload and is seeded with the version and a type tag, so intact bytes of one type
+ * are never mistaken for another. An unknown version is rejected (WRONG_FORMAT) before the checksum is
+ * checked.
  */
 import { TidemarkError } from './errors.ts';
 import { packStrict, unpackStrict } from './strict-msgpack.ts';
@@ -17,7 +17,7 @@ export const ENVELOPE_BYTES = 5;
 
 type Checksum = (bytes: Uint8Array, seed?: number) => number;
 
-/** What an envelope holds. `tag` is fixed for ever per kind of value; `version` rises with its layout. */
+/** Describes a type of value. `tag` never changes; `version` increases when the layout changes. */
 export interface Format {
   readonly what: string;
   readonly tag: number;
@@ -30,7 +30,7 @@ export function sealEnvelope(format: Format, payload: unknown, checksum: Checksu
   return out;
 }
 
-/** As `sealEnvelope`, where the payload lies behind the envelope's room already. */
+/** Writes the envelope header into `out`, which already holds the payload after ENVELOPE_BYTES. */
 export function sealInPlace(format: Format, out: Uint8Array, checksum: Checksum): void {
   const crc = checksum(out.subarray(ENVELOPE_BYTES), seedOf(format));
   out[0] = format.version;
@@ -44,7 +44,7 @@ export function openEnvelope(format: Format, bytes: Uint8Array, checksum: Checks
   return unpackStrict(payloadOf(format, bytes, checksum));
 }
 
-/** The MessagePack inside, version and checksum of the envelope being right: a view. */
+/** Verifies the envelope's version and checksum, and returns a view of its MessagePack payload. */
 export function payloadOf(format: Format, bytes: Uint8Array, checksum: Checksum): Uint8Array {
   if (bytes.length <= ENVELOPE_BYTES) {
     throw new TidemarkError('CORRUPT', `${format.what}: ${bytes.length} bytes are too few`);

@@ -1,6 +1,6 @@
 /**
- * Reads the fields of a decoded MessagePack array one after the other, each with its type and bounds, so that
- * a value is either exactly of its format or refused with CORRUPT.
+ * Reads the fields of a decoded MessagePack array in order, and checks the type and bounds of each. A value
+ * that does not match its format exactly is rejected with CORRUPT.
  */
 import { TidemarkError } from './errors.ts';
 
@@ -44,7 +44,7 @@ export class FieldReader {
     return value;
   }
 
-  /** Every element must be consumed by `read`. */
+  /** Reads an array field, calling `read` on every element. */
   list<T>(name: string, read: (element: unknown, name: string) => T): T[] {
     const value = this.#next(name);
     if (!Array.isArray(value)) throw this.#corrupt(name, 'not an array');
@@ -56,13 +56,13 @@ export class FieldReader {
     return value === null ? null : read(value, `${this.#what}, ${name}`);
   }
 
-  /** No field may be left. */
+  /** Throws CORRUPT if any field is left unread. */
   end(): void {
     if (this.#at !== this.#fields.length)
       throw this.#corrupt('end', `${this.#fields.length - this.#at} fields too many`);
   }
 
-  /** For bounds that span fields. */
+  /** Throws CORRUPT unless `condition` holds. Use it for constraints that span fields. */
   check(condition: boolean, problem: string): void {
     if (!condition) throw this.#corrupt('value', problem);
   }

@@ -1,4 +1,4 @@
-/** Sizes as people read them: 1.5 GiB. */
+/** Formats a size for display, for example `1.5 GiB`. */
 export function formatBytes(bytes: number): string {
   if (bytes < 1024) return `${Math.round(bytes)} B`;
   let value = bytes;
@@ -9,7 +9,7 @@ export function formatBytes(bytes: number): string {
   return `${(value / 1024).toFixed(1)} TiB`;
 }
 
-/** `40 %`. */
+/** Formats progress as a percentage, for example `40 %`. */
 export function percentOf(doneBytes: number, totalBytes: number): string {
   return `${Math.floor((100 * doneBytes) / totalBytes)} %`;
 }

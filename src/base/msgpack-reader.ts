@@ -1,9 +1,9 @@
 /**
- * Reads MessagePack value by value, the part of it that strict-msgpack.ts speaks of, for formats that would
- * otherwise become an object for each of thousands of values.
+ * Reads the MessagePack subset of strict-msgpack.ts one value at a time. Formats with thousands of values use
+ * it to avoid allocating an object for each.
  *
- * Invariant: every method throws TidemarkError CORRUPT or returns what the bytes say; nothing beyond their
- * end is read.
+ * Invariant: every method either returns the decoded value or throws TidemarkError CORRUPT. None reads past
+ * the end of the input.
  */
 import { TidemarkError } from './errors.ts';
 
@@ -12,9 +12,9 @@ const floatBytes = new Uint8Array(8);
 const floatView = new DataView(floatBytes.buffer);
 
 export class MsgpackReader {
-  /** Where the next value begins. */
+  /** The offset of the next value. */
   at = 0;
-  /** Where the byte string read last begins, and ends. */
+  /** The start and end offsets of the last byte string read. */
   start = 0;
   end = 0;
   readonly #bytes: Uint8Array;
@@ -27,7 +27,7 @@ export class MsgpackReader {
     return this.at === this.#bytes.length;
   }
 
-  /** How many values the array that begins here claims to have; no more than there are bytes left. */
+  /** Reads an array header and returns its length. Throws CORRUPT if that exceeds the bytes left. */
   arrayLength(): number {
     const token = this.#token();
     const length =
@@ -59,7 +59,7 @@ export class MsgpackReader {
     }
   }
 
-  /** Moves past a byte string: `start` and `end` say where it lies. */
+  /** Skips a byte string and sets `start` and `end` to its position. */
   byteString(): void {
     const token = this.#token();
     const length =

@@ -1,7 +1,7 @@
-/** Figures in Prometheus' text format (version 0.0.4). */
+/** Renders metrics in the Prometheus text format (version 0.0.4). */
 
 export type Labels = Readonly<Record<string, string>>;
-/** `suffix`: what a series of a histogram is called beyond its name. */
+/** `suffix` is appended to the metric name for the series of a histogram, for example `_bucket`. */
 export type Sample = readonly [labels: Labels, value: number, suffix?: string];
 
 export interface Metric {
@@ -19,11 +19,11 @@ export function counter(name: string, help: string, samples: readonly Sample[]):
   return { name: `tidemark_${name}`, type: 'counter', help, samples };
 }
 
-/** How often it took how long. */
+/** A histogram of durations. */
 export interface Durations {
   readonly count: number;
   readonly sumSeconds: number;
-  /** Ascending: so many took no longer. */
+  /** Cumulative buckets in ascending order: `count` observations took at most `seconds`. */
   readonly upTo: readonly { readonly seconds: number; readonly count: number }[];
 }
 

@@ -1,12 +1,12 @@
 /**
- * MessagePack, the part of it that Tidemark uses: null, booleans, unsigned integers, floats, short strings,
- * byte strings and arrays. msgpackr encodes and decodes; before it decodes, the bytes are walked once to see
- * that they hold nothing else. So hostile input can neither make it allocate by a false count, nor reach its
- * extensions, nor build maps.
+ * Encodes and decodes the MessagePack subset that Tidemark uses: null, booleans, unsigned integers, floats,
+ * short strings, byte strings and arrays. msgpackr does the work, but the input is first scanned to verify
+ * that it holds nothing else. Hostile input therefore cannot make msgpackr allocate from a false count, reach
+ * its extensions or build maps.
  *
  * Invariants
- * 1. unpackStrict throws TidemarkError CORRUPT or returns; it throws nothing else, whatever the bytes.
- * 2. What it returns was backed byte for byte by the input: an array of n elements took at least n bytes.
+ * 1. unpackStrict returns a value or throws TidemarkError CORRUPT. No input makes it throw anything else.
+ * 2. The input bounds the size of the result: an array of n elements took at least n bytes.
  * 3. Byte strings in the result are views of the input, not copies.
  */
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr';
@@ -14,16 +14,16 @@ import { TidemarkError } from './errors.ts';
 
 const packr = new Packr({ useRecords: false, int64AsType: 'number' });
 
-/** Deepest nesting of arrays that any of our formats has, with room to spare. */
+/** The maximum nesting of arrays. It exceeds what any Tidemark format needs. */
 const MAX_DEPTH = 8;
 
 /**
- * An exact-size copy, free of msgpackr's pooled buffer, behind `headroomBytes` zero bytes for the caller's
- * own header.
+ * Encodes `value` into an exact-size array that shares no memory with msgpackr's pooled buffer. The result
+ * starts with `headroomBytes` zero bytes for the caller's own header.
  */
 export function packStrict(value: unknown, headroomBytes = 0): Uint8Array {
-  // The next call writes over the same buffer: left to itself msgpackr goes on behind, and allocates
-  // megabytes anew at the end of them.
+  // Reuse the same buffer for every call. By default msgpackr appends to its buffer, and allocates megabytes
+  // again each time that fills up.
   const packed = packr.pack(value, RESET_BUFFER_MODE);
   const out = new Uint8Array(headroomBytes + packed.length);
   out.set(packed, headroomBytes);
@@ -34,8 +34,8 @@ export function unpackStrict(bytes: Uint8Array): unknown {
   const end = walkValue(bytes, 0, 0);
   if (end !== bytes.length) throw corrupt(`${bytes.length - end} bytes after the end of the value`);
   try {
-    // A plain Uint8Array view, so that byte strings inside are plain ones and the caller's object stays
-    // untouched.
+    // Pass a plain Uint8Array view, so that decoded byte strings are plain too and the caller's object is not
+    // modified.
     return packr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength));
   } catch (cause) {
     throw new TidemarkError('CORRUPT', 'MessagePack value could not be decoded', { cause });
@@ -83,7 +83,7 @@ function walkValue(bytes: Uint8Array, at: number, depth: number): number {
 
 function walkArray(bytes: Uint8Array, at: number, count: number, depth: number): number {
   if (depth >= MAX_DEPTH) throw corrupt('nested too deeply');
-  // A count past the input ends at the input's end: every element takes a byte at least.
+  // An oversized count stops at the end of the input, because every element takes at least one byte.
   let next = at;
   for (let i = 0; i < count; i += 1) next = walkValue(bytes, next, depth + 1);
   return next;
