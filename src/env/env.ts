@@ -1,61 +1,59 @@
 /**
- * The ports through which everything outside a core comes in: time, chance, checksums, storage. Cores get
- * readings and bytes, never a clock or a file. Adapters for real processes live in src/adapters and the
- * nodes' adapters folders, in-memory ones in test/; each port has a contract suite in test/contract.
+ * Defines the ports through which a core reaches the outside world: time, randomness, checksums and storage.
+ * Cores receive clock readings and bytes, never a clock or a file. The real adapters are in src/adapters and
+ * in each node's adapters folder, and the in-memory ones are in test/. Each port has a contract suite in
+ * test/contract.
  */
 
 /** Clock readings, passed to every step. */
 export interface Now {
-  /** Monotone milliseconds of this process, with fraction. For timeouts and leases. */
+  /** This process's monotonic clock in fractional milliseconds. Timeouts and leases use it. */
   readonly monotonicMs: number;
-  /** Wall clock in whole microseconds of the Unix epoch. For commit stamps only. */
+  /** The wall clock in whole microseconds since the Unix epoch. Only commit timestamps use it. */
   readonly wallMicros: number;
 }
 
 export interface Clock {
   now(): Now;
-  /**
-   * Milliseconds since the machine was started, coarse; goes on while the machine is suspended. For leases
-   * only.
-   */
+  /** Returns coarse milliseconds since boot, including time spent suspended. Only leases use it. */
   uptimeMs(): number;
 }
 
 export interface Timer {
-  /** `run` is not called any more; nothing happens when it was, or when it was cancelled before. */
+  /** Cancels the callback. Does nothing if it has already run or been cancelled. */
   cancel(): void;
 }
 
-/** Calls back later: never within the call that asks for it. */
+/** Schedules callbacks. A callback never runs synchronously within the call that schedules it. */
 export interface Timers {
-  /** Once, after `delayMs`. */
+  /** Runs the callback once, after `delayMs`. */
   after(delayMs: number, run: () => void): Timer;
   /**
-   * Again and again, first after `intervalMs`. A process that was held up catches up with one call, not with
-   * all it missed.
+   * Runs the callback every `intervalMs`, starting one interval from now. After a stall it runs once, not
+   * once per missed interval.
    */
   every(intervalMs: number, run: () => void): Timer;
-  /** Once, when all that has already happened outside the process has been dealt with. */
+  /** Runs the callback once, after all pending I/O events have been handled. */
   soon(run: () => void): Timer;
 }
 
 export interface Random {
-  /** Uniform in [0, 1). */
+  /** Returns a uniformly distributed number in [0, 1). */
   next(): number;
-  /** `length` characters of [0-9a-v]: 5 bits each. */
+  /** Returns `length` characters from [0-9a-v], each with 5 bits of randomness. */
   id(length: number): string;
 }
 
 /**
- * Ordered key-value store, keys and values bytes; keys order as unsigned bytes. The home of the log and of
- * page versions.
+ * An ordered key-value store that holds the log and the page versions. Keys and values are byte strings, and
+ * keys sort as unsigned bytes.
  */
 export interface KvStore {
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
-  /** Entries with gte ≤ key < lt, ascending or (reverse) descending, at most `limit`. */
+  /** Returns at most `limit` entries with gte ≤ key < lt, ascending, or descending if `reverse` is set. */
   range(query: KvRange): Promise<KvEntry[]>;
-  /** Atomic. Durable on return only with `sync`. */
+  /** Applies all operations atomically. They are durable on return only if `sync` is set. */
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void>;
   close(): Promise<void>;
 }
@@ -63,11 +61,11 @@ export interface KvStore {
 export interface KvRange {
   readonly gte: Uint8Array;
   readonly lt: Uint8Array;
-  /** Values are not looked at: the store may leave them empty, which spares the copying. */
+  /** True if the caller ignores the values. The store may then leave them empty to avoid copying. */
   readonly isKeysOnly?: boolean;
   readonly reverse?: boolean;
   readonly limit?: number;
-  /** Enough of values: the entry with which they reach it may be the last one given. */
+  /** A soft limit on value bytes: the store may stop after the entry that reaches it. */
   readonly enoughBytes?: number;
 }
 

@@ -1,22 +1,22 @@
-/** The port to where backups lie: a bucket, or a directory. Keys are paths with `/`. */
+/** Defines the port to backup storage, which is a bucket or a directory. Keys are `/`-separated paths. */
 
 export interface FolderListing {
-  /** Names alone, in no order. */
+  /** The object names without their folder, in no particular order. */
   readonly objects: readonly string[];
   readonly folders: readonly string[];
 }
 
-/** Every call ends within a bounded time, and rejects with a TidemarkError. */
+/** Every call settles within a bounded time. A failed call rejects with a TidemarkError. */
 export interface ObjectStore {
-  /** For people; it holds no secret. */
+  /** The store's address for display. It contains no secrets. */
   readonly url: string;
-  /** Whole or not at all. */
+  /** Writes the object atomically. */
   put(key: string, bytes: Uint8Array): Promise<void>;
-  /** null: there is none. */
+  /** Returns the object, or null if it does not exist. */
   get(key: string): Promise<Uint8Array | null>;
-  /** What lies directly in the folder. It may be out of date, either way. */
+  /** Lists a folder's direct children. A stale listing may miss new objects or include deleted ones. */
   list(folder: string): Promise<FolderListing>;
-  /** What is not there is deleted already. */
+  /** Deletes the object. Deleting a missing object succeeds. */
   delete(key: string): Promise<void>;
   close(): void;
 }
