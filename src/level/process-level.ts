@@ -1,24 +1,24 @@
 /**
- * The level that one process acts at: it writes nothing, on disks or to others, that a process of that level
- * could not read.
+ * Tracks the level at which one process operates. The process stores and sends nothing that another process
+ * at that level could not read.
  *
  * Invariants
- * 1. It only rises, and never above what this build knows.
- * 2. Nobody here acts at a level before `keep` has made it last: a storage node's directory refuses older
- *    builds by then.
+ * 1. The level only rises, and never exceeds the highest level that this build supports.
+ * 2. A level takes effect only after `keep` has persisted it. By then a storage node's data directory rejects
+ *    older builds.
  */
 import { TidemarkError } from '../base/errors.ts';
 import { FIRST_LEVEL, HIGHEST_LEVEL } from './levels.ts';
 
-/** null: done; else why not. */
+/** A completion callback. It receives null on success and the error otherwise. */
 export type Told = (why: Error | null) => void;
 
 export interface ProcessLevelOptions {
-  /** As others read it in messages: `storage node az1-a`. */
+  /** The process's name in messages, for example `storage node az1-a`. */
   readonly who: string;
   readonly inForce?: number;
   readonly highest?: number;
-  /** Makes a level last before it comes into force; absent: there is nothing to keep. */
+  /** Persists a level before it takes effect. Omit it if the process has nothing to persist. */
   readonly keep?: (level: number, then: Told) => void;
 }
 
@@ -27,10 +27,10 @@ interface Waiting {
   readonly then: Told;
 }
 
-/** One end of a conversation, as the other end sees it. */
+/** One end of a stream, as seen by the other end. */
 export interface Speaker {
   readonly who: string;
-  /** The highest level that it knows. */
+  /** The highest level that the process supports. */
   readonly highest: number;
 }
 
@@ -54,13 +54,13 @@ export class ProcessLevel implements Speaker {
     return this.#inForce;
   }
 
-  /** Hears of every rise, before anything is done at the new level. Returns how to hear no more. */
+  /** Calls `listener` on every rise, before the new level is used. Returns an unsubscribe function. */
   onRisen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** `then` is called once this process acts at `level` or above; within this call when it does already. */
+  /** Calls `then` once this process operates at `level` or above, synchronously if it already does. */
   rise(level: number, then: Told): void {
     if (level <= this.#inForce) {
       then(null);
@@ -74,9 +74,7 @@ export class ProcessLevel implements Speaker {
     this.#keepNext();
   }
 
-  /**
-   * Why this process must not speak with the other: what it writes the other could not read. null: it may.
-   */
+  /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
   whyNotWith(other: Speaker): TidemarkError | null {
     return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);
   }

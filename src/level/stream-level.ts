@@ -1,13 +1,13 @@
 /**
- * Levels on one stream between two processes. Whoever acts at a level says so in the first message that it
- * sends since: the field `level`, which belongs to the transport. What comes is handed on in its order, and
- * nothing before this process acts at the level that it was sent at. So whoever has bytes of a level acts at
- * that level, and a storage node's directory says so.
+ * Propagates levels over one stream between two processes. After its level rises, the sender sets the
+ * transport field `level` in its next message. The receiver delivers messages in order, and holds each one
+ * until it operates at the level at which that message was sent. So a process that holds data of some level
+ * also operates at that level, and a storage node's data directory records it.
  */
 import { FIRST_LEVEL } from './levels.ts';
 import type { ProcessLevel } from './process-level.ts';
 
-/** What goes out on a stream. */
+/** Announces the sender's level on the outgoing side of a stream. */
 export class LevelTeller {
   readonly #level: ProcessLevel;
   #told = FIRST_LEVEL;
@@ -16,7 +16,7 @@ export class LevelTeller {
     this.#level = level;
   }
 
-  /** The message as it is to be sent. */
+  /** Returns the message to send, with `level` added if the level rose since the previous message. */
   levelled<Message extends object>(message: Message): Message {
     const { inForce } = this.#level;
     if (inForce === this.#told) return message;
@@ -25,7 +25,7 @@ export class LevelTeller {
   }
 }
 
-/** What comes in on a stream. */
+/** Holds incoming messages until this process has reached the sender's level. */
 export class LevelGate<Message extends object> {
   readonly #level: ProcessLevel;
   readonly #handOn: (message: Message) => void;
@@ -33,7 +33,7 @@ export class LevelGate<Message extends object> {
   readonly #held: Message[] = [];
   #isWaiting = false;
 
-  /** `refuse`: the other end acts at a level to which this process cannot follow. */
+  /** `refuse` is called if this process cannot rise to the sender's level. */
   constructor(level: ProcessLevel, handOn: (message: Message) => void, refuse: (why: Error) => void) {
     this.#level = level;
     this.#handOn = handOn;
