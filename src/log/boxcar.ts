@@ -1,7 +1,4 @@
-/**
- * Cutting boxcars to size and to LSN ranges, and joining neighbours: what sending, chunk merging, gossip and
- * re-replication share. Records themselves are never touched.
- */
+/** Provides helpers that inspect, split and join boxcars. They never modify a record. */
 import { assert } from '../base/assert.ts';
 import { recordSizeBytes } from './codec.ts';
 import { sameEpoch } from './epoch.ts';
@@ -20,7 +17,7 @@ export function lastRecord(boxcar: Boxcar): RedoRecord {
   return record;
 }
 
-/** The records with afterLsn < LSN ≤ throughLsn; null when there is none. */
+/** Returns the records with afterLsn < LSN ≤ throughLsn, or null if there are none. */
 export function sliceBoxcar(boxcar: Boxcar, afterLsn: Lsn, throughLsn: Lsn): Boxcar | null {
   const from = countUpTo(boxcar.records, afterLsn);
   const to = countUpTo(boxcar.records, throughLsn);
@@ -29,7 +26,7 @@ export function sliceBoxcar(boxcar: Boxcar, afterLsn: Lsn, throughLsn: Lsn): Box
   return { ...boxcar, records: boxcar.records.slice(from, to) };
 }
 
-/** Pieces of at most `maxBytes` of records each (by recordSizeBytes), at least one record each. */
+/** Splits a boxcar into parts of at most `maxBytes` (by recordSizeBytes), but at least one record each. */
 export function splitBoxcar(boxcar: Boxcar, maxBytes: number): Boxcar[] {
   const pieces: Boxcar[] = [];
   let start = 0;
@@ -48,8 +45,8 @@ export function splitBoxcar(boxcar: Boxcar, maxBytes: number): Boxcar[] {
 }
 
 /**
- * True when `next` goes on exactly where `boxcar` ends: same chain, same birth epoch, backlink to its last
- * record.
+ * Returns true if `next` directly continues `boxcar`: it has the same chain and birth epoch, and links back
+ * to the last record of `boxcar`.
  */
 export function followsOn(boxcar: Boxcar, next: Boxcar): boolean {
   return (
@@ -66,7 +63,8 @@ export function concatBoxcars(boxcar: Boxcar, next: Boxcar): Boxcar {
 }
 
 /**
- * Groups records of one PG and birth epoch, ascending, into boxcars: a new one at every break of the chain.
+ * Groups ascending records of one PG and birth epoch into boxcars, starting a new one at every gap in the
+ * backlink chain.
  */
 export function chainsOf(head: Omit<Boxcar, 'records'>, records: readonly RedoRecord[]): Boxcar[] {
   const chains: Boxcar[] = [];
@@ -80,7 +78,7 @@ export function chainsOf(head: Omit<Boxcar, 'records'>, records: readonly RedoRe
   return records.length === 0 ? [] : chains;
 }
 
-/** How many of the ascending records have an LSN ≤ `lsn`. */
+/** Counts the records with LSN ≤ `lsn`. The records must be in ascending order. */
 function countUpTo(records: readonly RedoRecord[], lsn: Lsn): number {
   let low = 0;
   let high = records.length;

@@ -1,21 +1,22 @@
 /**
- * How redo records travel and are stored: boxcars, in an envelope of version and CRC-32 (base/envelope.ts)
- * around one flat MessagePack array, written by msgpackr:
+ * Encodes redo records for the network and for storage. A boxcar is one flat MessagePack array, written by
+ * msgpackr, inside an envelope with a version and a CRC-32 (base/envelope.ts):
  *
  *     volume, pg, epoch number, writer id, prev LSN of the first record,
  *     then for each record:  step, page, flags, time, body, checksum
  *
- * `step` is the record's LSN less its backlink's: within a boxcar each record's backlink is the record before
- * it, so backlinks cost nothing. flags: 1 image, 2 CPL. `time`: commit time in microseconds on a CPL, else 0.
+ * `step` is the record's LSN minus its backlink. Within a boxcar each record links to the one before it, so
+ * backlinks take no space. In `flags`, 1 marks an image and 2 a CPL. `time` is the commit time in
+ * microseconds on a CPL, and 0 otherwise.
  *
  * Invariants
- * 1. A record's own checksum covers its LSN, backlink, page, flags, time and body, and is seeded with volume,
- *    PG and birth epoch: moved to another page, LSN, chain, PG, volume or term, it fails. It is made once, by
- *    the writer, and checked wherever bytes come in.
- * 2. unpackBoxcar and decodeBoxcar return only what encodeBoxcar was given: envelope, every field's type and
- *    size, backlinks, delta bodies and all record checksums have been checked. They throw nothing but
- *    TidemarkError CORRUPT or WRONG_FORMAT.
- * 3. Bodies are views of the bytes that were given: whoever reuses that memory copies first.
+ * 1. A record's checksum covers its LSN, backlink, page, flags, time and body, and is seeded with the volume,
+ *    PG and birth epoch. It fails if the record is moved to another page, LSN, chain, PG, volume or epoch.
+ *    The writer computes it once, and every receiver verifies it.
+ * 2. unpackBoxcar and decodeBoxcar return only what encodeBoxcar was given. They check the envelope, the type
+ *    and size of every field, backlinks, delta bodies and all record checksums. They throw only TidemarkError
+ *    CORRUPT or WRONG_FORMAT.
+ * 3. Decoded bodies are views of the input. A caller that reuses the input buffer must copy them first.
  */
 import { assert } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
@@ -33,44 +34,45 @@ const BOXCAR_FORMAT: Format = { what: 'boxcar', tag: 0x01, version: 1 };
 
 const KNOWN_FLAGS = FLAG_IMAGE | FLAG_CPL;
 
-/** Fields before the first record, and fields per record, of the flat array. */
+/** The number of fields in the flat array before the first record, and per record. */
 const HEADER_FIELDS = 5;
 const RECORD_FIELDS = 6;
 
-/** Longest volume id or writer id that is taken. */
+/** The maximum length of a volume id or writer id. */
 export const MAX_ID_CHARS = 64;
 /**
- * Most that an encoded boxcar takes beyond its records: envelope, array header, volume, PG, epoch, writer,
- * first backlink.
+ * The maximum size of an encoded boxcar without its records: envelope, array header, volume, PG, epoch,
+ * writer id and first backlink.
  */
 export const boxcarOverheadBytes = ENVELOPE_BYTES + 5 + (2 + MAX_ID_CHARS) + 5 + 9 + (2 + MAX_ID_CHARS) + 9;
 /**
- * Most that an encoded record takes beyond its body: step, page, flags, time, the body's header, checksum.
- * Typically about 17.
+ * The maximum size of an encoded record without its body: step, page, flags, time, body header and checksum.
+ * The typical size is about 17 bytes.
  */
 export const recordOverheadBytes = 9 + 5 + 1 + 9 + 3 + 5;
 
 /**
- * Upper bound of one record's share of an encoded boxcar; what writers and pullers fill boxcars by
- * (limits.ts, MAX_BOXCAR_BYTES).
+ * Returns an upper bound on a record's encoded size. Senders use it to fill boxcars up to MAX_BOXCAR_BYTES
+ * (limits.ts).
  */
 export function recordSizeBytes(record: { readonly body: Uint8Array }): number {
   return recordOverheadBytes + record.body.length;
 }
 
-/** `recordSizeBytes` of all. */
+/** Returns the sum of `recordSizeBytes` over all records. */
 export function recordsSizeBytes(records: PackedRecords): number {
   return records.length * recordOverheadBytes + records.bodyBytes;
 }
 
 /**
- * The seed that binds record checksums to their volume, PG and birth epoch. Computed once per chain and term.
+ * Returns the seed that binds record checksums to their volume, PG and birth epoch. Callers compute it once
+ * per chain and epoch.
  */
 export function recordContext(volume: VolumeId, pg: PgIndex, birthEpoch: Epoch, crc32: Crc32): number {
   return crc32(textEncoder.encode(`${volume}\n${pg}\n${birthEpoch.number}\n${birthEpoch.writerId}`));
 }
 
-/** Gives a record its checksum. `context` is the recordContext of where it belongs. */
+/** Returns the record with its checksum. `context` is the recordContext of its volume, PG and epoch. */
 export function sealRecord(fields: Omit<RedoRecord, 'checksum'>, context: number, crc32: Crc32): RedoRecord {
   const { lsn, prevLsn, page, kind, isCpl, commitTimeMicros, body } = fields;
   assert(lsn > prevLsn, `record ${lsn} links back to ${prevLsn}`);
@@ -107,7 +109,7 @@ export function decodeBoxcar(bytes: Uint8Array, crc32: Crc32): Boxcar {
   return { volume, pg, birthEpoch, records: [...records] };
 }
 
-/** A boxcar whose records stay as they travelled. */
+/** A boxcar whose records stay in their encoded form. */
 export interface PackedBoxcar extends Omit<Boxcar, 'records'> {
   readonly records: PackedRecords;
 }
@@ -115,7 +117,7 @@ export interface PackedBoxcar extends Omit<Boxcar, 'records'> {
 export function unpackBoxcar(bytes: Uint8Array, crc32: Crc32): PackedBoxcar {
   if (bytes.length > MAX_MESSAGE_BYTES) throw corrupt(`${bytes.length} bytes are more than any message has`);
   const { buffer, byteOffset, byteLength } = payloadOf(BOXCAR_FORMAT, bytes, crc32);
-  // A plain Uint8Array whatever came, so that bodies are plain ones.
+  // Use a plain Uint8Array even if the input is a Buffer, so that the bodies are plain too.
   const payload = new Uint8Array(buffer, byteOffset, byteLength);
   const reader = new MsgpackReader(payload);
   const fieldCount = reader.arrayLength();
@@ -167,15 +169,15 @@ function flagsOf(record: Pick<RedoRecord, 'kind' | 'isCpl'>): number {
 }
 
 /**
- * What a record's checksum is computed over: lsn, prevLsn and time as float64, page as uint32, flags as a
- * byte, all big-endian, then the body. Small records take one call of the port, as the call costs more than
- * copying.
+ * A record's checksum covers lsn, prevLsn and time as float64, page as uint32 and flags as one byte, all
+ * big-endian, followed by the body. A small body is copied behind this header and checksummed in one call,
+ * because a second call costs more than the copy.
  */
 const CHECKED_HEADER_BYTES = 8 + 8 + 8 + 4 + 1;
 const ONE_CALL_BODY_BYTES = 512;
 const checkedBytes = new Uint8Array(CHECKED_HEADER_BYTES + ONE_CALL_BODY_BYTES);
 const checkedView = new DataView(checkedBytes.buffer);
-/** Its beginnings by their length: a view made anew for each record costs as much as the checksum. */
+/** Cached prefixes of `checkedBytes`, by length. A new view per record would cost as much as the checksum. */
 const beginnings: Uint8Array[] = [];
 const textEncoder = new TextEncoder();
 
@@ -185,7 +187,7 @@ function recordChecksum(record: Omit<RedoRecord, 'checksum'>, context: number, c
   return checksumOf(lsn, prevLsn, page, flags, commitTimeMicros, body, 0, body.length, context, crc32);
 }
 
-/** Of the record whose body is bytes start … end. */
+/** Returns the checksum of the record whose body is `bytes` from `start` to `end`. */
 function checksumOf(
   lsn: Lsn,
   prevLsn: Lsn,

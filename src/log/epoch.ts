@@ -1,7 +1,7 @@
 /**
- * Epochs: one writer's term. (number, writer id), the id fresh and random for every attempt, so that two
- * attempts never share an epoch. Ordered by number, then id. Also the ballots of the registers
- * (src/register).
+ * An epoch identifies one writer's tenure of a volume. It is a pair (number, writer id), ordered by number
+ * and then by id. Every takeover attempt draws a new random id, so two attempts never share an epoch. Epochs
+ * also serve as the ballots of registers (src/register).
  */
 
 export interface Epoch {
@@ -9,7 +9,7 @@ export interface Epoch {
   readonly writerId: string;
 }
 
-/** Below every real epoch: what a node has promised before it promised anything. */
+/** Sorts below every real epoch. It is the initial promise of a node that has made none. */
 export const NO_EPOCH: Epoch = { number: 0, writerId: '' };
 
 export function compareEpochs(a: Epoch, b: Epoch): number {

@@ -1,7 +1,7 @@
 /**
- * Log sequence numbers and the small branded numbers that travel with them. LSNs are positive safe integers;
- * `NO_LSN` (0) stands before the first. With LAL = 10^7 burnt per take-over, 2^53 allows 900 million
- * take-overs of one volume.
+ * Defines log sequence numbers and the other branded ids used with them. LSNs are positive safe integers, and
+ * `NO_LSN` (0) precedes the first. Each takeover skips LAL = 10^7 LSNs, so 2^53 allows 900 million takeovers
+ * of one volume.
  */
 import { assertValue } from '../base/assert.ts';
 import type { Brand } from '../base/brand.ts';
@@ -12,9 +12,9 @@ export type PageNumber = Brand<number, 'PageNumber'>;
 /** 0-based index of a protection group within its volume. */
 export type PgIndex = Brand<number, 'PgIndex'>;
 export type RunId = Brand<number, 'RunId'>;
-/** Random, never reused: 16 lower-case base-32 characters. */
+/** A volume id is 16 random lower-case base-32 characters and is never reused. */
 export type VolumeId = Brand<string, 'VolumeId'>;
-/** Operator-given and stable over restarts, e.g. `az1-a`. */
+/** The operator chooses a node id, such as `az1-a`. It is stable across restarts. */
 export type NodeId = Brand<string, 'NodeId'>;
 
 export const NO_LSN = 0 as Lsn;

@@ -1,11 +1,11 @@
 /**
- * The records of a boxcar as they travelled, with a table of numbers over them: what a storage node keeps
- * until pages are made of them. An object for each, with a view of its body, was most of what V8's collector
- * had to copy there.
+ * Holds a boxcar's records in their encoded form, indexed by a table of numbers. A storage node keeps records
+ * this way until it coalesces them into pages. With one object and one body view per record, records were
+ * most of what V8's garbage collector had to copy.
  *
  * Invariants
- * 1. Each record's backlink is the record before it: only the first one's is kept.
- * 2. Nothing is copied: bodies, and slices, are views.
+ * 1. Each record links back to the one before it, so only the first backlink is stored.
+ * 2. Nothing is copied: bodies and slices are views.
  */
 import type { Lsn, PageNumber } from './lsn.ts';
 import type { RecordKind, RedoRecord } from './record.ts';
@@ -18,7 +18,7 @@ const CHECKSUM = 4;
 const BODY_START = 5;
 const BODY_END = 6;
 const LINK = 7;
-/** Numbers for each record. */
+/** The number of table entries per record. */
 const COLUMNS = 8;
 
 export const FLAG_IMAGE = 1;
@@ -41,7 +41,7 @@ export class PackedRecords {
     this.prevLsn = prevLsn;
   }
 
-  /** Room for `length` records whose bodies lie in `bytes`: `put` fills it. */
+  /** Allocates a table for `length` records whose bodies are in `bytes`. The caller fills it with `put`. */
   static of(bytes: Uint8Array, length: number, prevLsn: Lsn): PackedRecords {
     return new PackedRecords(bytes, new Float64Array(length * COLUMNS), 0, length, prevLsn);
   }
@@ -102,7 +102,7 @@ export class PackedRecords {
     return this.#bytes.subarray(this.#column(index, BODY_START), this.#column(index, BODY_END));
   }
 
-  /** A number for whoever holds the records; 0 at first. */
+  /** Returns the number that the owner attached to the record with `link`. It is initially 0. */
   linkAt(index: number): number {
     return this.#column(index, LINK);
   }
@@ -111,8 +111,8 @@ export class PackedRecords {
   }
 
   /**
-   * Of all bodies together: added up once, when all records are in. Who holds many of these asks again and
-   * again.
+   * Returns the total size of all bodies. The sum is cached because owners read it repeatedly, so call this
+   * only after all records have been put.
    */
   get bodyBytes(): number {
     if (this.#bodyBytesOnce !== null) return this.#bodyBytesOnce;
@@ -122,7 +122,7 @@ export class PackedRecords {
     return bytes;
   }
 
-  /** Index of the first record with LSN > lsn; `length` when there is none. */
+  /** Returns the index of the first record with LSN > lsn, or `length` if there is none. */
   indexAfter(lsn: Lsn): number {
     let low = 0;
     let high = this.length;
@@ -152,7 +152,7 @@ export class PackedRecords {
     };
   }
 
-  /** One object each: for what does not happen all the time. */
+  /** Allocates one object per record, so avoid it on hot paths. */
   *[Symbol.iterator](): Generator<RedoRecord> {
     for (let index = 0; index < this.length; index += 1) yield this.recordAt(index);
   }

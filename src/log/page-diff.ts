@@ -1,30 +1,30 @@
 /**
- * What a redo record says of its page: the byte ranges that changed (delta) or the whole page (image).
- * Aurora's redo records carry the difference between the page's before- and after-image (Aurora paper,
- * section 3.2); so do ours.
+ * Encodes the body of a redo record: either the byte ranges that changed (a delta) or the whole page (an
+ * image). As in Aurora, a record carries the difference between the page's before-image and after-image
+ * (Aurora paper, section 3.2).
  *
- * A delta's body is a sequence of ranges, ascending and apart, to its end:
+ * A delta's body is a sequence of ascending, disjoint ranges:
  *
- *     skip (varint): bytes from the end of the range before (or the page's start) to this one
- *     length (varint): 1 … what is left of the page
- *     length bytes: what stands there afterwards
+ *     skip (varint): bytes from the end of the previous range (or the start of the page) to this one
+ *     length (varint): from 1 to the rest of the page
+ *     length bytes: the new content
  *
- * A *move* may come before them, bytes of the base that stand elsewhere afterwards; the ranges say what
- * differs then. A zero tells it from a range:
+ * One *move* may precede the ranges. It copies bytes of the base page to another offset, and the ranges then
+ * describe the remaining differences. A zero in the second field distinguishes it from a range:
  *
  *     to (varint), 0, length (varint, not 0), from (varint)
  *
- * It is for B-tree pages: their cell pointers are two bytes each, in the order of the keys, so a cell that
- * comes or goes moves all that are behind its own (SQLite's file format, section 1.6). Described byte by
- * byte, those were half of what an insert into an index wrote.
+ * Moves exist for B-tree pages. Cell pointers take two bytes each and are sorted by key, so inserting or
+ * deleting a cell shifts all later pointers (SQLite's file format, section 1.6). Encoded as ranges, those
+ * shifts were half of the redo for an index insert.
  *
- * varint: 7 bits per byte, low bits first, the top bit set on all but the last; at most two bytes are needed.
+ * A varint has 7 bits per byte, low bits first, with the top bit set on all but the last byte. It needs at
+ * most two bytes.
  *
  * Invariants
  * 1. applyChange(base, diffPage(page, base, next)) equals next, byte for byte.
- * 2. A delta's body is always shorter than a page; else the change is an image.
- * 3. Nothing returned shares memory with `base` or `next`: records are immutable, the engine's buffers are
- *    not.
+ * 2. A delta's body is always shorter than a page. A larger change becomes an image.
+ * 3. No result shares memory with `base` or `next`: records are immutable, but the engine's buffers are not.
  */
 import { assert } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
@@ -33,14 +33,14 @@ import type { PageNumber } from './lsn.ts';
 import type { PageChange, RecordKind } from './record.ts';
 
 /**
- * Equal bytes between two changes that are sent along rather than described: a range of its own costs two
- * bytes of header at least, and two header bytes cost more to work through than two bytes of data.
+ * Two changes that are at most this many bytes apart are merged into one range. A separate range needs at
+ * least two header bytes, and those cost more to process than two data bytes.
  */
 const MERGE_GAP_BYTES = 2;
-/** By how much a cell that comes or goes moves the pointers behind its own. */
+/** Inserting or deleting a cell shifts the later cell pointers by this many bytes. */
 const CELL_POINTER_BYTES = 2;
 /**
- * A shorter move saves nothing: its header takes up to seven bytes, and a range that it cuts in two another
+ * A shorter move saves nothing: its header takes up to seven bytes, and splitting a range adds another
  * header.
  */
 const MIN_MOVE_BYTES = 16;
@@ -48,15 +48,15 @@ const WORD_BYTES = 4;
 const PAGE_WORDS = PAGE_SIZE_BYTES / WORD_BYTES;
 
 /**
- * Word views need alignment; pages that lack it are copied here first. One thread, no re-entry: shared by all
- * calls.
+ * Word views need alignment, so unaligned pages are copied here first. All calls can share these buffers
+ * because the code is single-threaded and not re-entrant.
  */
 const alignedBase = new Int32Array(PAGE_WORDS);
 const alignedNext = new Int32Array(PAGE_WORDS);
 const bodyScratch = new Uint8Array(PAGE_SIZE_BYTES);
 const movedBase = new Uint8Array(PAGE_SIZE_BYTES);
 const movedBaseWords = new Int32Array(movedBase.buffer);
-/** The longest range of the last `writeRanges`: where a move would show. */
+/** The longest range found by the last `writeRanges` call. `findMove` searches within it. */
 const longest = { start: 0, end: 0 };
 
 interface Move {
@@ -65,7 +65,7 @@ interface Move {
   readonly from: number;
 }
 
-/** null: unchanged. An image when there is no base, or when that is not longer. */
+/** Returns a delta, or null if nothing changed. Returns an image if `base` is null or no delta is shorter. */
 export function diffPage(page: PageNumber, base: Uint8Array | null, next: Uint8Array): PageChange | null {
   assert(next.length === PAGE_SIZE_BYTES, `page ${page} has ${next.length} bytes`);
   if (base === null) return image(page, next);
@@ -85,8 +85,8 @@ export function diffPage(page: PageNumber, base: Uint8Array | null, next: Uint8A
 }
 
 /**
- * The page after `change`, in fresh memory. Throws CORRUPT when the body is malformed or a delta has nothing
- * to stand on.
+ * Returns a new copy of the page with `change` applied. Throws CORRUPT if the body is malformed or a delta
+ * has no base page.
  */
 export function applyChange(
   base: Uint8Array | null,
@@ -103,7 +103,7 @@ export function applyChange(
   return page;
 }
 
-/** Applies a run of changes, oldest first, copying the page once. For coalescing and page reads. */
+/** Applies changes oldest first and copies the page only once. Coalescing and page reads use it. */
 export function applyChanges(
   base: Uint8Array | null,
   changes: readonly { readonly kind: RecordKind; readonly body: Uint8Array }[],
@@ -123,14 +123,14 @@ export function applyChanges(
 }
 
 /**
- * Applies a delta to `page` itself. Throws CORRUPT when the body is malformed; the page is as it was then.
+ * Applies a delta to `page` in place. If the body is malformed, throws CORRUPT and leaves the page intact.
  */
 export function applyInPlace(page: Uint8Array, body: Uint8Array): void {
   checkBody('delta', body);
   putRanges(page, body);
 }
 
-/** Throws CORRUPT unless bytes start … end are a body that diffPage could have made for `kind`. */
+/** Throws CORRUPT unless `bytes` from `start` to `end` is a well-formed body of this `kind`. */
 export function checkBody(kind: RecordKind, bytes: Uint8Array, start = 0, end = bytes.length): void {
   const bodyBytes = end - start;
   if (kind === 'image') {
@@ -166,7 +166,7 @@ function image(page: PageNumber, next: Uint8Array): PageChange {
   return { page, kind: 'image', body: copyOf(next) };
 }
 
-/** A plain Uint8Array, also of a Buffer (whose own slice() shares memory). */
+/** Copies into a plain Uint8Array. `slice()` is not enough, because on a Buffer it shares memory. */
 function copyOf(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }
@@ -177,12 +177,12 @@ function words(bytes: Uint8Array, scratch: Int32Array): Int32Array {
   return scratch;
 }
 
-/** The longest stretch of the longest range that stood a cell pointer further up or down in the base. */
+/** Finds the longest part of the `longest` range that equals the base shifted by one cell pointer. */
 function findMove(base: Uint8Array, next: Uint8Array): Move | null {
   let found: Move | null = null;
   if (longest.end - longest.start < MIN_MOVE_BYTES) return found;
   for (const shift of [CELL_POINTER_BYTES, -CELL_POINTER_BYTES]) {
-    // Every stretch that is long enough has one of these bytes.
+    // Probe every MIN_MOVE_BYTES bytes: any match that is long enough contains one of these positions.
     for (let at = longest.start + MIN_MOVE_BYTES - 1; at < longest.end; at += MIN_MOVE_BYTES) {
       if (next[at] !== base[at - shift]) continue;
       let start = at;
@@ -196,8 +196,8 @@ function findMove(base: Uint8Array, next: Uint8Array): Move | null {
 }
 
 /**
- * Encodes the differing ranges into bodyScratch, from `written` on. Returns the body's length,
- * PAGE_SIZE_BYTES when an image is no longer, and 0 when nothing was written and nothing differs.
+ * Encodes the differing ranges into bodyScratch, starting at offset `from`. Returns the body's length,
+ * PAGE_SIZE_BYTES if the delta would be no shorter than an image, or 0 if the body is empty.
  */
 function writeRanges(
   base: Uint8Array,
@@ -210,7 +210,7 @@ function writeRanges(
   let previousEnd = 0;
   longest.start = 0;
   longest.end = 0;
-  let start = -1; // of the range that is open
+  let start = -1; // the start of the open range
   let end = 0; // one past its last differing byte
   for (let word = 0; word < PAGE_WORDS; word += 1) {
     if (baseWords[word] === nextWords[word]) word = nextDifference(baseWords, nextWords, word);
@@ -232,7 +232,10 @@ function writeRanges(
   return start < 0 ? written : writeRange(next, written, start - previousEnd, start, end);
 }
 
-/** PAGE_WORDS: there is none. Most of a page is as it was, so four words are looked at together. */
+/**
+ * Returns the index of the next differing word, or PAGE_WORDS if there is none. Most of a page is unchanged,
+ * so the loop compares four words at a time.
+ */
 function nextDifference(a: Int32Array, b: Int32Array, from: number): number {
   let i = from;
   for (; i <= PAGE_WORDS - 4; i += 4) {
@@ -250,7 +253,7 @@ function writeRange(next: Uint8Array, written: number, skip: number, start: numb
     longest.start = start;
     longest.end = end;
   }
-  // Two headers of at most two bytes each: past this an image is no longer.
+  // The two varints take at most four bytes. Past this size, a delta is no shorter than an image.
   if (written + 4 + length >= PAGE_SIZE_BYTES) return PAGE_SIZE_BYTES;
   let at = writeVarint(written, skip);
   at = writeVarint(at, length);
@@ -280,8 +283,8 @@ function writeVarint(at: number, value: number): number {
 }
 
 /**
- * Throws CORRUPT when cut off or not in its shortest form (so that a value's width is known from it). One of
- * more than two bytes comes out past any page, which checkBody refuses.
+ * Reads a varint. Throws CORRUPT if it is truncated or not in its shortest form, so callers can infer its
+ * width from its value. A varint longer than two bytes decodes to more than a page, which checkBody rejects.
  */
 function varintAt(body: Uint8Array, at: number): number {
   const low = body[at];
@@ -294,7 +297,7 @@ function varintAt(body: Uint8Array, at: number): number {
   return (low & 0x7f) | (high << 7);
 }
 
-/** What a delta's body, at `start` of the bytes, begins with, when that is a move. */
+/** Returns the move at the beginning of the delta body at `start`, or null if the body has none. */
 function moveOf(body: Uint8Array, start = 0): Move | null {
   const to = varintAt(body, start);
   let at = start + (to < 0x80 ? 1 : 2);
@@ -308,7 +311,7 @@ function moveHeaderBytes({ to, length, from }: Move): number {
   return 1 + (to < 0x80 ? 1 : 2) + (length < 0x80 ? 1 : 2) + (from < 0x80 ? 1 : 2);
 }
 
-/** The body was checked. */
+/** Applies a delta body that has already passed checkBody. */
 function putRanges(page: Uint8Array, body: Uint8Array): void {
   const move = moveOf(body);
   if (move !== null) page.copyWithin(move.to, move.from, move.from + move.length);

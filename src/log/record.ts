@@ -1,30 +1,30 @@
 /**
- * Redo records: the only thing that crosses from compute to storage. One record changes one page; the records
- * of one atomic change form a mini-transaction (MTR) whose last record is its CPL. Records are immutable:
- * what a checksum covers is said in codec.ts.
+ * Redo records are how a compute node sends changes to storage. Each record changes one page. The records of
+ * one atomic change form a mini-transaction (MTR), whose last record is its CPL. Records are immutable;
+ * codec.ts describes what their checksum covers.
  */
 import type { Epoch } from './epoch.ts';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from './lsn.ts';
 
-/** `delta`: byte ranges to put over the page before (page-diff.ts). `image`: the whole page. */
+/** A `delta` holds byte ranges to apply to the previous version (page-diff.ts), an `image` a whole page. */
 export type RecordKind = 'delta' | 'image';
 
-/** What the engine hands over for one page of an MTR, before LSNs are given. */
+/** The change to one page of an MTR, as the engine submits it before LSNs are assigned. */
 export interface PageChange {
   readonly page: PageNumber;
   readonly kind: RecordKind;
-  /** delta: encoded ranges; image: PAGE_SIZE_BYTES bytes. */
+  /** The encoded ranges of a delta, or the PAGE_SIZE_BYTES bytes of an image. */
   readonly body: Uint8Array;
 }
 
 export interface RedoRecord extends PageChange {
   readonly lsn: Lsn;
   /**
-   * Backlink: LSN of the PG's previous record over all runs of the volume in LSN order, NO_LSN for the PG's
-   * first.
+   * The backlink: the LSN of the PG's previous record across all runs of the volume, or NO_LSN for the PG's
+   * first record.
    */
   readonly prevLsn: Lsn;
-  /** Ends its MTR. */
+  /** True if this is the last record of its MTR. */
   readonly isCpl: boolean;
   /** Commit time in microseconds of the Unix epoch on a CPL, 0 otherwise. */
   readonly commitTimeMicros: number;
@@ -33,9 +33,8 @@ export interface RedoRecord extends PageChange {
 }
 
 /**
- * Records of one PG that share a birth epoch and follow each other without a gap in the backlink chain,
- * oldest first. The unit of sending, of journaling and of the stored log (a stored boxcar is called a
- * *chunk*).
+ * A boxcar holds records of one PG and one birth epoch, oldest first, with no gap in the backlink chain. It
+ * is the unit of sending, journaling and log storage. A stored boxcar is called a *chunk*.
  */
 export interface Boxcar {
   readonly volume: VolumeId;
@@ -44,7 +43,7 @@ export interface Boxcar {
   readonly records: readonly RedoRecord[];
 }
 
-/** One atomic change as the engine hands it over at SQLite's commit point; never empty. */
+/** One atomic change, which the engine submits at SQLite's commit point. It is never empty. */
 export interface Mtr {
   readonly changes: readonly PageChange[];
 }

@@ -1,10 +1,10 @@
 /**
- * Runs: the LSNs written in one stretch by one epoch. They form a tree through `parent`; what is visible at
- * (run, L) is that run's records up to L plus what is visible at its parent's point. An LSN in no run is
- * *cut*: it does not exist.
+ * A run is a contiguous range of LSNs written under one epoch. Runs form a tree through `parent`. A read at
+ * (run, L) sees that run's records up to L, plus everything visible at its parent point. An LSN that belongs
+ * to no run is *cut*: it does not exist.
  *
- * The oldest runs of a volume are *sealed*: nothing is admitted to them any more, and those that no kept read
- * point tells apart have become one (src/timeline/sealed-runs.ts).
+ * The oldest runs of a volume are *sealed* (frozen). They admit no more records, and those that no retained
+ * read point distinguishes are merged (src/timeline/sealed-runs.ts).
  */
 import { type Epoch, NO_EPOCH, sameEpoch } from './epoch.ts';
 import type { Lsn, RunId, VolumeId } from './lsn.ts';
@@ -16,34 +16,35 @@ export interface RunParent {
 }
 
 export interface Run {
-  /** Ascending. Runs that have become one have the id of the newest of them. */
+  /** Run ids ascend. A merged run has the id of its newest part. */
   readonly id: RunId;
-  /** NO_EPOCH: the run is sealed. */
+  /** The epoch that wrote the run, or NO_EPOCH if the run is sealed. */
   readonly epoch: Epoch;
   readonly firstLsn: Lsn;
   /**
-   * null while the run is open (it is the head). A closed run's last is ≥ firstLsn − 1 (equal: nothing was
-   * written in it).
+   * The last LSN, or null while the run is the open head. It is at least firstLsn − 1, which marks a run that
+   * closed empty.
    */
   readonly lastLsn: Lsn | null;
   readonly parent: RunParent | null;
   /**
-   * tail(PG, lastLsn) of every PG at closing, by PG index; null while open. Of sealed runs the last one alone
-   * has them, the others have none.
+   * tail(PG, lastLsn) of every PG when the run closed, by PG index, or null while it is open. Among sealed
+   * runs, only the last keeps its tails.
    */
   readonly closingTails: readonly Lsn[] | null;
   /**
-   * When the run became the head, later than every stamp before it: at that time the volume began to show
-   * what the run shows. 0: never opened.
+   * The time at which the run became the head, and so became visible to clients. It is later than every
+   * earlier timestamp, or 0 if the run was never opened.
    */
   readonly openedAtMicros: number;
   /**
-   * Stamp of the last commit at or before closing (`openedAtMicros` while open), so that time is monotone.
+   * The timestamp of the last commit at or before closing, or `openedAtMicros` while the run is open. It
+   * keeps time monotonic across runs.
    */
   readonly lastCommitTimeMicros: number;
 }
 
-/** A moment of a volume. Snapshots, pins, bookmarks, branch points and open readers all name one. */
+/** A point in time in the log. Snapshots, pins, bookmarks, branch points and open readers each name one. */
 export interface ReadPoint {
   readonly volume: VolumeId;
   readonly run: RunId;
