@@ -1,6 +1,6 @@
 /**
- * A new volume's pages, on their way to the segments that begin with them: src/register/filled.ts says what
- * they are to the volume.
+ * These messages bulk-load a new volume's pages straight into its segments. src/register/filled.ts describes
+ * how those pages appear in the volume's history.
  */
 import type { Epoch } from '../log/epoch.ts';
 import type { PageNumber, PgIndex, VolumeId } from '../log/lsn.ts';
@@ -10,21 +10,21 @@ interface OfFilling {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly pg: PgIndex;
-  /** Of who fills the volume: the first that it ever has. */
+  /** The loader's epoch, which is the volume's first. */
   readonly epoch: Epoch;
 }
 
-/** Answered when it is durable that the segment is not whole yet. */
+/** The node responds once it has durably marked the segment as incomplete. */
 export type BeginFillingRequest = OfFilling;
 
 export interface BeginFillingReply {
   readonly refusal: Refusal | null;
 }
 
-/** Answered when the pages are in the store. They may overtake each other: what is missing the check shows. */
+/** The node responds once the pages are stored. Requests may be reordered; the check finds missing pages. */
 export interface FillPagesRequest extends OfFilling {
   readonly firstPage: PageNumber;
-  /** Whole pages, one behind the other. */
+  /** Whole pages, concatenated. */
   readonly data: Uint8Array;
 }
 
@@ -32,17 +32,17 @@ export interface FillPagesReply {
   readonly refusal: Refusal | null;
 }
 
-/** No page comes after the first of these. Answered when all that came is durable. */
+/** The first such request ends the load. The node responds once all received pages are durable. */
 export interface CheckFillingRequest extends OfFilling {
-  /** When what came was committed. */
+  /** The commit time to record for the loaded pages. */
   readonly committedAtMicros: number;
-  /** Of the stretch to be read back; 0: none. */
+  /** The first page of the range to read back, or 0 to read none. */
   readonly firstPage: number;
   readonly lastPage: number;
 }
 
 export interface CheckFillingReply {
-  /** Over the pages of the stretch (src/log/page-digest.ts). */
+  /** The digest of the pages in the range (src/log/page-digest.ts). */
   readonly digest: number;
   readonly refusal: Refusal | null;
 }

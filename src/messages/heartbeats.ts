@@ -1,4 +1,4 @@
-/** Heartbeats: a writer keeps its lease and tells its VDL; its segments tell how far they are. */
+/** With heartbeats, a writer renews its lease and reports its VDL, and segments report their progress. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
@@ -10,13 +10,13 @@ export interface HeartbeatVolume {
   readonly release: boolean;
   readonly pgs: readonly { readonly pg: PgIndex; readonly vdl: Lsn; readonly tail: Lsn }[];
   /**
-   * A committed retention value (floor and pins travel together, or a pin could be collected); empty: nothing
-   * new.
+   * A committed retention value, or empty if there is no update. The GC horizon and the pins are sent
+   * together; otherwise pinned data could be collected.
    */
   readonly retention: Uint8Array;
   /**
-   * What is known there of the volume's VDL is made durable before the answer: of a PG that is not written to
-   * it would be forgotten over a restart.
+   * If true, the node persists the volume's VDL before it responds. An idle PG would otherwise forget the VDL
+   * on restart.
    */
   readonly keep: boolean;
 }
@@ -32,10 +32,10 @@ export interface HeartbeatRequest {
 export interface SegmentGrant {
   readonly pg: PgIndex;
   readonly scl: Lsn;
-  /** Neither in quarantine nor hydrating. */
+  /** True if the segment is neither quarantined nor hydrating. */
   readonly verified: boolean;
   readonly configVersion: number;
-  /** Of the log, not in page form yet: writers slow down by it. */
+  /** The size of the log that is not yet coalesced into pages. Writers throttle on it. */
   readonly backlogBytes: number;
 }
 
@@ -51,6 +51,6 @@ export interface HeartbeatReply {
   readonly sequence: number;
   readonly incarnation: string;
   readonly grants: readonly HeartbeatGrant[];
-  /** There: the node's disk has too little left for new transactions to begin. */
+  /** Set if the node has too little free space for new transactions to begin. */
   readonly shortage: DiskSpace | null;
 }

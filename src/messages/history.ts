@@ -1,28 +1,28 @@
-/** What a PG tells of its past: the commit of a moment, and which pages changed since one. */
+/** These messages query a PG's history: the commit at a point in time, and the pages changed since then. */
 import type { Lsn, PageNumber, PgIndex, RunId, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
-/** The newest commit of the PG on `run` with LSN ≤ `throughLsn` and stamp ≤ `throughMicros`. */
+/** Requests the PG's newest commit on `run` with LSN ≤ `throughLsn` and timestamp ≤ `throughMicros`. */
 export interface FindCommitRequest {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly pg: PgIndex;
   readonly run: RunId;
-  /** The run's first as who asks knows it: runs become one. */
+  /** The run's first LSN as the caller knows it. The node's may differ, because sealed runs merge. */
   readonly fromLsn: Lsn;
   readonly throughLsn: Lsn;
   readonly throughMicros: number;
   readonly requiredScl: Lsn;
 }
 
-/** `lsn` NO_LSN: there is none on that run. */
+/** `lsn` is NO_LSN if the run has no such commit. */
 export interface FindCommitReply {
   readonly lsn: Lsn;
   readonly commitTimeMicros: number;
   readonly refusal: Refusal | null;
 }
 
-/** Pages of the PG with records of `volume` in afterLsn < LSN ≤ throughLsn, whatever run they are of. */
+/** Requests the PG's pages that have records of `volume` with afterLsn < LSN ≤ throughLsn, in any run. */
 export interface ChangedPagesRequest {
   readonly clusterId: string;
   readonly volume: VolumeId;
@@ -30,14 +30,14 @@ export interface ChangedPagesRequest {
   readonly afterLsn: Lsn;
   readonly throughLsn: Lsn;
   readonly requiredScl: Lsn;
-  /** Only pages above it. */
+  /** Only higher page numbers are returned. */
   readonly afterPage: PageNumber;
 }
 
 export interface ChangedPagesReply {
-  /** Ascending. Some that did not change may be among them. */
+  /** The page numbers in ascending order. They may include unchanged pages. */
   readonly pages: readonly PageNumber[];
-  /** There are none above the last. */
+  /** True if no more pages follow. */
   readonly done: boolean;
   readonly refusal: Refusal | null;
 }

@@ -1,4 +1,4 @@
-/** Redo records on their way: from a writer to its segments, and among those to fill their gaps. */
+/** These messages carry redo records from a writer to its segments, and between segments to fill gaps. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
@@ -22,9 +22,9 @@ export interface AppendReply {
   readonly scl: Lsn;
   readonly incarnation: string;
   readonly refusal: Refusal | null;
-  /** The segment holds all history below its SCL: only then its SCL counts. */
+  /** True if the segment holds all history below its SCL. Only then does its SCL count. */
   readonly hydrated: boolean;
-  /** Of the PG's members, as installed in the segment. */
+  /** The version of the PG's membership that the segment has installed. */
   readonly configVersion: number;
 }
 
@@ -38,7 +38,7 @@ export interface PullRecordsRequest {
   readonly scl: Lsn;
   readonly vdl: Lsn;
   readonly tail: Lsn;
-  /** Of the asker's manifest; 0: it has none. */
+  /** The membership version in the caller's manifest, or 0 if it has no manifest. */
   readonly configVersion: number;
 }
 

@@ -1,11 +1,11 @@
-/** What storage nodes remember of each other, should a disk go back in time. */
+/** Storage nodes remember each other's state, so that they can detect a disk that was rolled back. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
 /**
- * What a node has promised and acknowledged for one segment, durably: told by itself, or remembered of it by
- * a peer.
+ * A node's durable promises and acknowledgements for one segment, as reported by the node itself or
+ * remembered by a peer.
  */
 export interface MemorySegment {
   readonly volume: VolumeId;
@@ -23,11 +23,11 @@ export interface MemoryRegister {
 }
 
 /**
- * What one side remembers of the other: all after `after` up to `through`, or what it was told less of than
- * it remembers.
+ * What one node remembers about the other: either all entries after `after` up to `through`, or the entries
+ * for which the other node reported less than this one remembers.
  */
 export interface Recollection {
-  /** Empty: nothing is remembered. */
+  /** The remembered incarnation, or empty if nothing is remembered. */
   readonly incarnation: string;
   readonly segments: readonly MemorySegment[];
   readonly registers: readonly MemoryRegister[];

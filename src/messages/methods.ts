@@ -1,7 +1,8 @@
 /**
- * The messages between processes, as TypeScript sees them, lie in this folder by subject: exactly
- * proto/tidemark.proto as loaded with camelCase names, longs as numbers, bytes as Uint8Array, absent messages
- * as null. Cores speak in these; src/adapters/grpc carries them. Here is the list of what can be asked.
+ * This folder holds the TypeScript types of the messages between processes, one file per subject. They mirror
+ * proto/tidemark.proto as loaded with camelCase names, longs as numbers, bytes as Uint8Array and absent
+ * messages as null. Cores use these types, and src/adapters/grpc transports them. This file lists the
+ * methods.
  */
 import type {
   BeginFillingReply,
@@ -51,8 +52,8 @@ import type {
 } from './take-over.ts';
 
 /**
- * Every exchange with a storage node: method name → request and reply. Streams carry the same pairs, matched
- * as noted in the proto.
+ * Maps each storage node method to its request and reply types. Streams carry the same pairs; the proto
+ * describes how their replies are matched to requests.
  */
 export interface StorageNodeMethods {
   append: { request: AppendRequest; reply: AppendReply };

@@ -1,4 +1,4 @@
-/** Pages as of a read point, copies of their whole history, and digests to compare copies by. */
+/** These messages read pages at a read point, copy whole page histories, and compare copies by digest. */
 import type { Lsn, PageNumber, PgIndex, RunId, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
@@ -13,7 +13,7 @@ export interface ReadPagesRequest {
   readonly pages: readonly PageNumber[];
 }
 
-/** `lsn` NO_LSN and empty data: never written at this read point. */
+/** If the page was never written as of the read point, `lsn` is NO_LSN and `data` is empty. */
 export interface PageVersion {
   readonly page: PageNumber;
   readonly lsn: Lsn;
@@ -28,8 +28,8 @@ export interface ReadPagesReply {
 }
 
 /**
- * Everything of a copy up to here is there: pages in order, of a page the LSNs in order, at one LSN the
- * bundle before the image.
+ * The position up to which a copy is complete. Entries are ordered by page, then by LSN, and at one LSN the
+ * bundle of deltas precedes the image.
  */
 export interface PageCursor {
   readonly page: PageNumber;
@@ -38,8 +38,8 @@ export interface PageCursor {
 }
 
 /**
- * One value of the store: `value` is checksummed together with the key that volume, PG and the other fields
- * make.
+ * One stored value. Its checksum also covers its key, which is built from the volume, the PG and the other
+ * fields.
  */
 export interface PageEntry extends PageCursor {
   readonly value: Uint8Array;
@@ -49,11 +49,11 @@ export interface PullPagesRequest {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly pg: PgIndex;
-  /** NO_LSN: as far as the source's pages reach. */
+  /** The highest LSN to copy, or NO_LSN for everything that the source has coalesced. */
   readonly throughLsn: Lsn;
-  /** All records up to here must be in the source's pages. */
+  /** The source must have coalesced all records up to this LSN. */
   readonly atLeastLsn: Lsn;
-  /** 0: the PG's first, its last. */
+  /** The page range. A bound of 0 means the PG's first or last page. */
   readonly firstPage: number;
   readonly lastPage: number;
   readonly cursor: PageCursor | null;
@@ -62,12 +62,12 @@ export interface PullPagesRequest {
 
 export interface PullPagesReply {
   readonly entries: readonly PageEntry[];
-  /** Where to go on; null: that was all. */
+  /** The position to continue from, or null if the copy is complete. */
   readonly cursor: PageCursor | null;
   readonly throughLsn: Lsn;
   readonly highestPage: number;
   readonly manifest: Uint8Array;
-  /** What the source collects by; empty: it knows none. */
+  /** The retention value that the source's garbage collection uses, or empty if it has none. */
   readonly retention: Uint8Array;
   readonly refusal: Refusal | null;
 }

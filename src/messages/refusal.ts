@@ -1,4 +1,4 @@
-/** What a storage node says instead of an answer. */
+/** A protocol-level error that a storage node returns in place of a result. */
 import type { ErrorCode } from '../base/errors.ts';
 import type { Epoch } from '../log/epoch.ts';
 

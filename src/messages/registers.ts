@@ -1,12 +1,12 @@
-/** The registers that storage nodes vote on: src/register has what their values mean. */
+/** These messages operate on the replicated registers. src/register defines what their values mean. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Refusal } from './refusal.ts';
 
 export interface RegisterPrepareRequest {
   readonly clusterId: string;
   /**
-   * `cluster`, `level`, `name/<volume name>`, `volume/<volume id>`, `manifest/<volume id>` or
-   * `retention/<volume id>`.
+   * The register's key, for example `cluster`, `level`, `name/<volume name>`, `volume/<volume id>`,
+   * `manifest/<volume id>` or `retention/<volume id>`.
    */
   readonly key: string;
   readonly ballot: Epoch;
@@ -48,7 +48,7 @@ export interface RegisterListReply {
 export interface RegisterScanRequest {
   readonly clusterId: string;
   readonly prefix: string;
-  /** Go on behind this key; empty: from the first. */
+  /** The scan resumes after this key. An empty key starts at the beginning. */
   readonly after: string;
   readonly maxBytes: number;
 }
@@ -60,7 +60,7 @@ export interface AcceptedRegister {
   readonly value: Uint8Array;
 }
 
-/** By key. What was accepted here and is lost is left out. */
+/** Entries are sorted by key. Values that the node accepted but has since lost are omitted. */
 export interface RegisterScanReply {
   readonly entries: readonly AcceptedRegister[];
   readonly done: boolean;

@@ -1,8 +1,8 @@
-/** A retention value that was committed, told to nodes that may not have heard of it. */
+/** These messages deliver a retention value to storage nodes that may have missed it. */
 import type { VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Committed. */
+/** The retention value must already be committed. */
 export interface TellRetentionRequest {
   readonly clusterId: string;
   readonly volume: VolumeId;
@@ -10,7 +10,7 @@ export interface TellRetentionRequest {
 }
 
 export interface TellRetentionReply {
-  /** Of the volume, that this node still keeps. */
+  /** The number of the volume's segments that this node still stores. */
   readonly segments: number;
   readonly refusal: Refusal | null;
 }

@@ -1,28 +1,28 @@
-/** Looking through stored pages for damage. */
+/** A scrub checks stored pages for corruption. */
 import type { Refusal } from './refusal.ts';
 
 export interface ScrubRequest {
   readonly clusterId: string;
-  /** False: only tell how it goes. */
+  /** If false, the node only reports progress. */
   readonly start: boolean;
-  /** A volume id; empty: all. */
+  /** A volume id, or empty for all volumes. */
   readonly onlyVolume: string;
 }
 
 export interface ScrubReply {
   readonly running: boolean;
-  /** Of the scrub that runs, or of the last one. */
+  /** The counters describe the running scrub, or the last one if none is running. */
   readonly checkedPages: number;
   readonly totalPages: number;
-  /** Files of the store. */
+  /** Progress through the store's files. */
   readonly checkedBytes: number;
   readonly totalBytes: number;
   readonly damagedPages: number;
-  /** Page ranges that differ between peers while too few agree to say which copy is right. */
+  /** The number of page ranges on which peers disagree, with too few matching to identify the right copy. */
   readonly unequalRanges: number;
-  /** Waiting for their repair now. */
+  /** The number of suspect pages that currently await repair. */
   readonly pagesInDoubt: number;
-  /** 0: none since the process started, or not over yet. */
+  /** Both times are 0 if no scrub has run since startup. `finishedMicros` is also 0 while one runs. */
   readonly startedMicros: number;
   readonly finishedMicros: number;
   readonly findings: readonly string[];

@@ -1,6 +1,5 @@
 /**
- * Disks with too little left, as people are told of them: which storage nodes, where, how much is left, how
- * much is needed.
+ * Formats low-disk-space messages, which name the storage nodes, the path, and the free and required space.
  */
 import { formatBytes } from '../base/format-bytes.ts';
 import type { NodeId } from '../log/lsn.ts';
@@ -12,7 +11,7 @@ export function isShort(space: DiskSpace): boolean {
   return space.freeBytes < space.neededBytes;
 }
 
-/** Nodes of one machine share a disk: it is named once. */
+/** Describes the shortages. A disk that several nodes of one machine share is listed once. */
 export function shortageText(shortages: Shortages): string {
   const disks = new Map<string, { readonly nodes: NodeId[]; readonly spaces: DiskSpace[] }>();
   for (const [node, space] of shortages) {

@@ -1,20 +1,20 @@
-/** What a storage node tells of itself, its segments and its machine. */
+/** A storage node reports its own state, its segments and its machine in these messages. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Where a storage node keeps its data, and what room there is. */
+/** The location of a storage node's data, and the space on its disk. */
 export interface DiskSpace {
   readonly path: string;
   readonly freeBytes: number;
   readonly totalBytes: number;
-  /** That must be free for new transactions to begin. */
+  /** The free space required for new transactions to begin. */
   readonly neededBytes: number;
 }
 
 export interface StatusRequest {
   readonly clusterId: string;
-  /** Its segments alone; empty or absent: all. */
+  /** Limits the reply to this volume's segments. If empty or absent, the reply lists all. */
   readonly onlyVolume?: string;
 }
 
@@ -29,28 +29,28 @@ export interface SegmentStatus {
   readonly installedEpoch: Epoch | null;
   readonly quarantined: boolean;
   readonly uncoalescedRecords: number;
-  /** Of the log, and (about) in page form. */
+  /** The size of the log, and the approximate size of the coalesced pages. */
   readonly storedBytes: number;
   readonly pageBytes: number;
   readonly holderId: string;
   readonly holderUrl: string;
   readonly holderAgeMs: number;
   readonly configVersion: number;
-  /** Kept for clones only. */
+  /** True if the segment is kept only for clones. */
   readonly isBase: boolean;
-  /** False: it is copying pages, or catching up after that. */
+  /** False while the segment copies pages or catches up afterwards. */
   readonly hydrated: boolean;
-  /** While it is not: pages copied, of so many. */
+  /** Hydration progress: the pages copied so far, and the total. */
   readonly hydratedPages: number;
   readonly hydrationPages: number;
-  /** Not served before they are copied from peers. */
+  /** The number of suspect pages. They are not served until they have been copied from peers. */
   readonly pagesInDoubt: number;
 }
 
 export interface OlderProcess {
-  /** Empty: it does not say. */
+  /** The process's name, or empty if it sent none. */
   readonly name: string;
-  /** The host that it speaks from. */
+  /** The host that the process connects from. */
   readonly host: string;
   readonly highestLevel: number;
 }
@@ -67,28 +67,28 @@ export interface StatusReply {
   readonly memoryBytes: number;
   readonly segments: readonly SegmentStatus[];
   readonly refusal: Refusal | null;
-  /** When the last full scrub ended; 0: none since the process started. */
+  /** When the last full scrub ended, or 0 if none has since the process started. */
   readonly lastScrubMicros: number;
-  /** Synced, since the journal was opened, and what they took together. */
+  /** The number and total duration of synced writes since the journal was opened. */
   readonly journalWrites: number;
   readonly journalWriteMicros: number;
   /**
-   * Pages read for others since the start, by how many records were put on an image to make them; the last:
-   * so many and more.
+   * A histogram of the pages served since startup, indexed by the number of records applied to an image to
+   * build the page. The last bucket includes all longer chains.
    */
   readonly readChains: readonly number[];
   /**
-   * That the node acts at, and the highest that it knows (src/level/levels.ts); 0: a release that knows the
-   * first alone.
+   * The level at which the node operates, and the highest that it supports (src/level/levels.ts). A release
+   * that supports only the first level reports 0.
    */
   readonly level: number;
   readonly highestLevel: number;
-  /** Processes with streams to this node that know less than it does. */
+  /** The connected processes that support a lower level than this node. */
   readonly olderProcesses: readonly OlderProcess[];
-  /** Null: not known. */
+  /** The node's disk space, or null if unknown. */
   readonly disk: DiskSpace | null;
-  /** Id of the master key that its data directory needs; empty: it is not encrypted, or does not say. */
+  /** The id of the master key that the data directory needs. It is empty if unencrypted or not reported. */
   readonly masterKey: string;
-  /** It was given a master key, and its data directory is not encrypted. */
+  /** True if the node was given a master key but its data directory is not encrypted. */
   readonly isKeyUnused: boolean;
 }

@@ -1,4 +1,4 @@
-/** Taking over a volume: segments are fenced, tell what they hold, and install the manifest. */
+/** In a takeover, segments are fenced, report what they hold, and install the new manifest. */
 import type { Epoch } from '../log/epoch.ts';
 import type { Lsn, PgIndex, VolumeId } from '../log/lsn.ts';
 import type { Refusal } from './refusal.ts';

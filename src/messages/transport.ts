@@ -1,20 +1,20 @@
 /**
- * The network port of a compute node (and of gossip): calls to storage nodes. The gRPC adapter is
- * src/adapters/grpc, the in-memory one lives with the tests. Unary calls carry a deadline each and are never
- * retried here; streams stay open and report when they go down.
+ * Defines the network port that compute nodes and gossip use to call storage nodes. The gRPC adapter is in
+ * src/adapters/grpc, and the in-memory one is with the tests. Each unary call has a deadline and is never
+ * retried here. Streams stay open and report when they go down.
  */
 import type { NodeId } from '../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from './methods.ts';
 
 export interface StorageNodeClient {
   readonly nodeId: NodeId;
-  /** Rejects UNAVAILABLE (not reached) or TIMEOUT; a refusal by the node is a reply. */
+  /** Rejects with UNAVAILABLE (unreachable) or TIMEOUT. A refusal by the node is a normal reply. */
   call<M extends UnaryMethod>(
     method: M,
     request: StorageNodeMethods[M]['request'],
     options: { readonly timeoutMs: number },
   ): Promise<StorageNodeMethods[M]['reply']>;
-  /** Connects by itself and again after every loss, with backoff, until closed. */
+  /** Opens a stream that connects automatically, and reconnects with backoff until it is closed. */
   openStream<M extends StreamMethod>(method: M, handlers: StreamHandlers<M>): ClientStream<M>;
   close(): void;
 }
@@ -22,15 +22,15 @@ export interface StorageNodeClient {
 export interface StreamHandlers<M extends StreamMethod> {
   readonly onUp: () => void;
   readonly onReply: (reply: StorageNodeMethods[M]['reply']) => void;
-  /** Everything sent and not answered may or may not have arrived. */
+  /** Called when the stream is lost. Requests without a reply may or may not have arrived. */
   readonly onDown: (reason: Error) => void;
-  /** After `send` returned false: the transport takes more again. */
+  /** Called when the transport accepts messages again after `send` returned false. */
   readonly onDrain: () => void;
 }
 
 export interface ClientStream<M extends StreamMethod> {
   readonly isUp: boolean;
-  /** False: taken, but hold further messages until onDrain. Throws when the stream is down. */
+  /** Queues a message. If it returns false, send no more until onDrain. Throws if the stream is down. */
   send(request: StorageNodeMethods[M]['request']): boolean;
   close(): void;
 }
