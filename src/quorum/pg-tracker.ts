@@ -1,13 +1,13 @@
 /**
- * How complete one protection group is: its segments' SCLs in, PGCL out.
+ * Computes the PGCL of one protection group from the SCLs that its segments report.
  *
  * Invariants
- * 1. pgcl never regresses. It is reached only when the present incarnations of a write quorum (of each member
- *    set) report it or more.
- * 2. A member whose incarnation changes starts anew: what it acknowledged before its restart may be lost with
- *    it, so it counts again only by what it reports now. A report of an earlier incarnation (a late message)
- *    changes nothing, also of one never heard of before: their counters tell the order.
- * 3. A segment that is not hydrated lacks history below what it reports: it counts for nothing.
+ * 1. PGCL never regresses. It advances to an LSN only when the current incarnations of a write quorum (in
+ *    each member set) report at least that LSN.
+ * 2. When a member's incarnation changes, its earlier reports stop counting, because the restart may have
+ *    lost what it acknowledged. A late report from an earlier incarnation is ignored, even if that
+ *    incarnation was never seen before: the counters give the order.
+ * 3. A segment that is not hydrated lacks history below its reported SCL, so it does not count.
  */
 import { incarnationCounter } from '../log/incarnation.ts';
 import { NO_LSN, type Lsn, type NodeId } from '../log/lsn.ts';
@@ -15,12 +15,12 @@ import type { QuorumSet } from './quorum-set.ts';
 
 interface Member {
   incarnation: string | null;
-  /** What counts of its reports: NO_LSN until it is hydrated. */
+  /** The SCL that counts towards the quorum. It is NO_LSN until the segment is hydrated. */
   scl: Lsn;
   isHydrated: boolean;
   /**
-   * Incarnations this member had before, for those of one counter; a handful over a writer's term. Kept when
-   * it leaves.
+   * The member's previous incarnations, which order those that share a counter. There are only a few per
+   * epoch, and they are kept when the member leaves.
    */
   readonly retired: Set<string>;
 }
@@ -31,8 +31,8 @@ export class PgTracker {
   #reached: Lsn;
 
   /**
-   * `pgcl`: what is known complete from the start (after a take-over: tail(PG, closing LSN); for a fresh PG:
-   * NO_LSN).
+   * `pgcl` is the LSN already known to be complete: tail(PG, closing LSN) after a takeover, or NO_LSN for a
+   * new PG.
    */
   constructor(quorum: QuorumSet, pgcl: Lsn = NO_LSN) {
     this.#deciders = quorum;
@@ -49,12 +49,12 @@ export class PgTracker {
   }
 
   /**
-   * The members change, or are about to. What those that stay have reported goes on counting. Returns true
-   * when PGCL advanced.
+   * Switches to the quorum set of a proposed or finished membership change. Reports from the remaining
+   * members still count. Returns true if PGCL advanced.
    */
   setQuorum(quorum: QuorumSet): boolean {
     for (const [node, member] of this.#byNode) {
-      // One that left and comes back is a newcomer; which of its incarnations are over stays known.
+      // A member that left and returns counts as a newcomer, but its retired incarnations stay known.
       if (this.#deciders.has(node)) continue;
       member.scl = NO_LSN;
       member.isHydrated = false;
@@ -64,7 +64,7 @@ export class PgTracker {
     return this.#advance();
   }
 
-  /** A segment's own report, made under the writer's epoch. Returns true when PGCL advanced. */
+  /** Records an SCL that a segment reported under the writer's epoch. Returns true if PGCL advanced. */
   report(node: NodeId, incarnation: string, scl: Lsn, isHydrated: boolean): boolean {
     const member = this.#byNode.get(node);
     if (member === undefined || member.retired.has(incarnation)) return false;
@@ -81,7 +81,7 @@ export class PgTracker {
     return this.#advance();
   }
 
-  /** What the member's present incarnation has reported; NO_LSN when nothing yet. */
+  /** Returns the SCL that the member's current incarnation has reported, or NO_LSN if there is none. */
   sclOf(node: NodeId): Lsn {
     return this.#byNode.get(node)?.scl ?? NO_LSN;
   }
@@ -90,7 +90,7 @@ export class PgTracker {
     return this.#byNode.get(node)?.incarnation ?? null;
   }
 
-  /** Whether its present incarnation has told that it is. */
+  /** Returns true if the member's current incarnation has reported that it is hydrated. */
   isHydrated(node: NodeId): boolean {
     return this.#byNode.get(node)?.isHydrated ?? false;
   }

@@ -1,10 +1,10 @@
 /**
- * Who decides for one protection group: one set of six, or two of them while its members change (Aurora paper
- * 2018, section 4.1, "quorum sets"). A quorum is one of *each* set. Everything that counts segments counts
- * them here, so that one set is no case of its own.
+ * A quorum set holds the voters of one protection group: one set of six nodes, or two sets during a
+ * membership change (Aurora paper 2018, section 4.1). A quorum requires a quorum in *each* set. All code that
+ * counts segments uses this class, so a single set needs no special case.
  *
- * From the moment a change is proposed until its end is committed both sets are asked: whichever of the two
- * manifests another writer learns, its quorums meet ours.
+ * Both sets count from the proposal of a change until its end is committed. Whichever of the two manifests
+ * another writer learns, its quorums then intersect this writer's.
  */
 import { assert } from '../base/assert.ts';
 import type { NodeId } from '../log/lsn.ts';
@@ -18,7 +18,7 @@ export interface Membership {
 
 export class QuorumSet {
   readonly sets: readonly (readonly NodeId[])[];
-  /** Every node of any set, each once; those of the first set first. */
+  /** The distinct nodes of all sets, starting with those of the first set. */
   readonly nodes: readonly NodeId[];
 
   static of({ members, proposed }: Membership): QuorumSet {
@@ -38,22 +38,22 @@ export class QuorumSet {
     return this.nodes.includes(node);
   }
 
-  /** Four of each set. */
+  /** Returns true if `has` holds for at least four nodes of each set. */
   isWriteQuorum(has: (node: NodeId) => boolean): boolean {
     return this.sets.every((set) => countOf(set, has) >= WRITE_QUORUM);
   }
 
-  /** Three of each set: they meet every write quorum, in whichever set it is looked for. */
+  /** Returns true if `has` holds for at least three nodes of each set. They intersect every write quorum. */
   isReadQuorum(has: (node: NodeId) => boolean): boolean {
     return this.sets.every((set) => countOf(set, has) >= READ_QUORUM);
   }
 
-  /** So many of one set are lost that no write quorum can come about any more. */
+  /** Returns true if some set has lost so many nodes that a write quorum is impossible. */
   isWriteBlocked(isLost: (node: NodeId) => boolean): boolean {
     return this.sets.some((set) => countOf(set, isLost) >= WRITE_BLOCKING);
   }
 
-  /** How many there are in the set that has fewest. */
+  /** Returns the lowest number of matching nodes in any set. */
   least(has: (node: NodeId) => boolean): number {
     return Math.min(...this.sets.map((set) => countOf(set, has)));
   }

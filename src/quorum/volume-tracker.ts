@@ -1,19 +1,19 @@
 /**
- * How durable a volume is, during one run of one writer: records sent and SCLs reported in, VCL and VDL out
- * (Aurora paper, section 4.1–4.2).
+ * Computes a volume's VCL and VDL during one writer's run, from the records sent and the SCLs reported
+ * (Aurora paper, sections 4.1–4.2).
  *
- * VCL is not the lowest PGCL: a PG without new records would hold it back for ever. It is found by following
- * the records in LSN order, each asking only its own PG. The records wait in a ring; each enters and leaves
- * it once, so the work per record is constant and the memory is that of the records between VDL and the
- * newest sent.
+ * VCL is not the lowest PGCL, because an idle PG would hold that back forever. Instead, the tracker walks the
+ * records in LSN order and checks each against its own PG. Pending records wait in a ring buffer that each
+ * enters and leaves once. The work per record is constant, and memory is proportional to the number of
+ * records above VDL.
  *
  * Invariants (asserted after every event)
  * 1. VDL ≤ VCL ≤ highest LSN sent; none of them regresses.
- * 2. VCL covers a record only when a write quorum of its own PG reported an SCL at or past it.
- * 3. VDL is a CPL ≤ VCL, or the head run's first − 1.
+ * 2. VCL covers a record only when a write quorum of its own PG has reported an SCL at or past it.
+ * 3. VDL is a CPL ≤ VCL, or the head run's first LSN − 1.
  * 4. tail(pg) is the PG's last record ≤ VDL.
- * An SCL beyond what was ever sent to its PG proves nothing and is passed over: were it believed, records
- * sent later would count as held.
+ *
+ * An SCL above the last LSN sent to its PG is ignored. Trusting it would count later records as stored.
  */
 import { assert } from '../base/assert.ts';
 import type { Lsn, NodeId, PgIndex } from '../log/lsn.ts';
@@ -38,21 +38,19 @@ export class VolumeTracker {
   #point: DurablePoint;
   #sentLsn: Lsn;
   /**
-   * Ring of the records above VDL, in LSN order; LSNs are dense within a run, so a slot holds only pg × 2 +
-   * (1 if CPL). The slot of LSN l is l modulo the length.
+   * A ring buffer of the records above VDL. LSNs are dense within a run, so LSN l uses slot l modulo the
+   * length, and a slot holds only pg × 2 + (1 if CPL).
    */
   #slots = new Uint32Array(INITIAL_SLOTS);
 
-  /** `headFirstLsn`: first LSN of the writer's run. PGs follow by addPg. */
+  /** `headFirstLsn` is the first LSN of the writer's run. The caller then adds the PGs with addPg. */
   constructor(headFirstLsn: Lsn) {
     const before = (headFirstLsn - 1) as Lsn;
     this.#point = { vcl: before, vdl: before };
     this.#sentLsn = before;
   }
 
-  /**
-   * PGs come in order of their index. `tail`: the PG's last record before this run, NO_LSN when it has none.
-   */
+  /** Adds the next PG in index order. `tail` is its last record before this run, or NO_LSN if it has none. */
   addPg(pg: PgIndex, quorum: QuorumSet, tail: Lsn): void {
     assert(pg === this.#pgs.length, `PG ${pg} added after ${this.#pgs.length} others`);
     assert(
@@ -62,9 +60,7 @@ export class VolumeTracker {
     this.#pgs.push({ tracker: new PgTracker(quorum, tail), lastSentLsn: tail, tailAtVdl: tail });
   }
 
-  /**
-   * Another rule for the PG from now on (see PgTracker.setQuorum). Returns the durable point, as onScl does.
-   */
+  /** Changes the PG's quorum set (see PgTracker.setQuorum). Returns the durable point, as onScl does. */
   setQuorum(pg: PgIndex, quorum: QuorumSet): DurablePoint {
     if (this.#stateOf(pg).tracker.setQuorum(quorum)) this.#advance();
     return this.#point;
@@ -78,7 +74,7 @@ export class VolumeTracker {
     return this.#point.vdl;
   }
 
-  /** Highest LSN sent in this run; first − 1 before any. */
+  /** The highest LSN sent in this run, or its first LSN − 1 if none was sent. */
   get highestSentLsn(): Lsn {
     return this.#sentLsn;
   }
@@ -101,18 +97,18 @@ export class VolumeTracker {
     return this.#stateOf(pg).lastSentLsn;
   }
 
-  /** tail(pg, VDL): travels with every VDL. */
+  /** Returns tail(pg, VDL), which is sent with every VDL. */
   tailOf(pg: PgIndex): Lsn {
     return this.#stateOf(pg).tailAtVdl;
   }
 
-  /** The SCL with which a segment of `pg` surely holds what the read point needs. */
+  /** Returns an SCL that guarantees that a segment of `pg` can serve a read at `at`. */
   requiredScl(pg: PgIndex, at: Lsn): Lsn {
     assert(at <= this.#point.vdl, `read point ${at} lies above VDL ${this.#point.vdl}`);
     return Math.min(at, this.#stateOf(pg).tailAtVdl) as Lsn;
   }
 
-  /** One record, in LSN order over all PGs, before or when it is sent. */
+  /** Registers a record before or as it is sent. Calls must be in LSN order across all PGs. */
   onSent(pg: PgIndex, lsn: Lsn, prevLsn: Lsn, isCpl: boolean): void {
     const state = this.#stateOf(pg);
     assert(lsn === this.#sentLsn + 1, `record ${lsn} sent after ${this.#sentLsn}`);
@@ -127,8 +123,8 @@ export class VolumeTracker {
   }
 
   /**
-   * A segment's own report under the writer's epoch. Returns the durable point: the same object as long as
-   * neither VCL nor VDL moved.
+   * Records an SCL that a segment reported under the writer's epoch. Returns the durable point, which stays
+   * the same object until VCL or VDL moves.
    */
   onScl(pg: PgIndex, node: NodeId, incarnation: string, scl: Lsn, isHydrated: boolean): DurablePoint {
     const state = this.#pgs[pg];
