@@ -1,15 +1,16 @@
 /**
- * One node's part of a replicated register: single-value Paxos whose value is proposed again by version,
- * after CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without logs") and the classic acceptor
- * (Lamport, "Paxos Made Simple", section 2.2). Pure: state and request in, state and reply out.
+ * Implements the acceptor of a replicated register: single-value Paxos in which each new value has a new
+ * version. It follows CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without logs") and the classic
+ * acceptor (Lamport, "Paxos Made Simple", section 2.2). The functions are pure: they map a state and a
+ * request to a state and a reply.
  *
- * A reply may leave only once the returned state is durable, also when it is the state given: the step that
- * made it so may still be on its way to the disk.
+ * The caller may send a reply only once the returned state is durable. This holds even if the state is
+ * unchanged, because the write that produced it may still be in flight.
  *
  * Invariants
  * 1. `promised` never regresses; nothing is promised or accepted below it; acceptedBallot ≤ promised.
- * 2. (acceptedBallot, acceptedVersion), in this order, never regresses.
- * 3. One (ballot, version) has one value: the same bytes again are accepted again, other bytes never.
+ * 2. The pair (acceptedBallot, acceptedVersion), compared in this order, never regresses.
+ * 3. Each (ballot, version) has one value: a repeat of the same bytes is accepted, and other bytes never are.
  */
 import { FieldReader } from '../base/field-reader.ts';
 import { packStrict, unpackStrict } from '../base/strict-msgpack.ts';
@@ -19,9 +20,9 @@ import { sameBytes } from './bytes.ts';
 
 export interface AcceptorState {
   readonly promised: Epoch;
-  /** null: nothing accepted yet. */
+  /** The ballot of the accepted value, or null if nothing has been accepted. */
   readonly acceptedBallot: Epoch | null;
-  /** 0 when nothing is accepted, else ≥ 1. */
+  /** The version of the accepted value, from 1, or 0 if nothing has been accepted. */
   readonly acceptedVersion: number;
   readonly value: Uint8Array;
 }
@@ -34,8 +35,8 @@ export const EMPTY_ACCEPTOR: AcceptorState = {
 };
 
 /**
- * A ballot of NO_EPOCH is a *peek*: it promises nothing and disturbs nobody, and is answered with what is
- * accepted (the reply tells accepted and promised in any case).
+ * Handles a Paxos prepare. The ballot NO_EPOCH makes it a *peek*, which promises nothing and so preempts no
+ * proposer. The reply always reports the accepted value and the current promise.
  */
 export function prepare(
   state: AcceptorState,
@@ -85,7 +86,7 @@ export function accept(
   return { state: after, reply: { ...nack(after), accepted: true } };
 }
 
-/** For the node's guard; its journal keeps the checksum. */
+/** Encodes the acceptor for the node's hard state. The journal adds the checksum. */
 export function encodeAcceptor(state: AcceptorState): Uint8Array {
   const { promised, acceptedBallot, acceptedVersion, value } = state;
   return packStrict([

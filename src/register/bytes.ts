@@ -1,4 +1,4 @@
-/** Equality of register values: they are compared as bytes, never as what they mean. */
+/** Compares register values. They are always compared as bytes, never in decoded form. */
 
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;

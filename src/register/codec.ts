@@ -1,13 +1,14 @@
 /**
- * Register values as bytes: the envelope of base/envelope.ts around arrays of fields in the order of
- * values.ts. Node ids are written once, in a table, and named by their index, so that a manifest of thousands
- * of PGs stays far below a message's size.
+ * Encodes register values as arrays of fields, in the order of values.ts, inside the envelope of
+ * base/envelope.ts. A manifest lists each node id once in a table and refers to it by index, so even
+ * thousands of PGs stay far below the message size limit.
  *
  * Invariants
- * 1. Encoding is a function of the value: equal values, equal bytes (acceptors tell a repeated accept from a
- *    conflicting one by bytes).
- * 2. Decoding checks every field and the order that readers rely on (runs ascending and apart, parents before
- *    children, PGs dense, six different members); it throws nothing but CORRUPT or WRONG_FORMAT.
+ * 1. Encoding is deterministic: equal values give equal bytes. Acceptors compare bytes to distinguish a
+ *    repeated accept from a conflicting one.
+ * 2. Decoding checks every field, and the structure that readers rely on: runs ascend and do not overlap,
+ *    parents precede children, PGs are dense, and each has six distinct members. It throws only CORRUPT or
+ *    WRONG_FORMAT.
  */
 import { softCrc32 } from '../base/crc32.ts';
 import { type Format, openEnvelope, sealEnvelope } from '../base/envelope.ts';
@@ -37,10 +38,7 @@ const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
 const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
-/**
- * Read by every release there will be, so that each can say that it is too old: it never gets another
- * version.
- */
+/** This format's version must never change: every release reads it to detect that it is too old. */
 const LEVEL: Format = { what: 'level', tag: 0x15, version: 1 };
 
 const MAX_ID_CHARS = 64;
@@ -214,7 +212,7 @@ export function decodeSkewedSpans(bytes: Uint8Array): readonly SkewedSpan[] {
   return spans;
 }
 
-/** What only the compute nodes of a cluster know. */
+/** Encodes the secret that the cluster's compute nodes share. */
 export function encodeSecret(secret: string): Uint8Array {
   return sealEnvelope(SECRET, [secret], softCrc32);
 }
@@ -250,7 +248,7 @@ function readComputeNode(element: unknown, what: string): ComputeNodeEntry {
   return node;
 }
 
-/** What the whole cluster understands. */
+/** Encodes the cluster's compatibility level. */
 export function encodeLevel(level: number): Uint8Array {
   return sealEnvelope(LEVEL, [level], softCrc32);
 }
@@ -296,7 +294,7 @@ function readRun(element: unknown, what: string): Run {
   return run;
 }
 
-/** What timeline/visibility.ts relies on. */
+/** Checks the properties of runs that timeline/visibility.ts relies on. */
 function checkRuns(value: ManifestValue, fields: FieldReader): void {
   const { runs, volume } = value;
   const firstLsnOf = new Map<RunId, Lsn>();

@@ -1,11 +1,11 @@
 /**
- * How a volume begins that was filled with pages, rather than written through the log: as if all of them had
- * come in one MTR that is in page form everywhere, and no record of which there is.
+ * Defines the initial state of a bulk-loaded volume, whose pages bypassed the log. The volume looks as if all
+ * pages had arrived in one MTR that every segment has coalesced and whose records are gone.
  *
- * - Its first run is LSN 1 alone, closed, with that as every PG's tail: the pages lie there, and read points
- *   see them. The head run is open from LSN 2, and nobody has written in it.
- * - Its PGs are of a later configuration than their first: a storage node that missed the filling has history
- *   to copy, and must not call its blank segment whole.
+ * - Its first run is closed and contains only LSN 1, which is every PG's tail. The pages are stored at that
+ *   LSN, where read points see them. The head run is open from LSN 2 and is empty.
+ * - Its PGs start above the first configuration version. A storage node that missed the bulk load therefore
+ *   knows that it has history to copy, and does not treat its empty segment as complete.
  */
 import { type Lsn, toLsn } from '../log/lsn.ts';
 import { FIRST_CONFIG_VERSION } from './values.ts';

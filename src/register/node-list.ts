@@ -1,15 +1,15 @@
 /**
- * The text form of a list of storage nodes, as flags, environment and files carry it:
+ * Parses and formats the list of storage nodes used in flags, environment variables and files:
  *
  *     az1-a=az1@127.0.0.1:7101,az1-b=az1@127.0.0.1:7102,az2-a=az2@[::1]:7103
  *
- * node id = AZ @ host:port. Order is kept. Node ids and addresses are unique in a list.
+ * Each entry is node id = AZ @ host:port. The order is preserved. Node ids and addresses must be unique.
  */
 import type { NodeId } from '../log/lsn.ts';
 import type { ClusterNode } from './values.ts';
 import { TidemarkError } from '../base/errors.ts';
 
-/** Node ids and AZ labels travel in messages, file names and logs: short, no separators of ours. */
+/** Node ids and AZ labels appear in messages, file names and logs, so they are short and lack separators. */
 const LABEL_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 const FORM = 'NODE=AZ@HOST:PORT, for example az1-a=az1@127.0.0.1:7101';
 
@@ -29,7 +29,7 @@ export function formatNodeList(nodes: readonly ClusterNode[]): string {
   return nodes.map((node) => `${node.nodeId}=${node.az}@${node.address}`).join(',');
 }
 
-/** `az1-a`: throws BAD_REQUEST for what cannot be a node id. */
+/** Parses a node id such as `az1-a`. Throws BAD_REQUEST if it is invalid. */
 export function parseNodeId(text: string): NodeId {
   if (!LABEL_PATTERN.test(text)) throw badList(`"${text}" cannot be a node id`, LABEL_RULE);
   return text as NodeId;
@@ -45,7 +45,7 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** `host:port` or `[ipv6]:port`; port 0 (pick a free one) only where `allowPortZero`. */
+/** Parses `host:port` or `[ipv6]:port`. Port 0 (any free port) requires `allowPortZero`. */
 export function parseHostPort(text: string, options: { readonly allowPortZero?: boolean } = {}): HostPort {
   const match = /^(?:\[([0-9A-Fa-f:.]+)\]|([^:[\]\s@,=/]+)):([0-9]{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];

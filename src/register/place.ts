@@ -1,11 +1,11 @@
 /**
- * Where a volume's registers are kept, and how one moves to other nodes: its last value at the old six says
- * "this was the value, go on there", and stays as a tombstone. Whoever learns that goes on at the new six,
- * from that value.
+ * Locates a volume's registers and defines how one moves to other nodes. The last value on the old six nodes
+ * is a tombstone that holds the register's value and its new location. A process that reads the tombstone
+ * continues on the new six, starting from that value.
  *
- * Old and new six may share nodes, so a register that has moved has another key: each generation is a
- * register of its own, and none of its acceptors confuses the two. Whoever writes to the new one has learned
- * the tombstone first, or follows somebody who had.
+ * The old and new sets may overlap, so a moved register gets a new key. Each generation is a separate
+ * register, and no acceptor confuses the two. A process writes to the new register only after it, or a
+ * process whose pointer it followed, has read the tombstone.
  */
 import { softCrc32 } from '../base/crc32.ts';
 import { type Format, openEnvelope, sealEnvelope } from '../base/envelope.ts';
@@ -22,12 +22,12 @@ export type VolumeRegister = 'manifest' | 'retention';
 
 export interface RegisterPlace {
   readonly members: readonly NodeId[];
-  /** How often it has moved. */
+  /** The number of times that the register has moved. */
   readonly generation: number;
 }
 
 export interface MovedRegister {
-  /** The last before the move, and the first at the new place. */
+  /** The last value before the move, which is also the initial value at the new location. */
   readonly value: Uint8Array;
   readonly place: RegisterPlace;
 }
@@ -49,8 +49,8 @@ export function encodeMoved({ value, place }: MovedRegister): Uint8Array {
 }
 
 /**
- * Where the register that is looked for at `place` has moved; null: it is there. Every move leads to a later
- * generation.
+ * Returns where the register at `place` has moved, or null if it has not. Throws CORRUPT unless the move
+ * leads to a later generation.
  */
 export function movedFrom(place: RegisterPlace, value: Uint8Array | null): MovedRegister | null {
   const moved = decodeMoved(value);
@@ -61,15 +61,14 @@ export function movedFrom(place: RegisterPlace, value: Uint8Array | null): Moved
   );
 }
 
-/** null: the value is not a tombstone. */
+/** Decodes a tombstone. Returns null for any other value. */
 export function decodeMoved(bytes: Uint8Array | null): MovedRegister | null {
   if (bytes === null) return null;
   let payload: unknown;
   try {
     payload = openEnvelope(MOVED, bytes, softCrc32);
   } catch (error) {
-    // The checksum is seeded with the kind of value: any other kind fails it, and is read by whoever knows
-    // that kind.
+    // The checksum is seeded with the value's type, so every other type fails it. The caller decodes those.
     if (isTidemarkError(error, 'CORRUPT') || isTidemarkError(error, 'WRONG_FORMAT')) return null;
     throw error;
   }

@@ -1,27 +1,30 @@
 /**
- * The asking side of a replicated register: one operation on one register of six acceptors, as a pure
- * machine. Events in, effects out; deadlines, retries and the random pause between them are the driver's (one
- * `call-failed` per call that had no answer in time).
+ * Implements the proposer of a replicated register: a pure state machine that runs one operation against six
+ * acceptors. It takes events and returns effects. The driver handles deadlines, retries and random backoff,
+ * and sends one `call-failed` event for each call that gets no response in time.
  *
- * - `peek`     asks without a ballot: disturbs nobody, in particular not the holder of a manifest. It succeeds when four acceptors
- *              hold the same (ballot, version): then that is committed, and nothing newer had been when the peek began.
- * - `read`     peeks, and where the acceptors disagree wins its ballot and completes the highest accepted value.
- * - `change`   wins its ballot and proposes change(current) as the next version (compare-and-set). When `change` gives null, it
- *              leaves the value as it is, but completes it first, so that its answer is the truth.
- * - `create`   proposes a register's first value without asking: at the lowest ballot there is, which none but the one who made up the register's
- *              key may use, and only once. Nothing can have been accepted below it, so there is nothing to learn; and who has asked with any
- *              other ballot meanwhile has ended it.
- * - `acquire`  wins its ballot, completes what it learned, and then holds the register: any number of `propose` events follow, one
- *              after another, each the next version under the same ballot. A manifest's ballot is the volume's epoch.
+ * - `peek` reads without a ballot, so it preempts no proposer, in particular not a volume's writer. It
+ *   succeeds if four acceptors hold the same (ballot, version). That value is then committed, and nothing
+ *   newer was committed when the peek began.
+ * - `read` peeks first. If the acceptors disagree, it wins its ballot and commits the highest accepted value.
+ * - `change` is a compare-and-set: it wins its ballot and proposes change(current) as the next version. If
+ *   `change` returns null, it keeps the value but first ensures that it is committed, so the result is
+ *   reliable.
+ * - `create` proposes a register's first value without a prepare phase, at the lowest possible ballot. Only
+ *   the process that generated the register's key may use that ballot, and only once. Nothing can have been
+ *   accepted below it, so there is nothing to learn. A prepare with any other ballot preempts it.
+ * - `acquire` wins its ballot, commits the value that it learned, and then holds the register. Any number of
+ *   `propose` events may follow in sequence, each writing the next version under the same ballot. A
+ *   manifest's ballot is the volume's epoch.
  *
  * Invariants
- * 1. `done` reports only what is committed: four acceptors have accepted that very (ballot, version); or,
- *    version 0, that nothing had ever been committed.
- * 2. Under one ballot one version is proposed with one value only; the next version only once this one is
+ * 1. `done` reports only committed content: four acceptors have accepted exactly that (ballot, version).
+ *    Version 0 means that nothing had ever been committed.
+ * 2. Under one ballot, each version is proposed with only one value, and only after the previous version is
  *    committed.
- * 3. A value is proposed only after four promises, on the highest (ballot, version) that they report; or with
- *    the lowest ballot. A ballot is never used by two machines: its writer id is fresh and random for every
- *    attempt.
+ * 3. A value is proposed only at the lowest ballot, or after four promises and on top of the highest (ballot,
+ *    version) that they report. Two proposers never share a ballot, because every attempt draws a new random
+ *    writer id.
  */
 import { assert, assertNever } from '../base/assert.ts';
 import { compareEpochs, type Epoch, NO_EPOCH, sameEpoch } from '../log/epoch.ts';
@@ -30,7 +33,7 @@ import type { RegisterAcceptReply, RegisterPrepareReply } from '../messages/regi
 import { COPIES, WRITE_QUORUM } from '../quorum/quorum.ts';
 import { sameBytes } from './bytes.ts';
 
-/** What a register holds. `value` null, version 0 and NO_EPOCH: nothing yet. */
+/** The content of a register. An empty register has a null value, version 0 and NO_EPOCH. */
 export interface RegisterContent {
   readonly value: Uint8Array | null;
   readonly version: number;
@@ -43,7 +46,7 @@ export type RegisterOperation =
   | {
       readonly kind: 'change';
       readonly ballot: Epoch;
-      /** The next value, or null to leave the register as it is. Called once. */
+      /** Returns the next value, or null to leave the register unchanged. The proposer calls it once. */
       readonly change: (current: RegisterContent) => Uint8Array | null;
     }
   | { readonly kind: 'create'; readonly writerId: string; readonly value: Uint8Array }
@@ -54,7 +57,7 @@ export type ProposerEvent =
   | {
       readonly kind: 'prepare-reply';
       readonly node: NodeId;
-      /** Of the request that this answers. */
+      /** The ballot of the request that this reply answers. */
       readonly ballot: Epoch;
       readonly reply: RegisterPrepareReply;
     }
@@ -65,22 +68,23 @@ export type ProposerEvent =
       readonly version: number;
       readonly reply: RegisterAcceptReply;
     }
-  /** Not reached, or no answer in time. `version` null: the call was a prepare. */
+  /** The node was unreachable or timed out. `version` is null if the call was a prepare. */
   | {
       readonly kind: 'call-failed';
       readonly node: NodeId;
       readonly ballot: Epoch;
       readonly version: number | null;
     }
-  /** Only on a held register. */
+  /** Proposes the next version. It is valid only on a held register. */
   | { readonly kind: 'propose'; readonly value: Uint8Array }
-  /** Only after `failed` of a held register's proposal: asks again those that have not accepted it. */
+  /** Resends a held register's proposal to the nodes that have not accepted it. It must follow `failed`. */
   | { readonly kind: 'retry' };
 
 /**
- * STALE_EPOCH: a higher ballot stands in the way; try again above `promised`, after a random pause.
- * NO_QUORUM: fewer than four could answer. UNDECIDED: a peek found no four that agree. CORRUPT: one (ballot,
- * version) with two values.
+ * - STALE_EPOCH: a higher ballot preempted this one. Retry above `promised` after a random delay.
+ * - NO_QUORUM: fewer than four acceptors responded.
+ * - UNDECIDED: a peek found no four acceptors that agree.
+ * - CORRUPT: one (ballot, version) has two values.
  */
 export type ProposerFailure = 'STALE_EPOCH' | 'NO_QUORUM' | 'UNDECIDED' | 'CORRUPT';
 
@@ -102,12 +106,9 @@ export type ProposerEffect =
   | {
       readonly kind: 'failed';
       readonly code: ProposerFailure;
-      /** Highest ballot that any acceptor told of. */
+      /** The highest ballot that any acceptor reported. */
       readonly promised: Epoch | null;
-      /**
-       * The value proposed may have been accepted somewhere: it may yet come to be, completed by someone
-       * else.
-       */
+      /** True if an acceptor may hold the proposed value, so that another proposer could still commit it. */
       readonly outcomeUnknown: boolean;
       readonly message: string;
     };
@@ -124,14 +125,14 @@ type Phase =
       readonly kind: 'accepting';
       readonly version: number;
       readonly value: Uint8Array;
-      /** False while a value learned is completed. */
+      /** False while the proposer commits a value that it learned from the acceptors. */
       readonly isOwn: boolean;
       readonly failed: boolean;
     }
   | { readonly kind: 'held' }
   | { readonly kind: 'ended' };
 
-/** Number of the ballots of `create`; all others have higher ones. */
+/** The ballot number of `create`. Every other operation uses a higher one. */
 const LOWEST_NUMBER = 0;
 const NOTHING: RegisterContent = { value: null, version: 0, ballot: NO_EPOCH };
 
@@ -139,7 +140,7 @@ export class Proposer {
   readonly members: readonly NodeId[];
   readonly #operation: RegisterOperation;
   #phase: Phase = { kind: 'new' };
-  /** Who has answered what in this phase. */
+  /** Each node's response in the current phase. */
   #answers = new Map<NodeId, Answer>();
   #content: RegisterContent = NOTHING;
   #highestPromise: Epoch | null = null;
@@ -157,7 +158,7 @@ export class Proposer {
     this.#operation = operation;
   }
 
-  /** What a held register contains, committed; before that, what was learned last. */
+  /** The committed content of a held register, or the last learned content before it is held. */
   get current(): RegisterContent {
     return this.#content;
   }
@@ -241,7 +242,7 @@ export class Proposer {
     return this.#decideAccepting();
   }
 
-  /** The one decision after every event of asking. */
+  /** Decides what to do next. It runs after every event of the peek and prepare phases. */
   #decideAsking(): readonly ProposerEffect[] {
     const phase = this.#phase;
     if (phase.kind !== 'peeking' && phase.kind !== 'preparing') return [];
@@ -251,7 +252,7 @@ export class Proposer {
 
     if (this.#count('yes') < WRITE_QUORUM) return this.#failWhenBlocked();
     this.#content = learned.highest;
-    // Four promises that all report the same have shown it committed; anything less is completed first.
+    // If four promises report the same value, it is committed. Otherwise it must be committed first.
     if (this.#operation.kind === 'change') {
       const next = this.#operation.change(this.#content);
       if (next !== null) return this.#propose(this.#content.version + 1, next, true);
@@ -317,8 +318,8 @@ export class Proposer {
     const lost = this.#count('no') + this.#count('unreached');
     if (COPIES - lost >= WRITE_QUORUM) return [];
     const phase = this.#phase;
-    // Even six refusals prove nothing: one of them may have accepted a first time, its answer lost, and
-    // refused when asked again.
+    // Even six rejections prove nothing: an acceptor may have accepted the first request, whose response was
+    // lost, and rejected the retry.
     const outcomeUnknown = phase.kind === 'accepting' && phase.isOwn;
     const doing = phase.kind === 'accepting' ? 'accepted' : 'promised';
     const detail = this.#refusals.length === 0 ? '' : ` (${this.#refusals.join('; ')})`;
@@ -379,9 +380,9 @@ export class Proposer {
 }
 
 interface Summary {
-  /** Highest accepted by (ballot, version). */
+  /** The accepted content with the highest (ballot, version). */
   readonly highest: RegisterContent;
-  /** What four hold alike (nothing, too), if any four do. */
+  /** The content, possibly empty, on which four acceptors agree, or null if no four do. */
   readonly committed: RegisterContent | null;
   readonly largestGroup: number;
   /** One (ballot, version) with two values was seen. */
