@@ -1,7 +1,7 @@
 /**
- * What two read points have in common, and what only one of them sees: paths are compared stretch by stretch
- * (visibility.ts). Two points of one volume, of a clone and its parent, or of two clones share everything up
- * to where their paths part.
+ * Computes what two read points share and what only one of them sees, by comparing their visible paths range
+ * by range (visibility.ts). Two points of one volume, of a clone and its parent, or of two clones share
+ * everything up to where their paths diverge.
  */
 import { type Lsn, NO_LSN, type VolumeId } from '../log/lsn.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
@@ -15,7 +15,7 @@ export interface LsnStretch {
   readonly throughLsn: Lsn;
 }
 
-/** What `path` sees and `other` does not, newest first. */
+/** Returns the LSN ranges that `path` sees and `other` does not, newest first. */
 export function seenOnlyBy(
   path: readonly VisibleStretch[],
   other: readonly VisibleStretch[],
@@ -29,7 +29,7 @@ export function seenOnlyBy(
   return stretches;
 }
 
-/** The newest point that both descend from; null when they share no record. */
+/** Returns the newest common ancestor of two paths, or null if they share no record. */
 export function commonPoint(
   path: readonly VisibleStretch[],
   other: readonly VisibleStretch[],
@@ -42,9 +42,9 @@ export function commonPoint(
 }
 
 /**
- * Where a volume was before it went back to where its head goes on from: the end of the newest run that
- * showed something else. An attempt whose answer was lost, and a writer that came in between and wrote
- * nothing, leave runs that show the same already.
+ * Returns the LSN at which a volume stood before it backtracked to its head's parent point: the end of the
+ * newest run that showed a different state. Runs that already show the target state are skipped. They come
+ * from an attempt whose response was lost, or from an intervening writer that wrote nothing.
  */
 export function leftBehind(runs: readonly Run[], volume: VolumeId): Lsn {
   const { parent } = headRun(runs);

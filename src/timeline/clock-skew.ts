@@ -1,16 +1,16 @@
 /**
- * Commit stamps never go back. After a clock was set back, or a volume moved to a compute node whose clock
- * is behind, commits are therefore stamped later than the clock, and a time no longer finds the state that
- * clients saw then. Such a time is refused; LSNs and snapshots are not affected.
+ * Commit timestamps never decrease. If a clock is set back, or a volume moves to a compute node whose clock
+ * is behind, commits are therefore stamped ahead of the clock, and a lookup by time no longer finds the state
+ * that clients saw then. Such lookups are rejected. LSNs and snapshots are not affected.
  */
 import { TidemarkError } from '../base/errors.ts';
 import type { SkewedSpan } from '../register/values.ts';
 import { formatTime } from './moment.ts';
 
-/** Clocks of machines in good order differ by less, and a time can be wrong by this much. */
+/** Healthy clocks differ by less than this. A lookup by time can be off by this much. */
 export const CLOCK_TOLERANCE_MICROS = 2_000_000;
 
-/** How far the newest stamp is ahead of the clock; 0 within the tolerance. */
+/** Returns how far the newest timestamp is ahead of the clock, or 0 if it is within the tolerance. */
 export function stampLeadMicros(newestMicros: number, wallMicros: number): number {
   return newestMicros - wallMicros > CLOCK_TOLERANCE_MICROS ? newestMicros - wallMicros : 0;
 }
@@ -24,7 +24,7 @@ export function clockBehindError(what: string, newestMicros: number, wallMicros:
   );
 }
 
-/** null if the time lies in none of the spans. */
+/** Returns a CLOCK_SKEW error if `micros` falls within one of the spans, and null otherwise. */
 export function skewedTimeError(
   what: string,
   spans: readonly SkewedSpan[],

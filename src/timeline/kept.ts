@@ -1,7 +1,6 @@
 /**
- * Which read points a volume's retention still allows: those at or above the floor, and pinned
- * ones. Storage nodes refuse the others as GONE, and whoever opens a moment, branches off or rewinds asks
- * first.
+ * Decides which read points a volume still retains: those at or above the GC horizon (`floor`), and pinned
+ * ones. Storage nodes reject the others with GONE. Point-in-time reads, clones and backtracks check first.
  */
 import type { Lsn, RunId } from '../log/lsn.ts';
 import type { RetentionValue } from '../register/values.ts';
@@ -14,7 +13,7 @@ export function isKept(
   point: ReadPoint,
 ): boolean {
   if (point.lsn >= retention.floor) return true;
-  // An LSN is of one run alone, whatever that is called by now.
+  // An LSN belongs to only one run, so the run id, which a merge may have changed, is not compared.
   const isPinned = retention.pins.some(
     (pin) => pin.point.volume === point.volume && pin.point.lsn === point.lsn,
   );
@@ -22,14 +21,15 @@ export function isKept(
 }
 
 /**
- * The newest LSN at which a read point sees the same as at (run, lsn): where a run was closed and others go
- * on from there, the end of the gap before them. There can be several: after a return to the very end of an
- * older run, what came first and was undone, and the head. A read point is below the floor only if this is.
+ * Returns the newest LSN at which a read sees the same state as at (run, lsn). If the point is the end of a
+ * closed run that other runs continue, this is the end of the LSN gap before the newest of them. There can be
+ * several: a backtrack to the very end of an older run leaves both the undone run and the head. A read point
+ * is below the GC horizon only if this LSN is.
  */
 export function newestSameLsn(runs: readonly Run[], runId: RunId, lsn: Lsn): Lsn {
   const own = runById(runs, runId);
   let newest = lsn;
-  /** Runs whose end shows the same. They come before those that go on from them. */
+  /** The runs whose end shows the same state. Each precedes the runs that continue from it. */
   const ends = new Map<RunId, Run>();
   if (own !== null && own.lastLsn !== null && lsn >= own.lastLsn) ends.set(own.id, own);
   for (const next of runs) {

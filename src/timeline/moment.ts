@@ -1,19 +1,19 @@
 /**
- * How people name a moment of a volume: `main@2026-11-21T10:00:00Z`, `main@-15m`, `main@lsn:123456`,
- * `main@before-release` (a snapshot). Here is only the notation; which read point a moment names is decided
- * against the volume's runs (resolve-moment.ts).
+ * Parses the notation for a point in time of a volume: `main@2026-11-21T10:00:00Z`, `main@-15m`,
+ * `main@lsn:123456` or `main@before-release` (a snapshot). resolve-moment.ts maps the result to a read point,
+ * using the volume's runs.
  *
- * Times without a zone are UTC: servers, logs and clients rarely share a local time. A word that reads as a
- * time is never a snapshot.
+ * A time without a zone is UTC, because servers, logs and clients rarely share a local time. Text that parses
+ * as a time is never treated as a snapshot name.
  */
 import { TidemarkError } from '../base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../base/limits.ts';
 import { type Lsn, toLsn } from '../log/lsn.ts';
 
 export type Moment =
-  /** Everything committed by then, nothing after: what clients saw. Microseconds of the Unix epoch. */
+  /** The state that clients saw at that time, given in microseconds since the Unix epoch. */
   | { readonly kind: 'time'; readonly micros: number }
-  /** So long before the request. */
+  /** A time relative to the request. */
   | { readonly kind: 'ago'; readonly micros: number }
   /** The newest commit at or below the LSN, on the run that the LSN belongs to. */
   | { readonly kind: 'lsn'; readonly lsn: Lsn }
@@ -31,7 +31,7 @@ const LSN = /^lsn:(\d{1,16})$/i;
 const FORMS =
   'a time (2026-11-21T10:00:00Z), a while ago (-15m, -2h30m, -1d), lsn:N, or the name of a snapshot';
 
-/** Throws BAD_REQUEST, saying which forms there are. */
+/** Parses a point in time. Throws BAD_REQUEST with a list of the accepted forms. */
 export function parseMoment(text: string): Moment {
   const lsn = LSN.exec(text);
   if (lsn !== null) {
@@ -46,14 +46,14 @@ export function parseMoment(text: string): Moment {
   throw notAMoment(text);
 }
 
-/** `name@moment` in its parts; `moment` null when there is none. Names are not checked here. */
+/** Splits `name@moment`. `moment` is null if the text has no `@`. The name is not validated. */
 export function splitMoment(text: string): { readonly name: string; readonly moment: Moment | null } {
   const at = text.indexOf('@');
   if (at < 0) return { name: text, moment: null };
   return { name: text.slice(0, at), moment: parseMoment(text.slice(at + 1)) };
 }
 
-/** As parseMoment reads it. */
+/** Formats a point in time so that parseMoment can read it. */
 export function formatMoment(moment: Moment): string {
   switch (moment.kind) {
     case 'lsn':
@@ -67,7 +67,7 @@ export function formatMoment(moment: Moment): string {
   }
 }
 
-/** RFC 3339 in UTC, with as many decimals as the time has. */
+/** Formats a time as RFC 3339 in UTC, with only as many decimals as needed. */
 export function formatTime(micros: number): string {
   const seconds = Math.floor(micros / MICROS_PER_SECOND);
   const fraction = micros - seconds * MICROS_PER_SECOND;
@@ -86,7 +86,7 @@ function agoMicros(text: string): number {
 function timeMicros(text: string, parts: RegExpExecArray): number {
   const [, year, month, day, hour = '00', minute = '00', second = '00', fraction = '', zone = 'Z'] = parts;
   const utc = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
-  // Date.parse lets 31 February become March: only what comes back unchanged is a day of the calendar.
+  // Date.parse rolls 31 February over into March, so a date is valid only if it survives a round trip.
   const isReal =
     !Number.isNaN(utc) && new Date(utc).toISOString().startsWith(`${year}-${month}-${day}T${hour}:`);
   if (!isReal) throw notAMoment(text);

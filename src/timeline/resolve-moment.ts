@@ -1,18 +1,18 @@
 /**
- * Which read point a moment names. A time means what clients saw then: the run that was the head, up to its
- * newest commit stamped by then. An LSN means the newest commit at or below it, on the run it belongs to,
- * rewound runs too. A snapshot is its pin.
+ * Resolves a point in time to a read point. A time resolves to what clients saw then: the newest commit by
+ * that time on the run that was the head. An LSN resolves to the newest commit at or below it on its own run,
+ * even a rewound one. A snapshot resolves to its pin.
  *
- * Here is what follows from the registers alone; the newest commit within bounds is with the storage nodes
- * (`find`), and whoever asks them comes back with what they found.
+ * This module uses only the registers. Finding the newest commit within bounds takes the storage nodes, so it
+ * returns a `find` plan, and the caller passes their result to `foundPoint`.
  *
  * Invariants
- * 1. A moment names the same read point whenever it is asked for, as long as it is kept: nothing is named
- *    above what is known to be durable, and no time while a commit of that time may still turn up
+ * 1. A point in time always resolves to the same read point, as long as that is retained. Nothing resolves
+ *    above the known durable LSN, and a time does not resolve while a commit of that time may still appear
  *    (`unknown`).
- * 2. Where a run has no commit within the bounds, its start is named: what the run goes on from. It is a read
- *    point of the run itself, so that a point of a run opened above the floor is never below it, however far
- *    back the run was rewound.
+ * 2. If a run has no commit within the bounds, the result is the run's start, which shows its parent point.
+ *    That read point belongs to the run itself. So a point on a run opened above the GC horizon is never
+ *    below the horizon, however far the volume was backtracked.
  */
 import { assertNever } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
@@ -23,7 +23,7 @@ import { formatMoment, formatTime, type Moment } from './moment.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import { headRun, runById, runOf } from './visibility.ts';
 
-/** Pins of snapshots are named so in the retention register. */
+/** The prefix of snapshot pin names in the retention register. */
 export const SNAPSHOT_PIN_PREFIX = 'snapshot:';
 
 /** What is known of a volume's past. */
@@ -34,36 +34,39 @@ export interface KnownHistory {
   readonly retention: Pick<RetentionValue, 'floor' | 'pins'>;
   /** The head run is durable up to here. */
   readonly durableLsn: Lsn;
-  /** False: it may be durable further; nobody who knows was asked. */
+  /** False if the writer was not consulted, so the head run may be durable beyond `durableLsn`. */
   readonly isNewest: boolean;
-  /** Of whom the moment is asked, and not before the newest stamp known. */
+  /** The current time on the resolving node, but no earlier than the newest known timestamp. */
   readonly nowMicros: number;
 }
 
 /**
- * From when a while ago is counted back: the instant it is asked for, so that a while of nothing takes in
- * every commit acknowledged before; or the whole second, so that readers who ask within one second share one
- * moment.
+ * The origin of a relative time. `instant` is the time of the request, so an offset of zero includes every
+ * commit acknowledged before it. `second` rounds down, so that readers within one second share one point in
+ * time.
  */
 export type AgoFrom = 'instant' | 'second';
 
 export type MomentPlan =
   | { readonly kind: 'point'; readonly point: ReadPoint }
-  /** The newest commit of the run within both bounds is meant. */
+  /** The caller must find the run's newest commit within both bounds. */
   | {
       readonly kind: 'find';
       readonly run: RunId;
       readonly throughLsn: Lsn;
       readonly throughMicros: number;
     }
-  /** It lies in the open run above what is known to be durable: whoever writes the volume knows. */
+  /** The point may lie in the open run above the known durable LSN. Only the writer can resolve it. */
   | { readonly kind: 'unknown' };
 
-/** No commit is stamped later. */
+/** An upper bound on all commit timestamps. */
 export const ANY_TIME = Number.MAX_SAFE_INTEGER;
 const MICROS_PER_SECOND = 1_000_000;
 
-/** `moment` null: now. Throws IN_FUTURE, BEFORE_CREATION, CUT, SNAPSHOT_NOT_FOUND. */
+/**
+ * Plans the lookup of `moment` (null means now). Throws IN_FUTURE, BEFORE_CREATION, CUT or
+ * SNAPSHOT_NOT_FOUND.
+ */
 export function planMoment(
   history: KnownHistory,
   moment: Moment | null,
@@ -85,8 +88,7 @@ export function planMoment(
 }
 
 /**
- * Where what clients saw at a time is looked for: on the run that was the head then. null: there was none
- * yet.
+ * Plans the lookup of a time on the run that was the head then. Returns null if no run had been opened yet.
  */
 export function planTime(
   runs: readonly Run[],
@@ -99,8 +101,8 @@ export function planTime(
 }
 
 /**
- * The point a `find` stands for, once the storage nodes have said which commit it is; null: the run has none
- * within the bounds.
+ * Returns the read point for a `find` plan. `found` is the commit that the storage nodes returned, or null if
+ * the run has none within the bounds.
  */
 export function foundPoint(
   { volume, runs }: Pick<KnownHistory, 'volume' | 'runs'>,
@@ -113,8 +115,8 @@ export function foundPoint(
 }
 
 /**
- * Throws GONE, which names the window, when the point is not kept any more. `floorMicros`: the stamp at the
- * floor, null when not known.
+ * Throws GONE, with the start of the window, if the point is no longer retained. `floorMicros` is the
+ * timestamp at the GC horizon, or null if unknown.
  */
 export function requireKept(history: KnownHistory, point: ReadPoint, floorMicros: number | null): void {
   const { name, runs, retention } = history;
@@ -130,7 +132,7 @@ export function requireKept(history: KnownHistory, point: ReadPoint, floorMicros
   );
 }
 
-/** The point that the floor itself is: the oldest of the window. */
+/** Returns the read point at the GC horizon, which is the oldest in the window. */
 export function floorPoint({ volume, runs, retention }: KnownHistory): ReadPoint {
   const { floor } = retention;
   let at: Run | null = null;
@@ -168,15 +170,15 @@ function snapshotPoint({ name, retention }: KnownHistory, snapshot: string): Rea
 
 function planLsn(history: KnownHistory, lsn: Lsn): MomentPlan {
   const { volume, runs, durableLsn, isNewest, retention } = history;
-  // What a pin keeps below the floor is not to be found by its commit any more.
+  // Below the GC horizon, a pinned point can no longer be found by looking up its commit.
   const pin = retention.pins.find(({ point }) => point.volume === volume && point.lsn === lsn);
   if (pin !== undefined && lsn < retention.floor) return { kind: 'point', point: pin.point };
   const run = runOf(runs, lsn);
   if (run === null) {
     const started = runs.find((candidate) => startOf(candidate) === lsn);
     if (started !== undefined) return { kind: 'point', point: { volume, run: started.id, lsn } };
-    // Of runs that have become one it is not known any more where they ended: an LSN after them names what
-    // they show.
+    // Merging sealed runs loses their original ends, so an LSN in the gap after a sealed run resolves to that
+    // run's final state.
     const before = runs.findLast(({ firstLsn }) => firstLsn <= lsn);
     if (before !== undefined && before.lastLsn !== null && isSealed(before))
       return { kind: 'find', run: before.id, throughLsn: before.lastLsn, throughMicros: ANY_TIME };
@@ -227,7 +229,7 @@ function cutError({ name, runs, durableLsn }: KnownHistory, lsn: Lsn): TidemarkE
   });
 }
 
-/** Where the run goes on from, as a read point of its own. */
+/** Returns the LSN just before the run's first. As a read point on this run, it shows the parent point. */
 function startOf(run: Run): Lsn {
   return (run.firstLsn - 1) as Lsn;
 }

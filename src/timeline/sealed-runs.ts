@@ -1,16 +1,15 @@
 /**
- * Sealed runs: the oldest runs of a volume. All they hold is in page form, to last, at a write quorum of
- * every PG; no record is admitted to them any more, and a segment that lacks any of it is hydrated. So it
- * matters no longer which epoch wrote what, nor which LSNs between two of them were cut. What read points see
- * of them does: neighbours that no kept read point tells apart become one run. That is what bounds a volume's
- * runs, however often it is opened.
+ * Seals (freezes) and merges the oldest runs of a volume. All records of a sealed run are durably coalesced
+ * into pages on a write quorum of every PG. The run admits no more records, and a segment that lacks any of
+ * them must be hydrated. So it no longer matters which epoch wrote what, or which LSNs between sealed runs
+ * were cut. Only visibility matters: adjacent runs that no retained read point distinguishes are merged. This
+ * bounds the number of runs, however often the volume is opened.
  *
  * Invariants
  * 1. Sealed runs come before all others.
- * 2. No run is left out: whatever is in page form lies in a run, also what was rewound and nobody sees any
- *    more.
- * 3. A read point that is kept (kept.ts) stays so, and shows what it showed, under whatever id its run is
- *    named.
+ * 2. No run is dropped: every coalesced record lies in a run, even if it was rewound and is no longer
+ *    visible.
+ * 3. A retained read point (kept.ts) stays retained and shows the same data, under its run's old or new id.
  */
 import { NO_EPOCH } from '../log/epoch.ts';
 import { type Lsn, NO_LSN, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
@@ -21,21 +20,21 @@ import { closingTail, runById } from './visibility.ts';
 type Retention = Pick<RetentionValue, 'floor' | 'pins'>;
 type Runs = Pick<ManifestValue, 'volume' | 'runs'>;
 
-/** The newest sealed run; null: there is none. */
+/** Returns the newest sealed run, or null if there is none. */
 export function lastSealed(runs: readonly Run[]): Run | null {
   return runs.findLast(isSealed) ?? null;
 }
 
 /**
- * The PG's last record in sealed runs: a segment that goes by these runs has all up to there in page form, or
- * must be hydrated.
+ * Returns the PG's last record in the sealed runs. A segment that installs these runs must have coalesced
+ * everything up to that LSN, or else be hydrated.
  */
 export function sealedTail(runs: readonly Run[], pg: PgIndex): Lsn {
   const last = lastSealed(runs);
   return last === null ? NO_LSN : (closingTail(last, pg) ?? NO_LSN);
 }
 
-/** Seals the first `count` runs, all of them closed, and makes one of those that `retention` allows to. */
+/** Seals the first `count` runs, which must be closed, and merges them as far as `retention` allows. */
 export function sealRuns({ volume, runs }: Runs, count: number, retention: Retention): readonly Run[] {
   const needed = neededRuns({ volume, runs }, count, retention);
   const { atEnds, elsewhere } = branchesOf({ volume, runs });
@@ -61,13 +60,13 @@ export function sealRuns({ volume, runs }: Runs, count: number, retention: Reten
 interface Sealed {
   readonly run: Run;
   readonly isNeeded: boolean;
-  /** Runs that go on from its end. */
+  /** The runs that continue from this run's end. */
   readonly next: readonly RunId[];
 }
 
 /**
- * Both as one run; null: some kept read point would see something else, or be kept no longer. `named`: LSNs
- * that stand for a moment, whether a record has them or not.
+ * Merges two runs. Returns null if a retained read point would then see different data or stop being
+ * retained. `named` lists the LSNs that identify a point in time, whether or not a record has them.
  */
 function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly Lsn[]): Sealed | null {
   const { id, lastLsn, closingTails, lastCommitTimeMicros } = run;
@@ -75,7 +74,7 @@ function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly L
   if (!isNeeded && !before.isNeeded) return { run: both, isNeeded: false, next };
   if (!before.next.includes(id)) return null;
   if (!isEmpty(run)) {
-    // An end is kept as long as the gaps behind it are (kept.ts): within a run there are none any more.
+    // A run's end is retained as long as the gap after it is (kept.ts), and merging would remove that gap.
     const isGapNamed = named.some((lsn) => lsn > endOf(before.run) && lsn < run.firstLsn);
     return isGapNamed || before.next.length > 1 ? null : { run: both, isNeeded: true, next };
   }
@@ -84,10 +83,7 @@ function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly L
   return { run: { ...both, lastLsn: before.run.lastLsn }, isNeeded: true, next: [...others, ...next] };
 }
 
-/**
- * Runs with a kept read point on them, and those that such runs go on from. Of those that stay as they are,
- * all.
- */
+/** Returns the runs that hold a retained read point or that are not being sealed, and all their ancestors. */
 function neededRuns({ volume, runs }: Runs, count: number, { floor, pins }: Retention): Set<RunId> {
   const needed = new Set<RunId>();
   for (const { point } of pins) {
@@ -106,9 +102,9 @@ function neededRuns({ volume, runs }: Runs, count: number, { floor, pins }: Rete
 }
 
 interface Branches {
-  /** By run, those that go on from its very end. */
+  /** Maps each run to the runs that continue from its very end. */
   readonly atEnds: ReadonlyMap<RunId, readonly RunId[]>;
-  /** Where the others go on from. */
+  /** The parent LSNs of the runs that branch off anywhere else. */
   readonly elsewhere: readonly Lsn[];
 }
 
@@ -139,7 +135,7 @@ function isEmpty(run: Run): boolean {
   return endOf(run) < run.firstLsn;
 }
 
-/** Of a closed run. */
+/** Returns the last LSN of a closed run. */
 function endOf({ lastLsn, firstLsn }: Run): Lsn {
   return lastLsn ?? firstLsn;
 }

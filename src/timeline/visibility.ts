@@ -1,20 +1,20 @@
 /**
- * Which records exist, and which of them a read point sees.
+ * Decides which records exist, and which of them a read point sees.
  *
- * - An LSN that lies in no run is *cut*; a record whose birth epoch is not its run's does not exist either (a
- *   ghost of a deposed writer).
- * - What is visible at (run, L) is that run's records up to L, plus what is visible at its parent's (run,
- *   LSN). So a rewound stretch, although it lies in a run and is kept, is not on the path of the new head.
+ * - An LSN that lies in no run is *cut*. A record whose birth epoch differs from its run's does not exist
+ *   either: it is a ghost from a deposed writer.
+ * - A read at (run, L) sees that run's records up to L, plus everything visible at its parent's (run, LSN).
+ *   So a rewound range is not on the new head's path, although it lies in a run and is retained.
  *
- * Runs are given ascending by firstLsn, as the manifest holds them; they do not overlap. A run that closed
- * empty has lastLsn = firstLsn − 1 and shows only its parent. Each volume has its own LSN space.
+ * Runs must be sorted by firstLsn, as in the manifest, and must not overlap. A run that closed empty has
+ * lastLsn = firstLsn − 1 and shows only its parent. Each volume has its own LSN space.
  */
 import { assert } from '../base/assert.ts';
 import { type Epoch, sameEpoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
 import { isSealed, type ReadPoint, type Run, type RunParent } from '../log/run.ts';
 
-/** A stretch of one run that a read point sees; both ends belong to it. */
+/** An inclusive range of LSNs within one run that a read point sees. */
 export interface VisibleStretch {
   readonly volume: VolumeId;
   readonly run: RunId;
@@ -22,7 +22,7 @@ export interface VisibleStretch {
   readonly lastLsn: Lsn;
 }
 
-/** The run that `lsn` belongs to, null when it is cut. */
+/** Returns the run that contains `lsn`, or null if the LSN is cut. */
 export function runOf(runs: readonly Run[], lsn: Lsn): Run | null {
   let low = 0;
   let high = runs.length;
@@ -36,22 +36,22 @@ export function runOf(runs: readonly Run[], lsn: Lsn): Run | null {
   return run;
 }
 
-/** Whether a record may exist at all: checked by everything that takes records in. */
+/** Returns true if a record with this LSN and birth epoch may exist. Every ingestion path checks this. */
 export function admits(runs: readonly Run[], lsn: Lsn, birthEpoch: Epoch): boolean {
   const run = runOf(runs, lsn);
   return run !== null && sameEpoch(run.epoch, birthEpoch);
 }
 
 /**
- * Also by the id that it had before it became one with later runs: pins, clones and open readers go on naming
- * it so. null: not known here.
+ * Returns the run with this id, or null if it is unknown. An id from before a merge finds the merged run,
+ * because pins, clones and open readers keep using the old id.
  */
 export function runById(runs: readonly Run[], id: RunId): Run | null {
   const run = runs.find((candidate) => candidate.id >= id);
   return run !== undefined && (run.id === id || isSealed(run)) ? run : null;
 }
 
-/** The run that is written, or was last (a dropped volume's is closed). */
+/** Returns the newest run. It is the one being written, or is closed if the volume was dropped. */
 export function headRun(runs: readonly Run[]): Run {
   const head = runs[runs.length - 1];
   assert(head !== undefined, 'a volume has at least one run');
@@ -59,12 +59,12 @@ export function headRun(runs: readonly Run[]): Run {
 }
 
 /**
- * The stretches that (runId, lsn) sees within its own `volume`, newest first, empty ones left out. When the
- * path leaves the volume (a clone's first run), one more stretch closes the list, in the parent's volume: it
- * ends at the branch point and is marked as not resolved by firstLsn = lastLsn + 1, so that it shows nothing
- * until that volume's own runs are put in its place (visiblePathAcross). Empty when the run is not known.
+ * Returns the non-empty ranges that (runId, lsn) sees within `volume`, newest first. The result is empty if
+ * the run is unknown. If the path leaves the volume at a clone's first run, the list ends with a placeholder
+ * in the parent volume. The placeholder ends at the branch point and has firstLsn = lastLsn + 1, so it shows
+ * nothing; visiblePathAcross resolves it with the parent's runs.
  *
- * An `lsn` before the run's first means the newest that the path holds up to there.
+ * An `lsn` before the run's first LSN selects the part of the path up to that LSN.
  */
 export function visiblePath(
   runs: readonly Run[],
@@ -85,7 +85,7 @@ export function visiblePath(
   return path;
 }
 
-/** The whole path over clones' parents. null when a volume on it has no runs known here. */
+/** Returns the whole path, including a clone's ancestors, or null if a run on it is unknown. */
 export function visiblePathAcross(
   runsOf: (volume: VolumeId) => readonly Run[] | null,
   point: ReadPoint,
@@ -110,8 +110,8 @@ export function isVisible(path: readonly VisibleStretch[], volume: VolumeId, lsn
 }
 
 /**
- * The newest LSN that (run, lsn) sees in its own volume: the last of its path's newest stretch, null when it
- * sees nothing of its own. Two read points with the same value show the same bytes.
+ * Returns the newest LSN that the path sees in `volume` itself, or null if it sees none there. Two read
+ * points with the same result show the same bytes.
  */
 export function newestVisibleLsn(path: readonly VisibleStretch[], volume: VolumeId): Lsn | null {
   const first = path[0];
@@ -119,8 +119,8 @@ export function newestVisibleLsn(path: readonly VisibleStretch[], volume: Volume
 }
 
 /**
- * tail(PG, lastLsn) at the run's closing; null while it is open, or not known any more. A PG made after the
- * closing had no record: NO_LSN.
+ * Returns tail(PG, lastLsn) as of the run's closing, or null if the run is open or sealing dropped its tails.
+ * Returns NO_LSN for a PG created after the run closed.
  */
 export function closingTail(run: Run, pg: PgIndex): Lsn | null {
   if (run.closingTails === null || (isSealed(run) && run.closingTails.length === 0)) return null;
@@ -128,8 +128,8 @@ export function closingTail(run: Run, pg: PgIndex): Lsn | null {
 }
 
 /**
- * Appends the visible stretches of one volume. Returns the branch point in another volume, or null at the
- * root.
+ * Appends one volume's visible ranges to `path`. Returns the branch point in the parent volume, or null at
+ * the root.
  */
 function walk(
   runs: readonly Run[],
