@@ -1,38 +1,39 @@
 /**
- * What can be restored from a set of pieces, and by which of them.
+ * Computes which states can be restored from a set of backup pieces, and which pieces each restore needs.
  *
  * Invariants
- * 1. A state is restorable only where pieces lead to it from a base without a hole. So a listing that lacks
- *    something makes less restorable, never something wrong.
- * 2. A log can be entered at any of its states. Changed pages fit the very state that they were taken against.
+ * 1. A state is restorable only if an unbroken chain of pieces leads to it from a base copy. An incomplete
+ *    listing therefore makes fewer states restorable, but never yields a wrong one.
+ * 2. Replay can enter a log piece at any of its states. A piece of changed pages applies only to the exact
+ *    state that it was taken against.
  */
 import type { Piece, State } from './piece.ts';
 
-/** States from one to another, all of them included. */
+/** An inclusive range of states. */
 export interface Span {
   readonly from: State;
   readonly to: State;
 }
 
-/** The newest state whose LSN, or stamp, is no higher. */
+/** Selects the newest state whose LSN or timestamp is at most `value`. */
 export interface Bound {
   readonly by: keyof State;
   readonly value: number;
 }
 
-/** The states that a piece gives to who comes by way of `before`. */
+/** The states that a piece makes restorable when it is applied after `before`. */
 interface Link extends Span {
-  /** null: the way begins at a state that is at hand. */
+  /** The piece, or null if the chain starts at a state that the caller already has. */
   readonly piece: Piece | null;
   readonly before: Link | null;
 }
 
 export class Catalogue {
-  /** By the LSN that they begin at, the longer first. */
+  /** All pieces, sorted by starting LSN and then longest first. */
   readonly pieces: readonly Piece[];
-  /** The oldest first. */
+  /** The base copies, oldest first. */
   readonly bases: readonly Piece[];
-  /** What is restorable, the oldest first. Between two of them is a gap. */
+  /** The restorable ranges, oldest first. A gap separates each from the next. */
   readonly spans: readonly Span[];
   readonly #links: readonly Link[];
 
@@ -45,7 +46,7 @@ export class Catalogue {
     this.spans = spansOf(this.#links);
   }
 
-  /** null: nothing can be restored. */
+  /** The newest restorable state, or null if nothing can be restored. */
   get newest(): State | null {
     return this.spans.at(-1)?.to ?? null;
   }
@@ -54,7 +55,7 @@ export class Catalogue {
     return this.spans.some((span) => isWithin(span, bound)) || this.#snapshotAt(bound) !== undefined;
   }
 
-  /** The pieces to apply in their order, from the newest base that leads there. null: there is no way. */
+  /** Returns the pieces to apply in order, from the newest usable base, or null if no chain leads there. */
   route(bound: Bound): readonly Piece[] | null {
     const snapshot = this.#snapshotAt(bound);
     if (snapshot !== undefined) return [snapshot];
@@ -66,12 +67,12 @@ export class Catalogue {
     return null;
   }
 
-  /** The same for who has come as far as `state`. */
+  /** Like `route`, but starts from the already restored `state`. */
   routeOn(state: State, bound: Bound): readonly Piece[] | null {
     return this.#routeFrom({ from: state, to: state, piece: null, before: null }, bound);
   }
 
-  /** Those that all states from `base` on stand on. Some of those states may stand on an older base. */
+  /** Returns the pieces needed to restore every state from `base` on. Some may depend on an older base. */
   neededFrom(base: Piece): ReadonlySet<Piece> {
     const bases = this.bases.filter(({ to }) => to.lsn >= base.to.lsn);
     const own = new Set(linksFrom(bases.map(beginning), this.pieces).map(({ piece }) => piece));
@@ -91,7 +92,7 @@ export class Catalogue {
     const last = linksFrom([start], this.pieces).find((link) => isWithin(reachOf(link), bound));
     if (last === undefined) return null;
     const route: Piece[] = [];
-    // A bound before a backtrack means the state that it left.
+    // A bound just before a backtrack selects the state from before the backtrack.
     let link = isWithin(last, bound) ? last : last.before;
     for (; link?.piece != null; link = link.before) route.push(link.piece);
     return route.reverse();
@@ -102,7 +103,7 @@ export class Catalogue {
   }
 }
 
-/** Between restorable states: both ends can be restored, nothing in between. */
+/** Returns the gaps between spans. Both ends of a gap are restorable, but nothing in between is. */
 export function gapsOf(spans: readonly Span[]): readonly Span[] {
   return spans.slice(1).map(({ from }, before) => ({ from: (spans[before] as Span).to, to: from }));
 }
@@ -115,7 +116,10 @@ function beginning(base: Piece): Link {
   return { from: base.to, to: base.to, piece: base, before: null };
 }
 
-/** `starts` ascending. One pass: whatever leads into a piece begins no later, or is a start. */
+/**
+ * Chains the pieces onto `starts`, which must be ascending. One pass suffices, because a piece's predecessor
+ * is a start or begins no later than the piece.
+ */
 function linksFrom(starts: readonly Link[], pieces: readonly Piece[]): readonly Link[] {
   const links = [...starts];
   let open: Link[] = [];
@@ -133,7 +137,7 @@ function linksFrom(starts: readonly Link[], pieces: readonly Piece[]): readonly 
   return links;
 }
 
-/** As early as possible. `open`: links that do not end before the piece begins. */
+/** Enters `piece` at the earliest possible state. `open` holds the links that do not end before it begins. */
 function enter(piece: Piece, open: readonly Link[]): Link | null {
   const { kind, from, to } = piece;
   let before: Link | null = null;
@@ -143,7 +147,7 @@ function enter(piece: Piece, open: readonly Link[]): Link | null {
   return kind === 'log' && before.from.lsn < to.lsn ? { from: before.from, to, piece, before } : null;
 }
 
-/** Until a backtrack the volume showed the state before it. */
+/** Returns the range that a link covers. Until a backtrack happened, the volume showed the earlier state. */
 function reachOf(link: Link): Span {
   return link.piece?.kind === 'rewind' ? link.piece : link;
 }

@@ -1,34 +1,34 @@
-/** Every bound of backups: name, unit, reason. The simulator passes smaller ones. */
+/** Defines all backup limits with their units and reasons. The simulator passes smaller values. */
 import { MIB } from '../base/limits.ts';
 
 export const DAY_MS = 24 * 3_600_000;
 
 export interface BackupLimits {
-  /** How far back every moment stays restorable, and for how long a dropped volume does. */
+  /** How far back every point in time stays restorable, and how long a dropped volume does. */
   readonly keepMs: number;
-  /** How long a commit waits for others to share its upload: stores charge by the request. */
+  /** How long a commit waits to share an upload with later ones. Object stores charge per request. */
   readonly intervalMs: number;
-  /** Between two trial restores of a volume; 0: none. */
+  /** The interval between trial restores of a volume. 0 disables them. */
   readonly verifyMs: number;
-  /** A piece of log is uploaded at once when it has this size, and is merged no further. */
+  /** A log piece of this size is uploaded immediately and is not merged further. */
   readonly pieceBytes: number;
-  /** Pages in one object: a megabyte is hashed and encrypted without anybody noticing. */
+  /** The number of pages per object. Hashing and encrypting a megabyte causes no noticeable stall. */
   readonly partPages: number;
-  /** Log of one volume that waits in memory for the store. More is fetched from the storage nodes later. */
+  /** The most log per volume that is buffered for upload. Any excess is fetched from storage nodes later. */
   readonly backlogBytes: number;
-  /** So many small pieces of log become one, so that a listing and a restore take few requests. */
+  /** This many small log pieces are merged into one, so that listings and restores need few requests. */
   readonly mergePieces: number;
-  /** Less log than this is replayed in no time, however small the base. */
+  /** Less log than this replays quickly, so it never triggers a new base copy, however small the base. */
   readonly minLogBytes: number;
-  /** Between two looks at what an open volume's backup needs. */
+  /** The interval between checks for pending backup work on an open volume. */
   readonly roundMs: number;
-  /** Between two listings of it: they show what the store has lost, and what has expired. */
+  /** The interval between listings of a volume's backup, which reveal lost and expired objects. */
   readonly surveyMs: number;
-  /** Between two looks for volumes that nobody holds and whose backup is behind. */
+  /** The interval between scans for volumes that have no primary and whose backup is behind. */
   readonly sweepMs: number;
-  /** Pause after a failure. */
+  /** The delay before a retry. */
   readonly retryMs: number;
-  /** How long a drop, a restore or the end of a term waits for the store. */
+  /** How long a drop, a restore or the end of an epoch waits for the store. */
   readonly patienceMs: number;
 }
 

@@ -1,27 +1,27 @@
 /**
- * A backup is the line of states that a volume showed its clients, one after the other: each commit makes one,
- * and so does each opening and each backtrack. LSNs and stamps both ascend along it. A *piece* is an object
- * that leads from one state to a later one, and its name says all that is needed to find a way:
+ * A backup is the sequence of states that a volume showed its clients. Every commit, opening and backtrack
+ * creates a state, and both LSNs and timestamps ascend along the sequence. A *piece* is an object that leads
+ * from one state to a later one. Its name holds everything needed to plan a restore:
  *
  *     TO-LSN _ TO-MICROS _ KIND _ LEVEL _ FROM-LSN _ FROM-MICROS _ BYTES _ HASH
  *
- * A piece tells what is true of the volume for ever, whoever uploads it and however late.
+ * A piece records immutable history, so it is valid no matter which node uploads it, or how late.
  */
 import type { Lsn } from '../log/lsn.ts';
 
 export interface State {
-  /** Of a commit, or the one before a run's first. */
+  /** The LSN of a commit, or a run's first LSN − 1. */
   readonly lsn: Lsn;
-  /** Since when the volume showed it. */
+  /** The time from which the volume showed this state. */
   readonly micros: number;
 }
 
 /**
- * - log: every commit in between.
+ * - log: every commit between the two states.
  * - rewind: the pages that a backtrack changed. There is no state in between.
  * - jump: the pages that changed while the log could not be saved. The states in between are lost.
- * - base: all pages; `from` is `to`.
- * - snapshot: all pages of a snapshot that nothing else leads to. It has no place in time: its stamps are 0.
+ * - base: all pages; `from` equals `to`.
+ * - snapshot: all pages of a snapshot that no other piece leads to. It has no time, so its timestamps are 0.
  */
 export type PieceKind = 'log' | 'rewind' | 'jump' | 'base' | 'snapshot';
 
@@ -29,9 +29,9 @@ export interface PieceShape {
   readonly kind: PieceKind;
   readonly from: State;
   readonly to: State;
-  /** Of a log: how often smaller pieces were merged to make it. */
+  /** The number of merge rounds that produced this log piece. */
   readonly level: number;
-  /** Of its records or pages, before compression. */
+  /** The uncompressed size of the piece's records or pages. */
   readonly sizeBytes: number;
 }
 
@@ -41,7 +41,7 @@ export interface Piece extends PieceShape {
 
 const NAME = /^(\d{16})_(\d+)_(log|rewind|jump|base|snapshot)_(\d+)_(\d+)_(\d+)_(\d+)_[0-9a-f]+$/;
 
-/** So that names sort as their numbers do. */
+/** Pads a number with zeros so that names sort in numeric order. */
 export function sortable(number: number): string {
   return String(number).padStart(16, '0');
 }
@@ -51,7 +51,7 @@ export function stemOf({ kind, from, to, level, sizeBytes }: PieceShape): string
   return [sortable(to.lsn), to.micros, kind, level, from.lsn, from.micros, sizeBytes].join('_');
 }
 
-/** null: the object is something else. */
+/** Parses an object name. Returns null if the object is not a piece. */
 export function parsePiece(name: string): Piece | null {
   const match = NAME.exec(name);
   if (match === null) return null;

@@ -19,7 +19,10 @@ export function allowanceOf(keepMicros: number): number {
   return keepMicros / 32;
 }
 
-/** `readings`: the oldest first. `measuredMicros`: monotonic time since the last of them; 0 after a restart. */
+/**
+ * Appends a reading to `readings`, which are oldest first. `measuredMicros` is the monotonic time since the
+ * last one, or 0 after a restart.
+ */
 export function withReading(
   readings: readonly ClockReading[],
   wallMicros: number,
@@ -45,7 +48,7 @@ export function withReading(
   return all.slice(Math.max(0, oldestNeeded));
 }
 
-/** What is stamped at or before the result has expired. -Infinity: the readings do not reach back far enough. */
+/** Returns the time at or before which data has expired, or -Infinity if no reading is old enough. */
 export function expiryHorizon(readings: readonly ClockReading[], keepMicros: number): number {
   const last = readings.at(-1);
   if (last === undefined) return Number.NEGATIVE_INFINITY;

@@ -1,9 +1,9 @@
-/** Where the states of a backup (piece.ts) lie among the runs of its volume. */
+/** Maps the states of a backup (piece.ts) to the runs of its volume. */
 import type { Lsn } from '../log/lsn.ts';
 import { isSealed, type Run } from '../log/run.ts';
 import type { State } from './piece.ts';
 
-/** What the volume showed when the run was opened. */
+/** Returns the state that the volume showed when the run was opened. */
 export function openingOf({ firstLsn, openedAtMicros }: Run): State {
   return { lsn: (firstLsn - 1) as Lsn, micros: openedAtMicros };
 }
@@ -15,8 +15,8 @@ export function runsAround(runs: readonly Run[], lsn: Lsn): { run: Run | undefin
 }
 
 /**
- * Whether the volume can have shown that state before its head run. If not, the state is of another history
- * under the same volume id: all disks were copied, or put back to an older copy.
+ * Returns true if the volume can have shown this state before its head run. Otherwise the state belongs to a
+ * different history with the same volume id: all disks were copied, or rolled back to an older copy.
  */
 export function isEarlierState(runs: readonly Run[], { lsn, micros }: State): boolean {
   const { run, next } = runsAround(runs, lsn);

@@ -1,8 +1,8 @@
 /**
- * The content of a backup's objects: steps, one behind the other, so that two logs are merged by joining
- * their bytes. All numbers are big-endian.
+ * Encodes the content of backup objects as a plain sequence of steps, so that two logs merge by
+ * concatenation. All numbers are big-endian.
  *
- *     step:   LSN (f64) · stamp (f64) · count (u32) · changes
+ *     step:   LSN (f64) · timestamp (f64) · count (u32) · changes
  *     change: page (u32) · kind (u8: 0 delta, 1 image) · body length (u16) · body
  */
 import { TidemarkError } from '../base/errors.ts';
@@ -10,7 +10,7 @@ import type { Lsn, PageNumber } from '../log/lsn.ts';
 import type { PageChange } from '../log/record.ts';
 import type { State } from './piece.ts';
 
-/** What leads to a state. An opening of the volume changes nothing. */
+/** A state and the page changes that lead to it. The step for opening a volume has no changes. */
 export interface Step extends State {
   readonly changes: readonly PageChange[];
 }
@@ -60,7 +60,7 @@ export class StepWriter {
   }
 }
 
-/** Bodies are views into `bytes`. Throws CORRUPT. */
+/** Decodes steps, whose bodies are views into `bytes`. Throws CORRUPT if the input is truncated. */
 export function* readSteps(bytes: Uint8Array): Generator<Step> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   let end = 0;

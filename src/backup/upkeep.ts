@@ -1,10 +1,10 @@
-/** What keeps a backup small and quick to restore: when to copy a base, what to merge, what has expired. */
+/** Plans backup maintenance: when to take a base copy, which pieces to merge, and which have expired. */
 import type { Lsn } from '../log/lsn.ts';
 import type { Catalogue } from './catalogue.ts';
 import type { BackupLimits } from './limits.ts';
 import { type Piece, totalBytes } from './piece.ts';
 
-/** The log since the last base has outgrown it, or could never expire without another. */
+/** Returns true if the log since the last base has outgrown it, or cannot expire without a newer base. */
 export function isBaseDue(catalogue: Catalogue, horizonMicros: number, limits: BackupLimits): boolean {
   const base = catalogue.bases.at(-1);
   if (base === undefined) return false;
@@ -13,14 +13,14 @@ export function isBaseDue(catalogue: Catalogue, horizonMicros: number, limits: B
   return since.length > 0 && base.to.micros < horizonMicros;
 }
 
-/** Groups of logs of one level, each of which begins where the one before it ends. */
+/** Returns the groups to merge. Each is a contiguous sequence of log pieces of the same merge level. */
 export function mergeable({ pieces }: Catalogue, limits: BackupLimits): readonly (readonly Piece[])[] {
   const groups: Piece[][] = [];
   let group: Piece[] = [];
   for (const piece of pieces) {
     const last = group.at(-1);
     if (piece.kind !== 'log' || piece.sizeBytes >= limits.pieceBytes) continue;
-    // Two holders have uploaded the same commits.
+    // Skip a duplicate: two primaries uploaded the same commits.
     if (last !== undefined && piece.to.lsn <= last.to.lsn) continue;
     if (last?.to.lsn !== piece.from.lsn || last.level !== piece.level) group = [];
     group.push(piece);
@@ -32,13 +32,13 @@ export function mergeable({ pieces }: Catalogue, limits: BackupLimits): readonly
 }
 
 export interface Expiry {
-  /** The newest one at or before the horizon: what is kept stands on it. */
+  /** The newest base copy at or before the horizon. The retained history starts from it. */
   readonly base: Piece;
   readonly expired: readonly Piece[];
   readonly kept: ReadonlySet<Piece>;
 }
 
-/** By what is reached through a piece, not by its age. null: no base is as old as the horizon. */
+/** Expires pieces by reachability, not by age. Returns null if no base copy is as old as the horizon. */
 export function expiryOf(
   catalogue: Catalogue,
   horizonMicros: number,
