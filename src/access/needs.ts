@@ -1,28 +1,28 @@
 /**
- * Everything that can be asked of a compute node, and the role that it takes: each path, each kind of SQL
- * statement, each statement about timelines. What asks for a role looks it up here, docs/access.md is written
- * from here, and so is the test that tries all of it with every role. A path that has no line here answers
- * nobody.
+ * Lists every operation of a compute node with the role that it requires: each route, each kind of SQL
+ * statement and each timeline statement. Authorization checks look roles up here. docs/access.md and the test
+ * that tries every operation with every role are both derived from these tables. A route that is not listed
+ * here is not served.
  */
 import type { Role } from './roles.ts';
 
-/** Which volumes it is about, and the role that it takes on each. */
+/** Says which volumes a request concerns, and which role it requires on each. */
 export type Need =
-  /** No token is asked for. */
+  /** No token is required. */
   | { readonly anybody: true }
-  /** What belongs to the cluster shows the cluster's own secret. */
+  /** Only compute nodes are admitted. They authenticate with the cluster secret. */
   | { readonly computeNodes: true }
-  /** Whoever has a token, whatever its roles: the answer tells of what it may read. */
+  /** Any valid token is accepted. The response includes only what the token may read. */
   | { readonly anyToken: true }
-  /** On all volumes: it is about the cluster. */
+  /** The request concerns the cluster, so it requires the role on all volumes. */
   | { readonly cluster: Role }
-  /** On the volume that the path names. */
+  /** The role is required on the volume named in the path. */
   | { readonly volume: Role }
-  /** On the volume that this parameter of the address names. */
+  /** The role is required on the volume named by this query parameter. */
   | { readonly query: Readonly<Record<string, Role>> }
   /**
-   * On the volumes that these fields of the body name; on all volumes where one is left out, but for those in
-   * `optional`, which mean nothing then.
+   * The roles are required on the volumes named by these body fields. A missing field requires its role on
+   * all volumes, unless it is listed in `optional`.
    */
   | {
       readonly body: Readonly<Record<string, Role>>;
@@ -117,36 +117,36 @@ type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
 type RouteOf<K> = K extends `${infer M extends Method} /-/${infer Path}` ? `${M} ${Path}` : never;
 type PathOf<M extends Method, K> = K extends `${M} /VOLUME/${infer Path}` ? Path : never;
 
-/** Below `/-/`: `DELETE volumes/NAME`. */
+/** A route below `/-/`, for example `DELETE volumes/NAME`. */
 export type AdminRoute = RouteOf<keyof typeof ROUTES>;
-/** Behind a volume: `v2/pipeline`. */
+/** A path below a volume, for example `v2/pipeline`. */
 export type VolumePath<M extends Method> = PathOf<M, keyof typeof ROUTES>;
 
-/** null: there is no such route. */
+/** Looks up an admin route. Returns null if it does not exist. */
 export function adminRoute(route: string): { readonly route: AdminRoute; readonly entry: RouteEntry } | null {
   const key = route.replace(' ', ' /-/');
   if (!Object.hasOwn(ROUTES, key)) return null;
   return { route: route as AdminRoute, entry: ROUTES[key as keyof typeof ROUTES] };
 }
 
-/** The role that a path behind a volume takes; null if it takes none, or there is no such route. */
+/** Returns the role that a path below a volume requires, or null if it requires none or does not exist. */
 export function roleForPath(method: string, path: string): Role | null {
   const entry = (ROUTES as Readonly<Record<string, RouteEntry>>)[`${method} /VOLUME/${path}`];
   return entry !== undefined && 'volume' in entry ? entry.volume : null;
 }
 
 export interface StatementEntry {
-  /** null: it is for nobody. */
+  /** The required role, or null if the statement is always forbidden. */
   readonly role: Role | null;
-  /** As SQLite's authorizer tells them. */
+  /** The action codes that SQLite's authorizer reports for the statement. */
   readonly actions?: readonly number[];
-  /** Told by their names, since the action is that of all. */
+  /** Pragmas are matched by name, because they all share one action code. */
   readonly pragmas?: readonly string[];
-  /** In a database with a table t(a) with an index t_a, and a view v. */
+  /** The examples assume a table t(a), an index t_a and a view v. */
   readonly examples: readonly string[];
 }
 
-/** SQLite's statements. */
+/** The roles that SQLite's own statements require. */
 export const STATEMENTS = {
   'SELECT, VALUES, EXPLAIN': {
     role: 'read',
@@ -220,7 +220,7 @@ export const STATEMENTS = {
 } as const satisfies Readonly<Record<string, StatementEntry>>;
 
 export interface TimelineEntry {
-  /** By the part of the statement that names the volume; one that it leaves out is the connection's own. */
+  /** The role required on the volume that each clause names. An omitted clause means the current volume. */
   readonly on: Readonly<Record<string, Role>>;
   readonly example: string;
 }

@@ -1,11 +1,14 @@
 /**
- * What clients may do: a role on the volumes that a pattern names. Each role may do all that the ones before it
- * may.
+ * Defines client permissions. A grant gives a role on the volumes that match a pattern, and each role
+ * includes all roles before it.
  */
 
 /**
- * read: rows and history. write: rows. schema: tables, views, indexes, triggers. branch: clones, snapshots,
- * merges, the way back. admin: to make and drop the volume, and on all volumes the cluster itself.
+ * - read: query rows and history.
+ * - write: change rows.
+ * - schema: change tables, views, indexes and triggers.
+ * - branch: clone, snapshot, merge and backtrack.
+ * - admin: create and drop the volume. Granted on all volumes, it also administers the cluster.
  */
 export const ROLES = ['read', 'write', 'schema', 'branch', 'admin'] as const;
 
@@ -17,10 +20,10 @@ export interface Grant {
   readonly role: Role;
 }
 
-/** As a pattern: all volumes. As a name: the cluster itself, which only that pattern covers. */
+/** As a pattern, this matches all volumes. As a name, it means the cluster, which only `*` matches. */
 export const EVERY_VOLUME = '*';
 
-/** Of whoever is asked for no token, and of programs that reach the storage nodes themselves. */
+/** The grants of a client that needs no token, and of applications that reach storage nodes directly. */
 export const EVERYTHING: readonly Grant[] = [{ volumes: EVERY_VOLUME, role: 'admin' }];
 
 const PATTERN = /^[a-z0-9*][a-z0-9*-]{0,62}$/;
@@ -33,12 +36,12 @@ export function isVolumePattern(text: unknown): text is string {
   return typeof text === 'string' && PATTERN.test(text);
 }
 
-/** `role` null: none. */
+/** Returns true if `role` includes `needed`. A null role includes nothing. */
 export function covers(role: Role | null, needed: Role): boolean {
   return role !== null && ROLES.indexOf(role) >= ROLES.indexOf(needed);
 }
 
-/** The highest that the grants give there. */
+/** Returns the highest role that the grants give on `volume`, or null if they give none. */
 export function roleAt(grants: readonly Grant[], volume: string): Role | null {
   let highest: Role | null = null;
   for (const { volumes, role } of grants)
