@@ -1,7 +1,7 @@
-/** Which build this is: the version in package.json, the one place where it is written. */
+/** Reads this build's version from package.json, the only place that records it. */
 import { readFileSync } from 'node:fs';
 
-/** From src/adapters and from dist/src/adapters, package.json stands two and three levels up. */
+/** package.json is two levels above src/adapters and three levels above dist/src/adapters. */
 const CANDIDATES = ['../../package.json', '../../../package.json'];
 
 export const BUILD_VERSION: string = readVersion();

@@ -1,6 +1,6 @@
 /**
- * The clock port: hrtime for durations, the wall clock for commit stamps, the machine's uptime to notice that
- * it was suspended.
+ * Implements the clock port: hrtime for durations, the wall clock for commit timestamps, and the machine's
+ * uptime to detect a suspend.
  */
 import { uptime } from 'node:os';
 import type { Clock } from '../env/env.ts';

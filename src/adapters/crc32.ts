@@ -1,8 +1,8 @@
-/** The checksum port on node:zlib, whose CRC-32 uses the processor's carry-less multiplication. */
+/** Implements the checksum port with node:zlib, whose CRC-32 uses the CPU's carry-less multiplication. */
 import { crc32 } from 'node:zlib';
 import { type Crc32, softCrc32 } from '../base/crc32.ts';
 
-/** So few are done before a call into zlib would be, for which V8 first moves them out of its heap. */
+/** Up to this size JavaScript is faster, because V8 must move the bytes off its heap to call zlib. */
 const FEW_BYTES = 64;
 
 export const nodeCrc32: Crc32 = (bytes, seed = 0) =>

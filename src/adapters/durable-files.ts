@@ -1,14 +1,14 @@
 /**
- * Files and directories that are still there, whole, after a power cut.
+ * Creates files and directories that survive a power failure intact.
  *
- * A file's bytes are durable by a sync of the file, its name by a sync of the directory that it lies in. A
- * sync that failed is never tried again: Linux takes pages that it could not write for clean, and the next
- * sync succeeds without them.
+ * Syncing a file makes its content durable, and syncing its parent directory makes its name durable. A failed
+ * sync is never retried: Linux marks the pages that it could not write as clean, so the next sync would
+ * succeed without them.
  */
 import { mkdir, open, rename, rm, truncate } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 
-/** Writes `path` so that at every moment, power cuts included, it holds the old content or the new. */
+/** Replaces `path` atomically: even after a power failure, it holds either the old or the new content. */
 export async function replaceFile(path: string, bytes: Uint8Array, temporary = `${path}.new`): Promise<void> {
   const file = await open(temporary, 'w');
   try {
@@ -29,13 +29,13 @@ export async function installDatabaseFile(temporary: string, path: string): Prom
   await sync(dirname(path));
 }
 
-/** Takes away what follows the first `lengthBytes`. */
+/** Truncates the file to `lengthBytes` and syncs it. */
 export async function cutFile(path: string, lengthBytes: number): Promise<void> {
   await truncate(path, lengthBytes);
   await sync(path);
 }
 
-/** A file's bytes; of a directory the names in it. */
+/** Syncs a file's content or a directory's entries. */
 export async function sync(path: string): Promise<void> {
   const file = await open(path, 'r');
   try {
@@ -46,8 +46,8 @@ export async function sync(path: string): Promise<void> {
 }
 
 /**
- * Makes it, and what it is to lie in, as far as they are missing. One that is there may be of a process that
- * was killed before its name was synced.
+ * Durably creates a directory and any missing parents. The parent is synced even if the directory exists,
+ * because its creator may have been killed before syncing.
  */
 export async function makeDirectory(path: string): Promise<void> {
   const topMade = await mkdir(path, { recursive: true });
@@ -63,8 +63,8 @@ export async function makeDirectory(path: string): Promise<void> {
 }
 
 /**
- * What a mounted disk's directory lies in may be of a kind that is not synced, or closed to this process.
- * Then it was not made by it either.
+ * Ignores every error except EIO. The parent of a mount point may not support sync or may be inaccessible,
+ * and in that case this process did not create the directory.
  */
 function throwIfBroken(error: NodeJS.ErrnoException): void {
   if (error.code === 'EIO') throw error;

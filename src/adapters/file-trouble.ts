@@ -1,6 +1,6 @@
 /**
- * Why a file or directory cannot be used, in words that an operator can act on: from errors of Node.js, which
- * have the system's code, and from those of LevelDB, which have only its words.
+ * Turns file system failures into errors that an operator can act on. It handles Node.js errors, which carry
+ * an errno code, and LevelDB errors, which carry only a message.
  */
 import { type Stats, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -10,7 +10,7 @@ interface Trouble {
   /** Default: IO_ERROR. */
   readonly code?: ErrorCode;
   readonly why: string;
-  /** Without its end: what can be done elsewhere follows. */
+  /** The advice without a final period. `fileError` appends an alternative to it. */
   readonly nextStep: string;
 }
 
@@ -25,8 +25,8 @@ const WORDS: readonly (readonly [RegExp, string])[] = [
 const ELSEWHERE = 'choose another directory with --data DIR';
 
 /**
- * `what` failed, of the file or directory `path`. `elsewhere`: the way out when nothing can be done about
- * that place.
+ * Builds the error for a failure on the file or directory `path`. `what` says what failed, and `elsewhere`
+ * suggests an alternative in case that location cannot be fixed.
  */
 export function fileError(
   what: string,
@@ -38,7 +38,7 @@ export function fileError(
   return new TidemarkError(code, `${what}: ${why}`, { cause, nextStep: `${nextStep}, or ${elsewhere}.` });
 }
 
-/** The system refused something to do with a file: no bug, whoever let it through. */
+/** Returns true if a system call on a file failed. Such an error is not a bug, even if it went uncaught. */
 export function isFileError(error: unknown): error is NodeJS.ErrnoException & { readonly path: string } {
   const { syscall, path } = (error ?? {}) as NodeJS.ErrnoException;
   return error instanceof Error && syscall !== undefined && typeof path === 'string';
@@ -108,7 +108,7 @@ function userName(uid: number): string {
   return uid === 0 ? 'root' : `user ${uid}`;
 }
 
-/** What there is of the path. */
+/** Returns `path` if it exists, and otherwise its nearest existing ancestor. */
 function nearest(path: string): { readonly place: string; readonly stats: Stats | null } {
   for (let place = path; ; place = dirname(place)) {
     try {

@@ -1,7 +1,7 @@
 /**
- * How much room there is where a directory lies. Systems count it in units of `frsize`. Node.js tells that
- * from version 26 on; before, only `bsize`, which is what a good read takes: 256 times as much on virtiofs,
- * where Docker on a Mac keeps its data. There `df` is asked once what the unit is.
+ * Measures the free space of a directory's file system, which counts in units of `frsize`. Node.js reports
+ * that unit from version 26 on. Earlier versions report only `bsize`, the preferred I/O size, which is 256
+ * times larger on virtiofs (Docker on a Mac). On those versions, `df` runs once to determine the unit.
  */
 import { execFile } from 'node:child_process';
 import { statfs } from 'node:fs/promises';
@@ -11,12 +11,12 @@ import { formatBytes } from '../base/format-bytes.ts';
 import { GIB, KIB } from '../base/limits.ts';
 
 export interface FreeSpace {
-  /** For this process, not only for root. Infinite where the file system does not say. */
+  /** The space available to this process, not to root. It is infinite if the file system reports none. */
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
-/** Rejects when it cannot be read. */
+/** Rejects if the free space cannot be read. */
 export type ReadFreeSpace = () => Promise<FreeSpace>;
 
 interface Counts {
@@ -28,14 +28,16 @@ interface Counts {
 
 export interface SpaceTools {
   readonly statfs: (directory: string) => Promise<Counts>;
-  /** What `df -P -k` prints of it. */
+  /** Returns the output of `df -P -k` for the directory. */
   readonly df: (directory: string) => Promise<string>;
 }
 
-/** Of a unit that nobody tells: rather too little room than too much. */
+/** The fallback if the unit is unknown. Underestimating free space is safer than overestimating it. */
 const CAUTIOUS_UNIT_BYTES = 4 * KIB;
 const DF_TIMEOUT_MS = 5_000;
-/** Well above what storage nodes need to go on taking writes, and on a small disk above their share. */
+/**
+ * The reserve is well above what storage nodes need to accept writes, and above their share on a small disk.
+ */
 const SPARE_BYTES = GIB;
 const SPARE_SHARE = 0.7;
 
@@ -58,7 +60,7 @@ export function freeSpaceOf(directory: string, tools: SpaceTools = TOOLS): ReadF
   };
 }
 
-/** For what must give way to storage nodes on the same disk. Throws DISK_FULL. */
+/** Throws DISK_FULL if writing `sizeBytes` would use the reserve for storage nodes on the same disk. */
 export function requireSpareRoom(
   { freeBytes, totalBytes }: FreeSpace,
   sizeBytes: number,
@@ -77,7 +79,7 @@ export function requireSpareRoom(
 
 async function unitByDf(directory: string, { blocks, bsize }: Counts, { df }: SpaceTools): Promise<number> {
   const printed = await df(directory).catch(() => '');
-  // Device, KiB in all, used, left, percent, where it is mounted; names may hold blanks.
+  // The columns are device, total KiB, used, available, percent and mount point. Names may contain spaces.
   const [, totalKib] = /\s(\d+)\s+\d+\s+-?\d+\s+\S+\s+\/.*$/m.exec(printed) ?? [];
   if (totalKib === undefined) return Math.min(bsize, CAUTIOUS_UNIT_BYTES);
   // `df` rounds the total; units are powers of two.

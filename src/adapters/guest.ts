@@ -1,24 +1,25 @@
 /**
- * Being a guest: in a program's own process, what runs for itself (heartbeats, streams to storage nodes, SQL
- * threads) must not keep alive a program that has nothing else to do. What the program has asked for does.
+ * Implements guest mode, in which Tidemark runs inside an application's process. Background activity
+ * (heartbeats, streams to storage nodes, SQL threads) must not keep an otherwise idle application alive, but
+ * the application's own pending calls must.
  *
- * gRPC keeps its connections referenced while a stream is open, which is always; so they are recognised by
- * where they lead to, as they are made.
+ * gRPC keeps a socket referenced while a stream is open, and one always is. So this module recognises those
+ * sockets by their remote address as they connect, and unreferences them.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { lookup } from 'node:dns/promises';
 import { isIP, type Socket } from 'node:net';
 
-/** Longer than any call: only its being there counts. */
+/** The keep-alive timer never needs to fire. It only has to exist. */
 const FOR_EVER_MS = 0x7fff_ffff;
 
 let isGuestHere = false;
-/** By port: the hosts that connections of ours lead to. */
+/** Maps each port to the hosts that Tidemark connects to on it. */
 const ours = new Map<number, Set<string>>();
 let calls = 0;
 let keepingAlive: NodeJS.Timeout | null = null;
 
-/** From now on, for the rest of the process. */
+/** Enables guest mode for the rest of the process's lifetime. */
 export function becomeGuest(): void {
   if (isGuestHere) return;
   isGuestHere = true;
@@ -32,7 +33,7 @@ export function isGuest(): boolean {
   return isGuestHere;
 }
 
-/** HOST:PORT, to which upkeep connects. */
+/** Registers a HOST:PORT that background activity connects to. */
 export function noteUpkeep(address: string): void {
   if (!isGuestHere) return;
   const at = address.lastIndexOf(':');
@@ -42,7 +43,7 @@ export function noteUpkeep(address: string): void {
   ours.set(port, hosts);
 }
 
-/** The program waits for it: until it settles, the process goes on. */
+/** Keeps the process alive until `call`, which the application awaits, has settled. */
 export async function awaited<T>(call: Promise<T>): Promise<T> {
   keepingAlive ??= setInterval(() => {}, FOR_EVER_MS);
   calls += 1;
@@ -68,7 +69,7 @@ async function restIfOurs(socket: Socket): Promise<void> {
   }
 }
 
-/** Whoever uses the socket would have it keep the process alive again. */
+/** Unreferences a socket in guest mode, and disables `ref` so that its user cannot undo that. */
 export function rest(socket: Socket): void {
   if (!isGuestHere) return;
   socket.unref();

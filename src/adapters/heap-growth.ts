@@ -1,9 +1,9 @@
 /**
- * How far V8 lets the heap grow between full collections, in a process that is ours.
+ * Controls how far V8 lets the heap grow between full collections, in processes that Tidemark owns.
  *
- * Buffers count as growth, and up to 32 MiB of dead ones wait for a young collection. So where pages pass through
- * in bulk, a heap of 25 MiB is collected in full several times a second, for a fifth of the processor time.
- * While that goes on it is given room.
+ * Buffers count as growth, and up to 32 MiB of dead ones can await a minor collection. Under bulk page
+ * traffic, a 25 MiB heap is therefore fully collected several times a second, which takes a fifth of the CPU
+ * time. This module allows more growth while that lasts.
  */
 import {
   constants,
@@ -14,7 +14,7 @@ import {
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { MIB } from '../base/limits.ts';
 
-/** As a percentage: V8 decides. */
+/** The growth percentage that leaves the choice to V8. */
 export const V8_DECIDES = 0;
 const TOO_SOON_MS = 1_500;
 const ROOM_BYTES = 96 * MIB;
@@ -24,7 +24,7 @@ type Collection = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail 
 
 let isGoverned = false;
 
-/** `usualPercent`: of what was alive after the last full collection. The first call counts. */
+/** `usualPercent` is the normal growth over the live heap after a full GC. Only the first call has effect. */
 export function governHeapGrowth(usualPercent: number): void {
   if (isGoverned) return;
   isGoverned = true;
@@ -36,7 +36,7 @@ export function governHeapGrowth(usualPercent: number): void {
       if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
       if (startTime - lastMs < TOO_SOON_MS) {
         const percent = Math.round((100 * ROOM_BYTES) / getHeapStatistics().used_heap_size);
-        // A large heap has that room anyway.
+        // A large heap already has that much headroom.
         growBy(percent > Math.max(100, usualPercent) ? percent : usualPercent);
         backToUsual.refresh();
       }

@@ -1,14 +1,14 @@
 /**
- * The log of a process: one line per happening on stderr, JSON for machines, plain text when a person looks
- * on (a terminal). stdout stays free for what a command was asked to print.
+ * Writes a process's log to stderr, one line per event: plain text on a terminal, and JSON otherwise. stdout
+ * stays free for a command's output.
  *
- * `fields` name what the line is about (volume, node, lsn…); an Error among them is written with its code,
- * next step, cause and stack.
+ * `fields` identify what a line is about (volume, node, lsn…). An Error among them is written with its cause,
+ * and with its code and next step if it is a TidemarkError, or its stack if not.
  */
 import { TidemarkError } from '../base/errors.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
-/** Names of the line's own would take their place in JSON. */
+/** These three names are forbidden because they would overwrite the line's own JSON keys. */
 export type LogFields = Readonly<Record<string, unknown>> & {
   readonly time?: never;
   readonly level?: never;
@@ -17,14 +17,14 @@ export type LogFields = Readonly<Record<string, unknown>> & {
 
 export interface Logger {
   log(level: LogLevel, message: string, fields?: LogFields): void;
-  /** The same log, every line of it with `fields` too. */
+  /** Returns a logger that adds `fields` to every line. */
   with(fields: LogFields): Logger;
 }
 
 export interface LoggerOptions {
-  /** Lines below it are dropped. */
+  /** The minimum level that is logged. */
   readonly level?: LogLevel;
-  /** On every line: which process speaks. */
+  /** Fields added to every line, to identify the process. */
   readonly fields?: LogFields;
   readonly format?: 'json' | 'text';
   readonly write?: (line: string) => void;
@@ -50,7 +50,7 @@ export function createLogger(options: LoggerOptions = {}): Logger {
   return make(options.fields ?? {});
 }
 
-/** For tests and for tools that report in other ways. */
+/** Discards everything. Tests, and tools that report in other ways, use it. */
 export const silentLogger: Logger = { log: () => {}, with: () => silentLogger };
 
 export function isLogLevel(text: string): text is LogLevel {

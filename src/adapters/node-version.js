@@ -1,18 +1,19 @@
 // @ts-check
 /**
- * Is this Node.js new enough? An older one fails somewhere inside with a syntax error or a module that it does not know, which tells nobody anything.
+ * Checks that Node.js is recent enough. An older version would fail with an obscure syntax error or a missing
+ * module.
  *
- * Plain JavaScript, since the build asks too, before there is a compiler; and nothing in it that Node 12 cannot read.
+ * This file is plain JavaScript because the build runs it before compiling. It must stay valid for Node 12.
  */
 
 /**
- * As `engines` in package.json says.
+ * The minimum version. It must match `engines` in package.json.
  * @type {readonly [number, number]}
  */
 export const NEEDED_NODE = [20, 19];
 
 /**
- * What to tell whoever runs an older one; null: it is new enough.
+ * Returns the error message for a version that is too old, or null if it is recent enough.
  * @param {string} version as in `process.versions.node`
  * @returns {string | null}
  */

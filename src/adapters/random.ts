@@ -1,12 +1,12 @@
 /**
- * The port of chance on the operating system's generator. Writer ids and volume ids rest on it: two attempts
- * that drew the same id would share an epoch, so nothing weaker will do.
+ * Implements the randomness port with the operating system's generator. Writer ids and volume ids depend on
+ * it. Two attempts that drew the same id would share an epoch, so a weaker generator is not acceptable.
  */
 import { randomFillSync } from 'node:crypto';
 import type { Random } from '../env/env.ts';
 
 const ALPHABET = '0123456789abcdefghijklmnopqrstuv';
-/** One system call fills this much; drawn from until it is used up. */
+/** Random bytes are fetched in blocks of this size, to save system calls. */
 const POOL_BYTES = 4096;
 
 const pool = new Uint8Array(POOL_BYTES);

@@ -1,7 +1,7 @@
-/** A stretch of an open file, however many reads that takes. */
+/** Reads a byte range of an open file, repeating short reads. */
 import type { FileHandle } from 'node:fs/promises';
 
-/** Fewer than `length` bytes at the end of the file alone. */
+/** Returns fewer than `length` bytes only at the end of the file. */
 export async function readUpTo(file: FileHandle, offset: number, length: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(length);
   let done = 0;

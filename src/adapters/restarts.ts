@@ -1,19 +1,19 @@
-/** When something that ended is started again: a process, or a storage node among others in one. */
+/** Decides when to restart a process, or one of several storage nodes within a process. */
 import { isTidemarkError } from '../base/errors.ts';
 
 const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 10_000;
-/** What has run this long is taken for healthy again. */
+/** After running this long, it counts as healthy and the backoff resets. */
 const HEALTHY_MS = 30_000;
-/** Files and ports of the one before may be held for so long after it was killed. */
+/** A killed predecessor may hold its files and ports for this long. */
 const IN_USE_RETRY_MS = 10_000;
 const IN_USE_PAUSE_MS = 250;
 
-/** Pauses that grow while it keeps ending. */
+/** Computes exponential backoff for repeated restarts. */
 export class RestartPauses {
   #nextMs = FIRST_PAUSE_MS;
 
-  /** `ranMs`: how long it has run since it was started, 0 if it did not start at all. */
+  /** Returns the next delay. `ranMs` is how long the last attempt ran, or 0 if it failed to start. */
   next(ranMs: number): number {
     if (ranMs > HEALTHY_MS) this.#nextMs = FIRST_PAUSE_MS;
     const pauseMs = this.#nextMs;
@@ -22,7 +22,7 @@ export class RestartPauses {
   }
 }
 
-/** Starts it, again and again while what it needs is IN_USE, for some seconds and as long as it `isWanted`. */
+/** Calls `start`, and retries on IN_USE for up to IN_USE_RETRY_MS while `isWanted` returns true. */
 export async function startWhenFree<T>(start: () => Promise<T>, isWanted: () => boolean): Promise<T> {
   const deadlineMs = performance.now() + IN_USE_RETRY_MS;
   for (;;) {

@@ -1,5 +1,5 @@
 /**
- * The port of timers on the event loop's. They keep the process alive until they are cancelled, but for a guest's
+ * Implements the timer port on the event loop. Pending timers keep the process alive, except in guest mode
  * (guest.ts).
  */
 import type { Timers } from '../env/env.ts';

@@ -1,7 +1,6 @@
 /**
- * Tells when files have changed that an operator exchanges under a running process: keys, certificates. By
- * looking, not by the system's events: those miss files that are exchanged by links (Kubernetes) or lie on a
- * network.
+ * Detects when an operator replaces files, such as keys or certificates, under a running process. It polls,
+ * because file system events miss symlink swaps (Kubernetes) and changes on network file systems.
  */
 import { stat } from 'node:fs/promises';
 
@@ -11,7 +10,10 @@ export interface FileWatch {
   stop(): void;
 }
 
-/** `onChange` runs a look after the change; the next look comes when it has ended. Keeps no process alive. */
+/**
+ * Calls `onChange` at the first poll after a change, and resumes polling when it has finished. The watch does
+ * not keep the process alive.
+ */
 export function watchFiles(
   paths: readonly string[],
   onChange: () => Promise<void>,

@@ -1,6 +1,6 @@
 /**
- * Where a process gets its master keys: the text itself, a file, or what a command prints (any key management
- * system has one).
+ * Loads master keys from literal text, from a file, or from the output of a command. Every key management
+ * system provides such a command.
  */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -21,7 +21,7 @@ export interface EncryptionSettings {
   readonly encryptionKey?: string;
 }
 
-/** null: nothing is to be encrypted. Throws BAD_REQUEST. */
+/** Returns the key source, or null if encryption is off. Throws BAD_REQUEST if several are given. */
 export function keySourceOf(settings: EncryptionSettings): KeySource | null {
   const { encryptionKeyFile: path, encryptionKeyCommand: command, encryptionKey: key } = settings;
   const sources: KeySource[] = [];
@@ -35,7 +35,7 @@ export function keySourceOf(settings: EncryptionSettings): KeySource | null {
   });
 }
 
-/** The same by the variables that nodes take, for processes that have no settings. */
+/** Like `keySourceOf`, but reads the nodes' environment variables. Processes without settings use it. */
 export function keySourceIn(env: Readonly<Record<string, string | undefined>>): KeySource | null {
   return keySourceOf({
     encryptionKeyFile: env.TIDEMARK_ENCRYPTION_KEY_FILE || undefined,
@@ -44,7 +44,7 @@ export function keySourceIn(env: Readonly<Record<string, string | undefined>>): 
   });
 }
 
-/** Throws BAD_REQUEST or IO_ERROR, and tells nothing of a key. */
+/** Loads the keys. Throws BAD_REQUEST or IO_ERROR, and never puts key material in the error. */
 export async function readMasterKeys(source: KeySource): Promise<MasterKeys> {
   switch (source.kind) {
     case 'text':
@@ -75,7 +75,7 @@ async function outputOf(command: string): Promise<string> {
     const { stdout } = await promisify(execFile)('/bin/sh', ['-c', command], { timeout: COMMAND_TIMEOUT_MS });
     return stdout;
   } catch (error) {
-    // Not as the cause: it has what the command printed.
+    // Do not attach the error as the cause: it contains the command's output, which may be a key.
     const { code, killed, stderr } = error as { code?: unknown; killed?: boolean; stderr?: string };
     const how = killed === true ? `took longer than ${COMMAND_TIMEOUT_MS / 1_000} s` : `ended with ${code}`;
     const said = stderr?.trim().split('\n').at(-1) ?? '';

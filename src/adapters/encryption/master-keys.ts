@@ -1,8 +1,8 @@
 /**
- * Master keys: what an operator keeps, and nothing of ours stores. The first of them wraps the keys that data
- * is encrypted with; the others open what was wrapped before the first came.
+ * The operator keeps the master keys; Tidemark never stores them. The first key wraps data keys. The others
+ * only unwrap data keys that were wrapped before the first was added.
  *
- * As text: 32 bytes in base64 or in hexadecimal digits, one key a line, the newest first; `#` begins a comment.
+ * The text form has one 32-byte key per line in base64 or hex, newest first. `#` starts a comment.
  */
 import { createHmac, randomBytes } from 'node:crypto';
 import { TidemarkError } from '../../base/errors.ts';
@@ -11,7 +11,7 @@ export const KEY_BYTES = 32;
 const ID_BYTES = 8;
 
 export interface MasterKey {
-  /** Names it where it must not be shown: 16 hexadecimal digits that tell nothing of the key. */
+  /** An identifier that is safe to display: 16 hex digits that reveal nothing about the key. */
   readonly id: string;
   readonly bytes: Uint8Array;
 }
@@ -39,12 +39,12 @@ export function masterKey(bytes: Uint8Array): MasterKey {
   return { id: id.slice(0, 2 * ID_BYTES), bytes };
 }
 
-/** A new one, as text. */
+/** Generates a new key in base64. */
 export function newKeyText(): string {
   return randomBytes(KEY_BYTES).toString('base64');
 }
 
-/** `from` names the place in errors, which tell nothing of the text. Throws BAD_REQUEST. */
+/** Parses keys. Throws BAD_REQUEST with a message that names the source `from` but never quotes the text. */
 export function parseMasterKeys(text: string, from: string): MasterKeys {
   const lines = text.split(/\r?\n/).map((line) => line.replace(/#.*/, '').trim());
   const [first, ...others] = lines.filter((line) => line !== '').map((line) => parseKey(line, from));

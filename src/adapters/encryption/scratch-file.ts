@@ -1,7 +1,7 @@
 /**
- * Files that a process needs for a while and that may hold anything: encrypted with a key that is in memory
- * alone, so that nothing can be read from a disk that they have been on. Sector by sector (AES-256-XTS, as
- * disks are), for reads and writes at any place; the last sector is filled up.
+ * Encrypts temporary files, which may hold any user data. The key exists only in memory, so nothing can be
+ * recovered from the disk afterwards. Each sector is encrypted separately with AES-256-XTS, as in disk
+ * encryption, which allows random access. The last sector is padded.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { closeSync, createWriteStream, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
@@ -14,14 +14,14 @@ import { readUpTo } from '../read-file.ts';
 const CIPHER = 'aes-256-xts';
 const KEY_BYTES = 64;
 const TWEAK_BYTES = 16;
-/** Each has a cipher of its own, which takes as long to set up as to run over this much. */
+/** Each sector needs its own cipher, and setting one up costs as much as encrypting this many bytes. */
 export const SECTOR_BYTES = 32 * KIB;
 const BLANK = Buffer.alloc(SECTOR_BYTES);
 
 /** What another thread needs to read the file. */
 export interface ScratchKey {
   readonly key: Uint8Array;
-  /** Of its content. */
+  /** The size of the plaintext. */
   readonly sizeBytes: number;
 }
 
@@ -33,7 +33,7 @@ function encrypt(key: Uint8Array, sector: Uint8Array, number: number): Uint8Arra
   return createCipheriv(CIPHER, key, tweakOf(number)).update(sector);
 }
 
-/** One that was never written is zeros: nothing encrypted is. */
+/** Decrypts a sector. An all-zero sector was never written, as ciphertext is never all zeros. */
 function decrypt(key: Uint8Array, sector: Uint8Array, number: number): Uint8Array {
   if (BLANK.equals(sector)) return new Uint8Array(SECTOR_BYTES);
   return createDecipheriv(CIPHER, key, tweakOf(number)).update(sector);
@@ -45,14 +45,14 @@ function tweakOf(number: number): Uint8Array {
   return tweak;
 }
 
-/** In place: whole sectors, the first of them being number `first` of the file. */
+/** Decrypts whole sectors in place. `first` is the sector number of the first one. */
 export function decryptSectors(key: Uint8Array, sectors: Uint8Array, first: number): Uint8Array {
   for (let at = 0; at < sectors.length; at += SECTOR_BYTES)
     sectors.set(decrypt(key, sectors.subarray(at, at + SECTOR_BYTES), first + at / SECTOR_BYTES), at);
   return sectors;
 }
 
-/** Without holding the thread up. Fewer bytes than asked for at the end of the last sector alone. */
+/** Reads and decrypts asynchronously. The result is short only at the end of the last sector. */
 export async function readScratch(
   file: FileHandle,
   key: Uint8Array,
@@ -70,7 +70,7 @@ export async function readScratch(
   return decryptSectors(key, whole, first).subarray(begin, begin + length);
 }
 
-/** Takes in what comes, into a new file. Resolves when all of it is there. */
+/** Encrypts a stream into a new file. Resolves when the whole stream has been written. */
 export async function receiveScratch(from: NodeJS.ReadableStream, path: string): Promise<ScratchKey> {
   const key = newScratchKey();
   let sizeBytes = 0;
@@ -96,13 +96,13 @@ export async function receiveScratch(from: NodeJS.ReadableStream, path: string):
   return { key, sizeBytes };
 }
 
-/** For threads that may wait for a disk. */
+/** A scratch file with synchronous I/O, for threads that may block on the disk. */
 export class ScratchFile {
   readonly #fd: number;
   readonly #key: Uint8Array;
   readonly #stored = new Uint8Array(SECTOR_BYTES);
   #sizeBytes: number;
-  /** Used last, in the clear: its other pages are likely to be next. The file has the same. */
+  /** The plaintext of the last sector used, whose other pages are likely next. The cache is write-through. */
   #recent: { readonly number: number; readonly bytes: Uint8Array } | null = null;
 
   private constructor(fd: number, { key, sizeBytes }: ScratchKey) {
@@ -111,7 +111,7 @@ export class ScratchFile {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** What lies at `path` is gone. */
+  /** Creates the file, replacing any existing content at `path`. */
   static create(path: string, key: Uint8Array = newScratchKey()): ScratchFile {
     return new ScratchFile(openSync(path, 'w+', 0o600), { key, sizeBytes: 0 });
   }
@@ -124,7 +124,7 @@ export class ScratchFile {
     return this.#sizeBytes;
   }
 
-  /** Says how many bytes there are: fewer than asked for at the end alone. */
+  /** Returns the number of bytes read, which is less than requested only at the end of the file. */
   read(into: Uint8Array, offset: number): number {
     const length = Math.max(0, Math.min(into.length, this.#sizeBytes - offset));
     for (let done = 0; done < length; ) {
@@ -148,7 +148,7 @@ export class ScratchFile {
 
   truncate(sizeBytes: number): void {
     const { number, begin } = partAt(sizeBytes, 0);
-    // What is cut off must not come back when the file grows again.
+    // Zero the truncated part, so that it does not reappear when the file grows again.
     if (begin > 0) this.#writeSector(number, this.#sector(number).fill(0, begin));
     this.#recent = null;
     ftruncateSync(this.#fd, Math.ceil(sizeBytes / SECTOR_BYTES) * SECTOR_BYTES);
@@ -182,7 +182,7 @@ export class ScratchFile {
   }
 }
 
-/** As many of `length` bytes from `offset` on as lie in one sector. */
+/** Returns the sector at `offset`, the position in it, and how many of the `length` bytes lie in it. */
 function partAt(offset: number, length: number): Readonly<Record<'number' | 'begin' | 'count', number>> {
   const begin = offset % SECTOR_BYTES;
   return { number: (offset - begin) / SECTOR_BYTES, begin, count: Math.min(length, SECTOR_BYTES - begin) };

@@ -1,13 +1,13 @@
 /**
- * Encrypts values with a random key of its own, which is stored wrapped by a master key.
+ * A vault encrypts values with a random data key, which is stored wrapped by a master key.
  *
- * No nonce comes twice: each instance encrypts under a key derived from its own and 12 random bytes, its
- * *life*, and counts. The life stands in what it has sealed, so there is nothing to make durable before the
- * first use, and a disk put back to an old image repeats nothing.
+ * No nonce is ever reused. Each instance derives a subkey from the data key and a random 12-byte salt (its
+ * `life`), and uses a counter as the nonce. Every encrypted value includes the salt, so nothing must be
+ * persisted before first use, and rolling a disk back to an old image repeats no nonce.
  *
- *     sealed value                              wrapped key
+ *     encrypted value                           wrapped key
  *      0  u8  version 1                          0  u8  version 1
- *      1  12  life                               1   8  id of the master key
+ *      1  12  salt (life)                        1   8  id of the master key
  *     13  u48 count, big-endian                  9  12  nonce
  *     19      ciphertext (AES-256-GCM)          21  32  ciphertext (AES-256-GCM)
  *     -16     tag                               53  16  tag
@@ -23,11 +23,11 @@ import {
 import { TidemarkError } from '../../base/errors.ts';
 import { KEY_BYTES, type MasterKey, type MasterKeys } from './master-keys.ts';
 
-/** What code that stores or sends bytes needs of a vault. */
+/** The part of a vault that code needs to encrypt the bytes that it stores or sends. */
 export interface Sealer {
-  /** `place`: where the value belongs; it opens with the same alone. */
+  /** Encrypts `bytes`. `place` is authenticated as associated data, so decryption needs the same value. */
   seal(bytes: Uint8Array, place?: Uint8Array): Uint8Array;
-  /** null: damaged, or of another place or vault. */
+  /** Decrypts a value. Returns null if it is corrupt or belongs to another place or vault. */
   open(sealed: Uint8Array, place?: Uint8Array): Uint8Array | null;
 }
 
@@ -38,7 +38,7 @@ const COUNT_BYTES = 6;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const HEAD_BYTES = 1 + LIFE_BYTES + COUNT_BYTES;
-/** What sealing adds to a value. */
+/** The number of bytes that encryption adds to a value. */
 export const SEAL_BYTES: number = HEAD_BYTES + TAG_BYTES;
 
 const ID_AT = 1;
@@ -46,7 +46,7 @@ const WRAP_NONCE_AT = ID_AT + 8;
 const WRAPPED_AT = WRAP_NONCE_AT + NONCE_BYTES;
 export const WRAPPED_KEY_BYTES: number = WRAPPED_AT + KEY_BYTES + TAG_BYTES;
 
-/** Lives whose keys are remembered: values are read in the order of their pages, not of their making. */
+/** The number of cached subkeys. Values are read in page order, so reads alternate between many salts. */
 const MAX_KNOWN_LIVES = 1_024;
 
 export class Vault implements Sealer {
@@ -62,12 +62,12 @@ export class Vault implements Sealer {
     this.#lifeKey = this.#keyOf(this.#life);
   }
 
-  /** With a new key. */
+  /** Creates a vault with a new random data key. */
   static create(): Vault {
     return new Vault(randomBytes(KEY_BYTES));
   }
 
-  /** Throws WRONG_KEY when its master key is not among `keys`, CORRUPT for a damaged one. */
+  /** Throws WRONG_KEY if the wrapping key is not among `keys`, or CORRUPT if `wrapped` is damaged. */
   static unwrap(wrapped: Uint8Array, keys: MasterKeys): Vault {
     const id = wrapperOf(wrapped);
     const master = keys.get(id);
@@ -123,7 +123,7 @@ export class Vault implements Sealer {
     let key = this.#known.get(name);
     if (key === undefined) {
       key = this.#keyOf(life);
-      // Damaged values bring lives that never were.
+      // Bound the cache, because corrupt values bring arbitrary salts.
       if (this.#known.size >= MAX_KNOWN_LIVES) this.#known.clear();
       this.#known.set(name, key);
     }
@@ -135,7 +135,7 @@ export class Vault implements Sealer {
   }
 }
 
-/** The id of the master key that it is wrapped by. Throws CORRUPT, WRONG_FORMAT. */
+/** Returns the id of the master key that wraps this key. Throws CORRUPT or WRONG_FORMAT. */
 export function wrapperOf(wrapped: Uint8Array): string {
   if (wrapped.length !== WRAPPED_KEY_BYTES) {
     throw new TidemarkError('CORRUPT', `a wrapped key of ${wrapped.length} bytes`);

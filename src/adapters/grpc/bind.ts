@@ -1,10 +1,10 @@
-/** Taking the port of a gRPC server, or saying why it cannot be had. */
+/** Binds a gRPC server to its port, and explains a failure to do so. */
 import { type Server, ServerCredentials } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
 import type { Tls } from '../tls/tls.ts';
 import { admitMembersOnly } from './mutual-tls.ts';
 
-/** The port, which `listen` may leave open (0). Rejects IN_USE or IO_ERROR. */
+/** Resolves to the bound port, which matters if `listen` names port 0. Rejects with IN_USE or IO_ERROR. */
 export function bind(server: Server, listen: string, tls: Tls | null): Promise<number> {
   if (tls !== null) admitMembersOnly(server, tls);
   return new Promise((resolve, reject) => {

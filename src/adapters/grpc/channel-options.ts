@@ -1,70 +1,65 @@
 /**
- * Settings of every gRPC connection of ours, both sides, each with its reason. Defaults of grpc-js are for
- * request/response services on the open internet; ours are few long-lived connections inside one cluster.
+ * Defines the client and server options of every gRPC connection. The defaults of grpc-js suit
+ * request/response services on the internet, whereas Tidemark has a few long-lived connections in one
+ * cluster.
  */
 import { type ChannelOptions, logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { MAX_MESSAGE_BYTES, MIB } from '../../base/limits.ts';
 
-/**
- * What grpc-js has to say reaches us as errors of calls; on stderr it would only stand between the lines of
- * our own log.
- */
+/** grpc-js reports its problems as call errors. Its stderr output would only clutter the process's log. */
 setLogVerbosity(logVerbosity.NONE);
 
 /**
- * Messages stay below MAX_MESSAGE_BYTES; the room above is for a manifest that grew large, refused by its
- * owner long before.
+ * Messages stay below MAX_MESSAGE_BYTES. The headroom is for a large manifest, which its writer rejects long
+ * before this limit.
  */
 const MAX_WIRE_MESSAGE_BYTES = 4 * MAX_MESSAGE_BYTES;
-/** Of a message inside another one (wire.ts): the rest is for what stands around it. */
+/** The maximum size of a message nested in a call (wire.ts). The remainder is for the wrapper. */
 export const MAX_BODY_BYTES = MAX_WIRE_MESSAGE_BYTES - 1_024;
 
 /**
- * How long a stream may take to come up: several round trips of a slow network, well below what a commit
- * waits.
+ * The timeout for opening a stream. It allows several round trips on a slow network, and is well below the
+ * commit timeout.
  */
 export const CONNECT_TIMEOUT_MS = 3_000;
 
-/**
- * HTTP/2's default of 64 KiB would stall a 256 KiB page batch four times, and an append for as many round
- * trips.
- */
+/** HTTP/2's default window of 64 KiB would stall a 256 KiB page batch or append for four round trips. */
 export const FLOW_CONTROL_WINDOW_BYTES = 4 * MIB;
 
 const COMMON: ChannelOptions = {
   'grpc.max_send_message_length': MAX_WIRE_MESSAGE_BYTES,
   'grpc.max_receive_message_length': MAX_WIRE_MESSAGE_BYTES,
-  // MiB, of one HTTP/2 session: above what is ever queued per node (MAX_UNACKED_BYTES_PER_NODE), else streams
-  // are refused.
+  // The memory limit of one HTTP/2 session, in MiB. It must exceed what can be queued per node
+  // (MAX_UNACKED_BYTES_PER_NODE), or streams are refused.
   'grpc-node.max_session_memory': 128,
-  // A peer that vanished without a FIN (cut cable, frozen machine) is found out within five seconds
-  // (heartbeats notice sooner).
+  // Keepalives detect a peer that vanished without a FIN (cut cable, frozen machine) within five seconds.
+  // Heartbeats notice sooner.
   'grpc.keepalive_time_ms': 2_000,
   'grpc.keepalive_timeout_ms': 3_000,
 };
 
 /**
- * Channelz stays on here although nobody reads it: without it, grpc-js 1.14 forgets its sessions and
- * forceShutdown leaves them open.
+ * Channelz is unused but must stay enabled on servers. Without it, grpc-js 1.14 does not track its sessions,
+ * and forceShutdown leaves them open.
  */
 export const SERVER_OPTIONS: ChannelOptions = { ...COMMON };
 
 export const CLIENT_OPTIONS: ChannelOptions = {
   ...COMMON,
-  // Servers do not read it: see http2-server.ts.
+  // Servers ignore this option; see http2-server.ts.
   'grpc-node.flow_control_window': FLOW_CONTROL_WINDOW_BYTES,
   'grpc.keepalive_permit_without_calls': 1,
-  // Costs memory and time per call, and nobody reads it.
+  // Channelz is unused, and costs memory and time on every call.
   'grpc.enable_channelz': 0,
-  // A call is retried, or not, by whoever knows whether that is safe: never underneath them.
+  // Only the caller knows whether a retry is safe, so the transport never retries.
   'grpc.enable_retries': 0,
-  // A node that comes back is found at once at first, then once a second.
+  // Reconnect quickly at first, then once per second.
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // A container that was restarted has another address behind the same name.
+  // A restarted container has a new address under the same name.
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   'grpc.service_config_disable_resolution': 1,
-  // HTTP proxies of the environment are not for traffic inside the cluster.
+  // Traffic inside the cluster must bypass any HTTP proxy set in the environment.
   'grpc.enable_http_proxy': 0,
   // Two connections to one address must not share a socket: pages must not hold up acknowledgements.
   'grpc.use_local_subchannel_pool': 1,

@@ -1,16 +1,15 @@
 /**
- * Calls of unary methods to one storage node, many at a time on one stream. A gRPC call of its own has
- * headers, trailers and a deadline to be taken care of on both sides; a message on an open stream costs a
- * quarter of that (measured), and registers are nothing but small messages.
+ * Multiplexes unary calls to one storage node over a single stream. A separate gRPC call makes both sides
+ * handle headers, trailers and a deadline. A message on an open stream was measured at a quarter of that
+ * cost, which matters because register traffic consists only of small messages.
  *
  * Invariants
- * 1. Every call ends: with its reply, its deadline, or the loss of the stream.
- * 2. Nothing is sent twice: a call whose stream is lost may or may not have arrived. The next call opens
- *    another stream.
- * 3. A stream that does not come up in time is given up, with all that was written to it: a frozen peer
- *    accepts connections and reads nothing, and must not be handed a heap of calls that nobody waits for any
- *    more when it wakes.
- * 4. A process above the first level sends nothing before the node has said that it knows that level
+ * 1. Every call ends with its reply, its deadline or the loss of the stream.
+ * 2. Nothing is sent twice. If the stream is lost, a call may or may not have arrived. The next call opens a
+ *    new stream.
+ * 3. A stream that does not come up in time is cancelled, with everything written to it. A frozen peer
+ *    accepts connections but reads nothing, and must not wake up to a backlog of abandoned calls.
+ * 4. A process above the first level sends nothing until the node has announced support for that level
  *    (src/level).
  */
 import {
@@ -43,9 +42,9 @@ const NO_BODY = new Uint8Array(0);
 interface CallStream {
   readonly call: ClientDuplexStream<object, Decoded>;
   readonly teller: LevelTeller;
-  /** Null until the stream is up. */
+  /** The node at the other end, or null until the stream is up. */
   node: Speaker | null;
-  /** Waits for that. */
+  /** The requests that wait for the stream to come up. */
   readonly unsent: CallRequest[];
 }
 
@@ -62,7 +61,7 @@ export class GrpcClientCalls {
   readonly #level: ProcessLevel;
   readonly #waiting = new Map<number, Waiting>();
   #stream: CallStream | null = null;
-  /** Until the stream is up. */
+  /** The connect timeout. It runs until the stream is up. */
   #watchdog: NodeJS.Timeout | undefined;
   #lastId = 0;
 
@@ -72,7 +71,7 @@ export class GrpcClientCalls {
     this.#level = level;
   }
 
-  /** The reply, or why it is malformed. */
+  /** Resolves to the reply, or to an error that says why the reply is malformed. */
   call(method: UnaryMethod, request: object, timeoutMs: number): Promise<Decoded> {
     const body = serialized(method, request);
     if (body.length > MAX_BODY_BYTES) {
@@ -88,7 +87,7 @@ export class GrpcClientCalls {
     });
   }
 
-  /** This process acts at a higher level: a node that does not know it is left. */
+  /** Drops the stream if the node does not support this process's new level. */
   onLevelRisen(): void {
     if (this.#stream !== null) this.#leaveIfOlder(this.#stream);
   }
@@ -188,7 +187,7 @@ export class GrpcClientCalls {
   }
 }
 
-/** Of requests that are large and go to six nodes as they are. */
+/** Caches the encoding of large requests that are sent unchanged to six nodes. */
 const SHARED_BODIES = new WeakMap<object, Buffer>();
 
 function serialized(method: UnaryMethod, request: object): Buffer {

@@ -1,14 +1,14 @@
 /**
- * One long-lived stream to one storage node, kept open: it connects, tells when it is up (the server's
- * headers came), and after every loss connects again, fast at first.
+ * Maintains one long-lived stream to one storage node. The stream is up once the server's headers arrive.
+ * After every loss it reconnects with exponential backoff.
  *
  * Invariants
  * 1. Handlers are called as (onUp (onReply | onDrain)* onDown)*, never after `close`, and never from within
  *    `openStream`, `send` or `close`.
- * 2. `send` works between onUp and onDown only. What was sent and not answered by onDown may or may not have
+ * 2. `send` works only between onUp and onDown. A request without a reply by onDown may or may not have
  *    arrived.
- * 3. An attempt that does not come up in time is given up (watchdog): a black hole answers nothing at all.
- * 4. It is up only with a node that knows the level which this process acts at (src/level).
+ * 3. A watchdog cancels an attempt that does not come up in time, because a black hole never responds.
+ * 4. The stream is up only if the node supports the level at which this process operates (src/level).
  */
 import type { Client, ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
@@ -23,8 +23,8 @@ import { errorOfStatus } from './statuses.ts';
 import { type Decoded, methodDefinition } from './wire.ts';
 
 /**
- * First pause before connecting again; doubled up to MAX_PAUSE_MS, with a random share so that six clients do
- * not knock at once.
+ * The initial reconnect delay. It doubles up to MAX_PAUSE_MS, with jitter so that clients do not all
+ * reconnect at once.
  */
 const MIN_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 1_000;
@@ -69,7 +69,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
     return call.write(teller.levelled(request));
   }
 
-  /** This process acts at a higher level: a node that does not know it is left. */
+  /** Drops the connection if the node does not support this process's new level. */
   onLevelRisen(): void {
     const state = this.#state;
     if (state.kind !== 'up') return;

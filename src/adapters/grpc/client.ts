@@ -1,9 +1,9 @@
 /**
- * The gRPC client for one storage node: `StorageNodeClient` (src/messages/transport.ts). Two connections per
- * node: pages and pulled records go over one of their own, so that bulk never delays acknowledgements,
- * heartbeats or registers.
+ * Implements `StorageNodeClient` (src/messages/transport.ts) over gRPC, with two connections per node. Pages
+ * and pulled records use their own, so that bulk traffic never delays acknowledgements, heartbeats or
+ * registers.
  *
- * Nothing is retried here. Malformed replies are errors of the exchange (CORRUPT), never handed on.
+ * The client never retries. A malformed reply fails with CORRUPT and never reaches the caller.
  */
 import { Client } from '@grpc/grpc-js';
 import { assert } from '../../base/assert.ts';
@@ -42,7 +42,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   readonly #address: string;
   readonly #tls: Tls | null;
   readonly #prompt: Connection;
-  /** Made on first use: an administration command never needs it. */
+  /** The bulk connection is created on first use, because admin commands never need it. */
   #bulk: Connection | null = null;
   readonly #streams = new Set<{ close(): void; onLevelRisen(): void }>();
   readonly #level: ProcessLevel;
@@ -50,8 +50,8 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   #isClosed = false;
 
   /**
-   * Connects on first use, and again after every loss. `level`: of the process that speaks; a tool that only
-   * asks needs none.
+   * The client connects on first use and reconnects after every loss. `level` is the calling process's level;
+   * a read-only tool can omit it.
    */
   constructor(
     node: Pick<ClusterNode, 'nodeId' | 'address'>,

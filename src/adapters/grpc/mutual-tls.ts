@@ -1,6 +1,6 @@
 /**
- * Mutual TLS for gRPC, both sides. The credentials of grpc-js are either plain or TLS; a cluster that moves from
- * one to the other needs both on one port.
+ * Implements mutual TLS for gRPC clients and servers. The credentials of grpc-js are either plaintext or TLS,
+ * but a cluster that migrates between the two needs both on one port.
  */
 import { createServer } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -13,14 +13,14 @@ import type { Tls } from '../tls/tls.ts';
 import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
 import { onHttp2Server } from './http2-server.ts';
 
-/** Long enough to hear the reason. Then the client connects anew, perhaps with a better certificate. */
+/** A refused client has this long to read the reason. It then reconnects, perhaps with a new certificate. */
 const REFUSED_CONNECTION_MS = 3_000;
 
 export function credentialsOf(tls: Tls | null): ChannelCredentials {
   return tls?.isMutual === true ? new MemberCredentials(tls) : ChannelCredentials.createInsecure();
 }
 
-/** To be called before `bindAsync`. Connections of others never reach `server`. */
+/** Keeps connections from outside the cluster away from `server`. Call this before `bindAsync`. */
 export function admitMembersOnly(server: Server, tls: Tls): void {
   onHttp2Server(server, (made) => {
     acceptTls(made, tls, 'h2', (socket) => {
@@ -31,7 +31,7 @@ export function admitMembersOnly(server: Server, tls: Tls): void {
   });
 }
 
-/** Every call is told why: a connection that just ends looks like trouble of the network. */
+/** Fails every call with the reason, because simply closing the connection looks like a network problem. */
 function refuse(socket: Socket, why: string): void {
   setTimeout(() => socket.destroy(), REFUSED_CONNECTION_MS).unref();
   const headers = {

@@ -1,19 +1,19 @@
 /**
- * The gRPC server of a storage node: turns exchanges into numbered requests and carries the replies back. It
- * knows the protocol's shapes and nothing of its meaning.
+ * The gRPC server of a storage node numbers incoming requests, passes them to the handlers and sends the
+ * replies back. It knows the shapes of the messages but not their meaning.
  *
  * Invariants
- * 1. Every request handed over has an id of its own; it gets at most one reply; when its stream or client is
- *    gone first, `onAbandoned` says so, once, and a later reply is dropped.
- * 2. Replies on one stream leave in the order of `reply` calls.
- * 3. A message that is malformed ends its own exchange (INVALID_ARGUMENT), nothing else.
- * 4. A client that does not read its replies is not read from either: what is queued towards it stays bounded
- *    by what it had asked for.
- * 5. No stream is served whose client does not know the level that this node acts at, and none of its
- *    requests is handed over before the node acts at the client's (src/level). Calls of single methods are
- *    other people's: Tidemark's own processes make none.
+ * 1. Every delivered request has a unique id and gets at most one reply. If its stream or client goes away
+ *    first, `onAbandoned` is called once and a later reply is dropped.
+ * 2. Replies on one stream are sent in the order of the `reply` calls.
+ * 3. A malformed message ends only its own exchange (INVALID_ARGUMENT).
+ * 4. The server stops reading from a client that does not read its replies, so the queue for that client is
+ *    bounded by the requests already received.
+ * 5. A stream is served only if its client supports this node's level, and its requests are delivered only
+ *    once the node has reached the client's level (src/level). Plain unary calls are exempt, because only
+ *    third-party clients make them.
  *
- * A stream is answered with headers at once: to the client that means "up".
+ * The server sends a stream's headers immediately, which signals to the client that the stream is up.
  */
 import {
   type handleBidiStreamingCall,
@@ -87,7 +87,7 @@ export class StorageNodeServer {
     this.#hearNoMore = level.onRisen(() => this.#leaveOlder());
   }
 
-  /** Listens on `host:port` (port 0: a free one). Rejects IN_USE or IO_ERROR. */
+  /** Listens on `host:port`, where port 0 picks a free port. Rejects with IN_USE or IO_ERROR. */
   static async listen(
     listen: string,
     handlers: ServerHandlers,
@@ -103,12 +103,12 @@ export class StorageNodeServer {
     return server;
   }
 
-  /** host:port with the real port. */
+  /** The host:port that the server is actually bound to. */
   get address(): string {
     return this.#address;
   }
 
-  /** Who has streams open, and knows less than this node does. */
+  /** The processes with open streams that support a lower level than this node. */
   get olderProcesses(): readonly OlderProcess[] {
     const older = new Map<string, OlderProcess>();
     for (const { who, host, highest } of this.#streams.values()) {
@@ -125,7 +125,7 @@ export class StorageNodeServer {
     wayBack.send(id, reply.body);
   }
 
-  /** Stops reading appends (HTTP/2 flow control then reaches the writers); all else goes on. */
+  /** Stops reading appends, so HTTP/2 flow control slows the writers. Other methods are unaffected. */
   pauseAppends(): void {
     this.#appendsPaused = true;
     for (const stream of this.#appendStreams) stream.updateFlow();
@@ -136,10 +136,7 @@ export class StorageNodeServer {
     for (const stream of this.#appendStreams) stream.updateFlow();
   }
 
-  /**
-   * Ends everything: streams are closed, requests not yet answered are abandoned (without a call of
-   * `onAbandoned`).
-   */
+  /** Closes all streams and drops pending requests without calling `onAbandoned`. */
   async close(): Promise<void> {
     this.#hearNoMore();
     this.#waysBack.clear();
@@ -187,11 +184,11 @@ export class StorageNodeServer {
     };
   }
 
-  /** Unary methods, many at a time: see client-calls.ts. */
+  /** Serves unary calls that are multiplexed over one stream; see client-calls.ts. */
   #callsHandler(): handleBidiStreamingCall<Decoded, object> {
     return (call) => {
       const exchange = new StreamExchange(call, this.#level, () => false);
-      /** By the caller's ids. */
+      /** Maps the caller's call ids to the ids of pending requests. */
       const open = new Map<number, RequestId>();
       this.#serve(call, exchange, (message) => {
         const request = message as CallRequest;
@@ -233,7 +230,7 @@ export class StorageNodeServer {
       open.delete(callId);
       exchange.forget(id);
       const bytes = responseSerialize(reply);
-      // It would end the stream, and with it every other call.
+      // An oversized reply would end the stream and fail every other call on it.
       if (bytes.length > MAX_BODY_BYTES)
         refuse('TOO_LARGE', `the answer to ${name} has ${bytes.length} bytes`);
       else exchange.write({ id: callId, body: bytes, refusal: null });
@@ -242,7 +239,7 @@ export class StorageNodeServer {
     this.#handlers.onRequest(id, { method, body: request } as IncomingRequest);
   }
 
-  /** Hands a stream's messages on until it ends, however it does. */
+  /** Passes a stream's messages to `onMessage` until the stream ends for any reason. */
   #serve(
     call: ServerDuplexStream<Decoded, object>,
     exchange: StreamExchange,
@@ -285,7 +282,7 @@ export class StorageNodeServer {
     exchange.updateFlow();
   }
 
-  /** This node acts at a higher level. */
+  /** Fails the streams whose clients do not support this node's new level. */
   #leaveOlder(): void {
     for (const [exchange, client] of this.#streams) {
       const why = this.#level.whyNotWith(client);
@@ -298,7 +295,7 @@ export class StorageNodeServer {
   }
 }
 
-/** One open stream: what is unanswered on it, and whether it may be read from now. */
+/** Tracks one open stream: its pending requests, and whether reading from it is paused. */
 class StreamExchange implements WayBack {
   readonly #call: ServerDuplexStream<Decoded, object>;
   readonly #teller: LevelTeller;
@@ -367,7 +364,7 @@ class StreamExchange implements WayBack {
   }
 }
 
-/** Of `127.0.0.1:50312` or `[::1]:50312`, as gRPC names a peer. */
+/** Returns the host of a gRPC peer name such as `127.0.0.1:50312` or `[::1]:50312`. */
 function hostOf(peer: string): string {
   return peer.replace(/:\d+$/, '');
 }

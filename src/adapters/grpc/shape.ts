@@ -1,8 +1,8 @@
 /**
- * What protobuf leaves open and src/messages promises: nested messages that must be there, 64-bit
- * numbers that JavaScript can hold, page numbers from 1, names of a sane form and length. Checkers are
- * compiled once from the proto's own descriptors, so that a new field is checked from the day it is added.
- * Cores may rely on these shapes; everything else about a message is theirs.
+ * Validates what the types in src/messages guarantee but protobuf does not: required nested messages are
+ * present, 64-bit numbers are safe integers, page numbers start at 1, and names have a valid form and length.
+ * The checks are compiled once from the proto's descriptors, so a new field is checked automatically. Cores
+ * can rely on these shapes, and must validate everything else themselves.
  */
 import { assert } from '../../base/assert.ts';
 
@@ -19,11 +19,11 @@ export interface FieldDescriptor {
   readonly typeName: string;
 }
 
-/** null: well-formed; otherwise what is wrong, naming the field. */
+/** Returns null if the message is well-formed, and otherwise a description that names the bad field. */
 export type ShapeCheck = (message: object) => string | null;
 type ValueCheck = (value: unknown) => string | null;
 
-/** Nested messages that may be absent, by message; a `refusal` always may. */
+/** The nested messages that may be absent, by message name. A `refusal` may always be absent. */
 const NULLABLE: Readonly<Record<string, readonly string[]>> = {
   Refusal: ['promised'],
   HeartbeatReply: ['shortage'],
@@ -42,8 +42,8 @@ const NULLABLE: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Volume ids are 16 base-32 characters today; the form is kept wider so that it may grow, and narrow enough
- * to be part of keys.
+ * Volume ids are currently 16 base-32 characters. The pattern is wider to allow for change, but narrow enough
+ * that ids are safe in keys.
  */
 const VOLUME_FORM = /^[0-9A-Za-z_-]{1,64}$/;
 const MAX_TEXT_LENGTH = 4096;

@@ -1,6 +1,6 @@
 /**
- * What two processes tell each other of themselves at the head of every stream: who speaks, and the highest
- * level that it knows. A release that says nothing knows the first level.
+ * At the start of every stream, both processes send their name and their highest supported level as metadata.
+ * A release that sends neither supports only the first level.
  */
 import { Metadata } from '@grpc/grpc-js';
 import { FIRST_LEVEL } from '../../level/levels.ts';
@@ -17,7 +17,7 @@ export function headOf({ who, highest }: Speaker): Metadata {
   return metadata;
 }
 
-/** `unnamed`: what to call one that does not say who it is. */
+/** Reads the peer's name and level. `unnamed` is the name to use if the peer sent none. */
 export function speakerOf(metadata: Metadata, unnamed: string): Speaker {
   const who = decoded(textOf(metadata, WHO_KEY));
   const highest = Number(textOf(metadata, LEVEL_KEY));

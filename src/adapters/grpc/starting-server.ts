@@ -1,7 +1,7 @@
 /**
- * Keeps the port of a storage node that still reads its store: whoever asks is told so, with how far it has
- * come, and for the protocol the node is as little there as one that cannot be reached. It gives the port up
- * to the node's own server.
+ * Holds a storage node's port while the node is still reading its store. Every call fails with UNAVAILABLE
+ * and the startup progress, so the protocol treats the node as unreachable. The node's real server then takes
+ * over the port.
  */
 import {
   Metadata,
@@ -19,21 +19,21 @@ import { SERVER_OPTIONS } from './channel-options.ts';
 import { storageNodeService } from './wire.ts';
 import type { Tls } from '../tls/tls.ts';
 
-/** Of a storage node's start: bytes of its store that were read, of all. */
+/** A storage node's startup progress: the bytes of its store read so far, and the total. */
 export interface StartProgress {
   readonly doneBytes: number;
   readonly totalBytes: number;
 }
 
 export interface StartingServer {
-  /** host:port with the real port. */
+  /** The host:port that the server is actually bound to. */
   readonly address: string;
   close(): void;
 }
 
 const PROGRESS_KEY = 'tidemark-starting';
 
-/** Rejects IN_USE or IO_ERROR. */
+/** Starts the placeholder server. Rejects with IN_USE or IO_ERROR. */
 export async function listenWhileStarting(
   listen: string,
   progress: () => StartProgress,
@@ -52,7 +52,7 @@ export async function listenWhileStarting(
   return { address: formatHostPort({ host, port }), close: () => server.forceShutdown() };
 }
 
-/** How far a storage node is that refused for this reason; null: the error has another. */
+/** Returns the startup progress that a starting node's error carries, or null for any other error. */
 export function startProgressOf(error: unknown): StartProgress | null {
   const { metadata } = ((error as Error | null)?.cause ?? {}) as Partial<ServiceError>;
   const said = /^(\d+)\/(\d+)$/.exec(String(metadata?.get(PROGRESS_KEY)[0] ?? ''));

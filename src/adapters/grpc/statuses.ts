@@ -1,6 +1,6 @@
 /**
- * gRPC statuses ↔ our errors. Refusals of the protocol are replies and never pass here: a status says that
- * the exchange itself failed.
+ * Converts between gRPC statuses and Tidemark errors. A status means that the exchange itself failed.
+ * Protocol refusals are normal replies and never pass through here.
  */
 import { type ServiceError, status } from '@grpc/grpc-js';
 import { type ErrorCode, TidemarkError } from '../../base/errors.ts';
@@ -27,10 +27,10 @@ const NEXT_STEP: Readonly<Partial<Record<ErrorCode, string>>> = {
   WRONG_FORMAT: 'Run the same release everywhere, the newest of those that are there.',
 };
 
-/** What gRPC puts around the reason. */
+/** Matches the boilerplate that gRPC puts around the cause of a connection failure. */
 const NO_CONNECTION = /^No connection established\. Last error: (.*?)\.? Resolution note: .*$/s;
 
-/** What a caller sees when an exchange with `peer` failed underneath the protocol. */
+/** Returns the error for an exchange with `peer` that failed at the transport level. */
 export function errorOfStatus(peer: string, error: Partial<ServiceError>): TidemarkError {
   const code = CODE_OF_STATUS[error.code ?? status.UNKNOWN] ?? 'INTERNAL';
   const nextStep = NEXT_STEP[code];

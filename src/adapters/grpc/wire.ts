@@ -1,10 +1,10 @@
 /**
- * The service definition of proto/tidemark.proto as gRPC wants it, with (de)serializers that never throw and
- * never let a malformed message through: a deserializer gives the message as src/messages types
- * it, or the `TidemarkError` that says why not.
+ * Loads the gRPC service definition from proto/tidemark.proto. Its deserializers never throw and never let a
+ * malformed message through: each returns either the message, as typed in src/messages, or a `TidemarkError`
+ * that says what is wrong.
  *
- * The generic (de)serializers of proto-loader cost about 1 µs per append message (measured), a fiftieth of
- * the rest of a round trip: no codec of our own here.
+ * The generic (de)serializers of proto-loader were measured at about 1 µs per append message, a fiftieth of
+ * the rest of a round trip, so a custom codec is not worthwhile.
  */
 import { fileURLToPath } from 'node:url';
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
@@ -16,13 +16,13 @@ import type { Refusal } from '../../messages/refusal.ts';
 import { compileShapes, type MessageDescriptor, type ShapeCheck } from './shape.ts';
 
 /**
- * Beside `src` in the repository and, copied by the build, beside `dist/src`: the same relative path from
- * both.
+ * The build copies proto/ next to `dist/src`, so the same relative path works in the repository and in the
+ * build.
  */
 export const PROTO_PATH = fileURLToPath(new URL('../../../proto/tidemark.proto', import.meta.url));
 const SERVICE = 'tidemark.v1.StorageNode';
 
-/** Method name in our messages → in the proto, and whether it is a stream in both directions. */
+/** Maps each method to its name in the proto, and says whether it is a bidirectional stream. */
 export const WIRE_METHODS: Readonly<
   Record<StorageNodeMethod, { readonly name: string; readonly isStream: boolean }>
 > = {
@@ -60,7 +60,7 @@ export const CALLS_NAME = 'Call';
 
 export interface CallRequest {
   readonly id: number;
-  /** As the proto names it. */
+  /** The method's name in the proto. */
   readonly method: string;
   readonly body: Uint8Array;
 }
@@ -81,12 +81,12 @@ export function unaryMethodNamed(name: string): UnaryMethod | null {
   return UNARY_METHODS.get(name) ?? null;
 }
 
-/** What a deserializer hands on: a well-formed message or the reason why it is none. */
+/** The result of a deserializer: a well-formed message, or the error that says why it is malformed. */
 export type Decoded = object | TidemarkError;
 
 let loaded: ServiceDefinition | undefined;
 
-/** Loaded once per process: the file does not change while it runs. */
+/** Returns the service definition. The default proto file is loaded only once per process. */
 export function storageNodeService(protoPath: string = PROTO_PATH): ServiceDefinition {
   if (protoPath !== PROTO_PATH) return loadService(protoPath);
   loaded ??= loadService(protoPath);

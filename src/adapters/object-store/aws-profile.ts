@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 
-/** null: the profile names none. As in the SDK, the credentials file takes precedence. */
+/** Returns the profile's region, or null if it has none. As in the SDK, the credentials file wins. */
 export function regionOfProfile(env: NodeJS.ProcessEnv): string | null {
   const profile = env.AWS_PROFILE || 'default';
   const inConfig = profile === 'default' ? ['default', 'profile default'] : [`profile ${profile}`];

@@ -1,4 +1,4 @@
-/** Objects as files below a directory: on another disk, or on a mounted share. */
+/** Stores objects as files below a directory, typically on another disk or a mounted share. */
 import { randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -7,15 +7,15 @@ import type { FolderListing, ObjectStore } from '../../env/object-store.ts';
 import { makeDirectory, replaceFile } from '../durable-files.ts';
 import { freeSpaceOf, type ReadFreeSpace, requireSpareRoom } from '../free-space.ts';
 
-/** A share that hangs never answers. */
+/** Calls need a timeout because a hung network share never responds. */
 const TIMEOUT_MS = 60_000;
 
 export class DirectoryStore implements ObjectStore {
   readonly url: string;
   readonly #freeSpace: ReadFreeSpace;
-  /** Calls wait in two lines: a share that hangs must not take all four threads that Node.js has for files. */
+  /** At most two calls run at once, so that a hung share cannot block all four of Node's file threads. */
   readonly #lanes: Promise<unknown>[] = [Promise.resolve(), Promise.resolve()];
-  /** That was written to first. */
+  /** The device that held the directory at the first write. */
   #device: number | null = null;
 
   constructor(path: string, freeSpace: ReadFreeSpace = freeSpaceOf(path)) {
@@ -64,21 +64,21 @@ export class DirectoryStore implements ObjectStore {
     return this.#call('cleared', async () => {
       await rm(join(this.url, key), { force: true });
       try {
-        // As in a bucket, a folder is there while something is in it.
+        // As in a bucket, a folder exists only while it has content.
         for (let folder = dirname(key); folder !== '.'; folder = dirname(folder))
           await rmdir(join(this.url, folder));
       } catch {
-        // Something is.
+        // The folder is not empty.
       }
     });
   }
 
   close(): void {}
 
-  /** The path of a share that is gone leads to the disk beneath it, where a backup would only seem to be one. */
+  /** Throws if the share was unmounted. Its path then leads to the local disk, which is no real backup. */
   async #refuseIfUnmounted(): Promise<void> {
     if (this.#device === null || this.#device === (await deviceOf(this.url))) return;
-    // Mounted anew, it may have another number, but has its files.
+    // A remounted share may have a new device number, but it still has its files.
     if (((await unlessMissing(readdir(this.url))) ?? []).length === 0)
       throw new Error('the disk or share that it was on is not there any more');
   }
@@ -111,7 +111,7 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-/** Where `path` is, or would be made. */
+/** Returns the device that holds `path`, or that would hold it once it is created. */
 async function deviceOf(path: string): Promise<number> {
   return (await unlessMissing(stat(path)))?.dev ?? deviceOf(dirname(path));
 }

@@ -1,4 +1,6 @@
-/** Where backups lie, as people write it: a directory, or `s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=STYLE`. */
+/**
+ * Parses a backup location: a directory, or `s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=STYLE`.
+ */
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../base/errors.ts';
@@ -7,23 +9,23 @@ export interface BucketLocation {
   readonly kind: 's3';
   readonly url: string;
   readonly bucket: string;
-  /** Empty, or with `/` at its end. */
+  /** The key prefix, which is empty or ends with `/`. */
   readonly prefix: string;
-  /** null: as AWS's tools find it. */
+  /** The endpoint, or null to resolve it as the AWS tools do. */
   readonly endpoint: string | null;
   readonly region: string | null;
-  /** Whether the bucket is named in the path or in the host name. null: the path where an endpoint is given. */
+  /** Whether the bucket goes in the path or the host name. If null, a custom endpoint uses the path. */
   readonly addressing: 'path' | 'virtual' | null;
 }
 
-/** `url` is the same however the place was written, and is read as the same again. */
+/** `url` is canonical: different spellings of a location give the same `url`, and it parses to itself. */
 export type StoreLocation = { readonly kind: 'directory'; readonly url: string } | BucketLocation;
 
 const PARAMETERS = ['endpoint', 'region', 'addressing'];
 const FORMS =
   'Give a directory, or s3://BUCKET/PREFIX; for other stores than AWS add ?endpoint=https://HOST.';
 
-/** Throws BAD_REQUEST, which repeats nothing that may be a secret. */
+/** Throws BAD_REQUEST with a message that omits any part of the text that could be a secret. */
 export function parseLocation(text: string): StoreLocation {
   if (text.trim() === '') throw refused('is empty');
   const scheme = /^([a-z][a-z0-9+.-]+):\//i.exec(text)?.[1]?.toLowerCase();

@@ -1,13 +1,13 @@
-/** The store at an address (location.ts). */
+/** Opens the object store at an address (location.ts). */
 import type { ObjectStore } from '../../env/object-store.ts';
 import { DirectoryStore } from './directory-store.ts';
 import { parseLocation } from './location.ts';
 
-/** Asks the store nothing yet. Rejects BAD_REQUEST. */
+/** Creates the client without contacting the store. Rejects with BAD_REQUEST. */
 export async function openObjectStore(url: string): Promise<ObjectStore> {
   const location = parseLocation(url);
   if (location.kind === 'directory') return new DirectoryStore(location.url);
-  // AWS's library takes long to load.
+  // Import the AWS SDK lazily, because it is slow to load.
   const { S3Store } = await import('./s3-store.ts');
   return new S3Store(location);
 }

@@ -1,6 +1,6 @@
 /**
- * Objects in a bucket of S3, or of any store that speaks its protocol: plain PUT, GET, DELETE and listings,
- * nothing that only some of them have. Credentials come from where AWS's tools find them.
+ * Stores objects in S3 or an S3-compatible store. It uses only PUT, GET, DELETE and listings, which all such
+ * stores support. Credentials come from the same sources as for the AWS tools.
  */
 import { createHash, getFips } from 'node:crypto';
 import {
@@ -21,9 +21,9 @@ import type { BucketLocation } from './location.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
 const SILENCE_TIMEOUT_MS = 15_000;
-/** For a store that trickles: enough for the largest transaction at half a megabyte a second. */
+/** Bounds a call to a very slow store. It allows the largest transaction at half a megabyte per second. */
 const CALL_TIMEOUT_MS = 600_000;
-/** AWS leads on from there to the bucket's own, and most other stores take any. */
+/** AWS redirects from this region to the bucket's own, and most other stores accept any region. */
 const DEFAULT_REGION = 'us-east-1';
 
 const CREDENTIALS = 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, for this process.';
@@ -52,7 +52,7 @@ export class S3Store implements ObjectStore {
   constructor({ url, bucket, prefix, ...where }: BucketLocation) {
     const { env } = process;
     const endpoint = where.endpoint ?? (env.AWS_ENDPOINT_URL_S3 || env.AWS_ENDPOINT_URL);
-    // It is about later versions of the library, and would stand among lines of JSON.
+    // This warning concerns future SDK versions, and would break up the JSON log lines.
     env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
     this.url = url;
     this.#bucket = bucket;
@@ -69,7 +69,7 @@ export class S3Store implements ObjectStore {
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    // Buckets with Object Lock refuse uploads without a checksum. Every store knows this one.
+    // Buckets with Object Lock reject uploads without a checksum. Every store supports Content-MD5.
     const command = new PutObjectCommand({ ...this.#object(key), Body: bytes, ...checksumOf(bytes) });
     await this.#call('written to', (limit) => this.#client.send(command, limit));
   }
@@ -109,7 +109,7 @@ export class S3Store implements ObjectStore {
     this.#client.destroy();
   }
 
-  /** null: the store truncated the listing and gave no way to continue it. */
+  /** Lists all pages. Returns null if the store truncated the listing and gave no way to continue it. */
   async #listAll(prefix: string, version: 1 | 2): Promise<FolderListing | null> {
     const objects = new Set<string>();
     const folders = new Set<string>();

@@ -1,8 +1,9 @@
 /**
- * TLS and plain connections on one port, told apart by their first byte. So a cluster moves to TLS without
- * changing an address, and whoever comes the wrong way can be told so.
+ * Accepts TLS and plaintext connections on one port, and distinguishes them by their first byte. A cluster
+ * can therefore migrate to TLS without changing addresses, and a client that uses the wrong protocol can get
+ * an explanation.
  *
- * Nobody is turned away here: the server asks `whyNoMember`, or `Tls.admitPlain` for a client.
+ * The acceptor applies no access policy. The server calls `whyNoMember`, or `Tls.admitPlain` for a client.
  */
 import type { Server, Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
@@ -12,18 +13,18 @@ import type { Tls } from './tls.ts';
 
 /** The record type that every TLS connection begins with; neither HTTP/1 nor HTTP/2 does. */
 const TLS_HANDSHAKE = 0x16;
-/** For the first byte and the handshake together: as long as Node waits for the headers of a request. */
+/** The timeout for the first byte plus the handshake. It equals Node's timeout for request headers. */
 const ARRIVAL_TIMEOUT_MS = 60_000;
 
-/** They showed a certificate of the cluster's CA. */
+/** The sockets whose peers presented a certificate signed by the cluster CA. */
 const members = new WeakSet<Socket>();
 
 export interface TlsAcceptor {
-  /** Ends the connections that the server has not got yet; `server.close()` would wait for them. */
+  /** Destroys the connections not yet passed to the server, which `server.close()` would wait for. */
   close(): void;
 }
 
-/** `server` is a plain HTTP/1 or HTTP/2 server. `admit` returns false when it has taken the socket itself. */
+/** `server` is a plain HTTP/1 or HTTP/2 server. `admit` returns false if it takes over the socket. */
 export function acceptTls(
   server: Server,
   tls: Tls,
@@ -31,7 +32,7 @@ export function acceptTls(
   admit: (socket: Socket) => boolean = () => true,
 ): TlsAcceptor {
   const listeners = server.listeners('connection');
-  /** By their two ends, which a TLS socket shares with the one beneath it. */
+  /** Pending connections, keyed by their endpoints, which a TLS socket shares with its raw socket. */
   const arriving = new Map<string, { readonly raw: Socket; readonly timer: NodeJS.Timeout }>();
   const forget = (ends: string): void => {
     clearTimeout(arriving.get(ends)?.timer);
@@ -42,7 +43,7 @@ export function acceptTls(
     if (!server.listening) socket.destroy();
     else if (admit(socket)) for (const listener of listeners) listener.call(server, socket);
   };
-  // A new one has new ticket keys: no session is resumed under a CA that was taken away.
+  // New certificates get a new TLS server with new ticket keys, so no session resumes under a removed CA.
   const handshakers = new WeakMap<Certificates, TlsServer>();
   const shakeHands = (raw: Socket): void => {
     const { certificates } = tls;
@@ -66,7 +67,7 @@ export function acceptTls(
       raw.unshift(first);
       if (first[0] === TLS_HANDSHAKE) return shakeHands(raw);
       handOver(raw);
-      // An HTTP/2 session reads what was put back by itself.
+      // An HTTP/2 session reads the unshifted bytes without being resumed.
       if (protocol === 'http/1.1') raw.resume();
     });
   });
@@ -77,7 +78,7 @@ export function acceptTls(
   };
 }
 
-/** Why the other end does not count as a process of the cluster, in words for it; null: it does. */
+/** Returns null if the peer counts as a cluster member, and otherwise the reason to send to it. */
 export function whyNoMember(socket: Socket, tls: Tls): string | null {
   if (members.has(socket)) return null;
   const isTls = socket instanceof TLSSocket;
@@ -106,7 +107,7 @@ function handshakerOf(
   handshaker.on('tlsClientError', (_error, socket) => socket.destroy());
   return handshaker.on('secureConnection', (socket) => {
     socket.on('error', () => socket.destroy());
-    // Node calls a resumed TLS 1.3 session authorized even when it never had a certificate.
+    // Node marks a resumed TLS 1.3 session as authorized even if it never had a certificate.
     if (socket.authorized && hasCertificate(socket)) members.add(socket);
     onSecure(socket);
   });

@@ -1,4 +1,4 @@
-/** HTTP towards the compute nodes of one's own cluster. */
+/** Provides HTTP agents for connections to the cluster's compute nodes. */
 import { Agent, type AgentOptions, type ClientRequest, request, type RequestOptions } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Socket } from 'node:net';
@@ -7,10 +7,10 @@ import { connect, type ConnectionOptions } from 'node:tls';
 import { connectPlain, secure } from './connect.ts';
 import type { Tls } from './tls.ts';
 
-/** For TCP and TLS together: some round trips of a slow network. */
+/** The timeout for the TCP and TLS handshakes together. It allows several round trips on a slow network. */
 const CONNECT_TIMEOUT_MS = 2_000;
 
-/** Towards a compute node that was started with the same files: trusts exactly the certificate in them. */
+/** Returns an agent for a compute node started with the same TLS files. It trusts only that certificate. */
 export function pinnedAgent(tls: Tls): Agent {
   const createConnection = (options: ConnectionOptions): Socket => {
     const { own, forClients } = tls.certificates.pem;
@@ -20,7 +20,7 @@ export function pinnedAgent(tls: Tls): Agent {
   return Object.assign(new HttpsAgent(), { createConnection });
 }
 
-/** With a CA of the cluster they connect by mutual TLS, whatever the URL's scheme; without, as it says. */
+/** With a cluster CA, these agents always use mutual TLS. Without one, they follow the URL's scheme. */
 export class PeerAgents {
   readonly #http: Agent;
   readonly #https: Agent;

@@ -6,7 +6,7 @@ import { duplexPair } from 'node:stream';
 import { connect, createSecureContext, createServer, type SecureContext } from 'node:tls';
 import { TidemarkError } from '../../base/errors.ts';
 
-/** Of files: their paths, or their PEM texts. */
+/** A certificate and its key, given either as file paths or as PEM text. */
 export interface KeyPair {
   /** The certificate, followed by those of intermediate CAs. */
   readonly cert: string;
@@ -15,23 +15,23 @@ export interface KeyPair {
 
 export interface TlsFiles {
   readonly own: KeyPair;
-  /** Every certificate that it signed belongs to the cluster. null: TLS is for clients only. */
+  /** The CA whose certificates identify cluster members, or null if TLS is only for clients. */
   readonly clusterCa: string | null;
-  /** Shown to clients instead of `own`. */
+  /** An optional certificate that is presented to clients instead of `own`. */
   readonly forClients: KeyPair | null;
 }
 
 export interface Certificates {
   readonly pem: TlsFiles;
-  /** Shows the process's own certificate and trusts the cluster's CA. */
+  /** Presents the process's own certificate and trusts the cluster CA. */
   readonly context: SecureContext;
-  /** Of all that the process depends on, the one that expires first. */
+  /** The certificate that expires first among all that the process depends on. */
   readonly firstToExpire: X509Certificate;
 }
 
 const PEM_CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g;
 
-/** Rejects BAD_REQUEST. */
+/** Reads the files as PEM text. Rejects with BAD_REQUEST if one is unreadable. */
 export async function readTlsFiles({ own, clusterCa, forClients }: TlsFiles): Promise<TlsFiles> {
   const read = (path: string): Promise<string> =>
     readFile(path, 'utf8').catch((cause: unknown) => Promise.reject(unreadable(path, cause)));
@@ -43,7 +43,7 @@ export async function readTlsFiles({ own, clusterCa, forClients }: TlsFiles): Pr
   };
 }
 
-/** Throws BAD_REQUEST. */
+/** Reads a PEM file. Throws BAD_REQUEST if it is unreadable. */
 export function readPem(path: string): string {
   try {
     return readFileSync(path, 'utf8');
@@ -52,7 +52,7 @@ export function readPem(path: string): string {
   }
 }
 
-/** Rejects BAD_REQUEST, naming the file. */
+/** Validates the certificates and keys. Rejects with a BAD_REQUEST that names the bad file. */
 export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise<Certificates> {
   const chain = checkPair(paths.own, pem.own);
   const needed = [...chain];
@@ -83,7 +83,7 @@ export function expiryMsOf({ validTo }: X509Certificate): number {
 
 type Chain = readonly [X509Certificate, ...X509Certificate[]];
 
-/** Throws BAD_REQUEST. */
+/** Parses a PEM chain. Throws BAD_REQUEST if it is empty or damaged. */
 export function parseCertificates(path: string, pem: string): Chain {
   const [first = '', ...others] = pem.match(PEM_CERTIFICATE) ?? [];
   try {
@@ -97,7 +97,7 @@ export function parseCertificates(path: string, pem: string): Chain {
   }
 }
 
-/** The key fits, and the certificate is valid now. Throws BAD_REQUEST. */
+/** Throws BAD_REQUEST unless the key matches the certificate and the certificate is currently valid. */
 export function checkPair(paths: KeyPair, pem: KeyPair): Chain {
   const chain = parseCertificates(paths.cert, pem.cert);
   const [cert] = chain;
@@ -118,7 +118,7 @@ export function checkPair(paths: KeyPair, pem: KeyPair): Chain {
 
 function parseKey(path: string, pem: string): KeyObject {
   try {
-    // Without one, OpenSSL would ask for the passphrase at the terminal.
+    // Without an explicit passphrase, OpenSSL would prompt for one on the terminal.
     return createPrivateKey({ key: pem, passphrase: '' });
   } catch (cause) {
     throw bad(`${path} holds no usable private key`, 'Give a PEM key without a passphrase.', cause);
@@ -126,8 +126,8 @@ function parseKey(path: string, pem: string): KeyObject {
 }
 
 /**
- * A handshake with itself, in memory: OpenSSL judges chain, dates and key usage just as the other processes
- * will. Resolves to what it objects to, or null.
+ * Runs an in-memory handshake with itself, so that OpenSSL checks the chain, dates and key usage exactly as
+ * it will in the other processes. Resolves to the error, or to null on success.
  */
 function tryHandshake(pair: KeyPair, ca: string): Promise<string | null> {
   const [near, far] = duplexPair();
@@ -151,7 +151,7 @@ function tryHandshake(pair: KeyPair, ca: string): Promise<string | null> {
 
 function unreadable(path: string, cause: unknown): TidemarkError {
   const { code, message } = cause as NodeJS.ErrnoException;
-  // Somebody gave a key instead of its path: it must not reach a log.
+  // The user may have passed a key instead of its path, and the key must not reach a log.
   if (path.includes('-----BEGIN')) return bad('PEM text was given in place of a path', 'Name its file.');
   return bad(
     code === 'ENOENT' ? `there is no file ${path}` : `${path} cannot be read (${message})`,

@@ -1,18 +1,19 @@
 /**
- * Connects to another process of the cluster by mutual TLS. It is known by the CA that signed its certificate,
- * not by a host name: pods and programs are reached at addresses that nobody knew when the certificate was made.
+ * Connects to another cluster process with mutual TLS. The peer is authenticated by the CA that signed its
+ * certificate, not by host name, because the addresses of pods and applications are unknown when certificates
+ * are issued.
  */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Tls } from './tls.ts';
 
-/** The server name (SNI) by which processes ask for a certificate of the cluster, not the one for clients. */
+/** The server name (SNI) that selects the cluster certificate instead of the one for clients. */
 export const MEMBER_NAME = 'member.tidemark.internal';
 
-/** The other side answered the handshake with something that is no TLS. */
+/** Matches the errors that mean that the peer responded to the handshake with something other than TLS. */
 const NOT_TLS = /wrong version number|packet length too long/;
-/** A plain server may also hang up before its answer is read. */
+/** A plaintext server may also close the connection before its response is read. */
 const HUNG_UP = new Set(['ECONNRESET', 'EPIPE']);
 
 export type Protocol = 'h2' | 'http/1.1';
@@ -22,8 +23,8 @@ export function isAnsweredInPlain({ message }: Error): boolean {
 }
 
 /**
- * `raw` is connected, and nothing was sent on it. Only `allowPlain: 'all'` ever leads to a plain connection,
- * and a bad certificate never does.
+ * Upgrades `raw`, a connected and unused socket, to TLS. It falls back to plaintext only with `allowPlain:
+ * 'all'`, and never because of a bad certificate.
  */
 export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: AbortSignal): Promise<Socket> {
   const { remoteAddress, remotePort } = raw;
@@ -32,7 +33,7 @@ export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: Ab
     secureContext: tls.certificates.context,
     servername: MEMBER_NAME,
     ALPNProtocols: [protocol],
-    // Said aloud, so that NODE_TLS_REJECT_UNAUTHORIZED has no say.
+    // This is explicit so that NODE_TLS_REJECT_UNAUTHORIZED cannot override it.
     rejectUnauthorized: true,
     checkServerIdentity: () => undefined,
   });
@@ -57,7 +58,7 @@ export function connectPlain(host: string, port: number, late: AbortSignal): Pro
 }
 
 async function when(socket: Socket, event: string, late: AbortSignal): Promise<Socket> {
-  // An error may come before the next owner listens; that one then finds the socket closed.
+  // An error may occur before the next owner adds a listener. That owner then finds the socket closed.
   socket.on('error', () => undefined);
   try {
     await once(socket, event, { signal: late });

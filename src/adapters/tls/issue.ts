@@ -1,4 +1,4 @@
-/** Makes a CA, and certificates signed by it: ECDSA with P-256, which every client and browser takes. */
+/** Creates a CA and issues certificates. It uses ECDSA with P-256, which all clients and browsers accept. */
 import {
   createHash,
   generateKeyPairSync,
@@ -14,18 +14,18 @@ import type { KeyPair } from './certificates.ts';
 
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';
 const COMMON_NAME = '2.5.4.3';
-/** A machine whose clock is behind by this much still takes a new certificate. */
+/** Certificates are backdated by this much, so that a machine with a slow clock accepts them. */
 const BACKDATE_MS = 3_600_000;
 
 export function issueCa(expiryMs: number): KeyPair {
-  // Two are trusted side by side while one replaces the other: their names must differ.
+  // Two CAs are trusted at once during a rotation, so their names must differ.
   return issue(`Tidemark CA ${randomBytes(4).toString('hex')}`, expiryMs, null, [
     extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true }), true),
     extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign), true),
   ]);
 }
 
-/** For a process, as server and as client. `hosts`: names and addresses that clients know it by. */
+/** Issues a server and client certificate. `hosts` lists the names and addresses that clients use. */
 export function issueCertificate(
   ca: KeyPair,
   name: string,
@@ -44,7 +44,7 @@ export function issueCertificate(
   ]);
 }
 
-/** `ca` null: it signs itself. */
+/** Issues a certificate signed by `ca`, or a self-signed one if `ca` is null. */
 function issue(name: string, expiryMs: number, ca: KeyPair | null, extensions: x509.Extension[]): KeyPair {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const value = new x509.AttributeValue({ utf8String: name });
@@ -56,7 +56,7 @@ function issue(name: string, expiryMs: number, ca: KeyPair | null, extensions: x
   const algorithm = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
-    // The first byte keeps it positive and free of leading zeros, as DER wants it.
+    // The leading 1 keeps the number positive and free of leading zeros, as DER requires.
     serialNumber: Uint8Array.of(1, ...randomBytes(16)).buffer,
     signature: algorithm,
     issuer: signer === null ? subject : AsnConvert.parse(signer.raw, x509.Certificate).tbsCertificate.subject,
@@ -92,13 +92,13 @@ function infoOf(key: KeyObject): x509.SubjectPublicKeyInfo {
   return AsnConvert.parse(key.export({ type: 'spki', format: 'der' }), x509.SubjectPublicKeyInfo);
 }
 
-/** As OpenSSL derives it. It only helps to find the issuer, so SHA-1 does no harm. */
+/** Derives a key identifier as OpenSSL does. It only helps to find the issuer, so SHA-1 is harmless. */
 function idOf(key: KeyObject): ArrayBuffer {
   const bits = Buffer.from(infoOf(key).subjectPublicKey);
   return Uint8Array.from(createHash('sha1').update(bits).digest()).buffer;
 }
 
-/** Certificates must not carry fractions of one. */
+/** Certificate times must not contain fractional seconds. */
 function wholeSecond(ms: number): Date {
   return new Date(ms - (ms % 1_000));
 }

@@ -1,10 +1,10 @@
-/** What a process is told about TLS, and what it says when that leaves it open to the network. */
+/** Defines a process's TLS options, and the warning for options that leave it exposed to the network. */
 import { TidemarkError } from '../../base/errors.ts';
 import type { TlsFiles } from './certificates.ts';
 
 /**
- * Who may connect without TLS although there is a certificate. With `all`, the process also falls back to
- * plain connections towards processes that speak no TLS yet.
+ * Says who may connect without TLS although the process has a certificate. With `all`, the process also falls
+ * back to plaintext when it connects to peers that do not support TLS yet.
  */
 export type AllowPlain = 'no' | 'clients' | 'all';
 
@@ -12,7 +12,7 @@ export interface TlsOptions extends TlsFiles {
   readonly allowPlain: AllowPlain;
 }
 
-/** Throws BAD_REQUEST. */
+/** Parses the option. Throws BAD_REQUEST for an unknown value. */
 export function parseAllowPlain(value: string): AllowPlain {
   if (value === 'no' || value === 'clients' || value === 'all') return value;
   throw new TidemarkError('BAD_REQUEST', `"${value}" is none of no, clients, all`);
@@ -22,7 +22,7 @@ export function isLoopback(host: string): boolean {
   return /^(?:localhost|(?:::ffff:)?127(?:\.\d+){3}|::1|\[::1\])$/i.test(host);
 }
 
-/** For the start of a process that listens on `host`; null: there is nothing to warn of. */
+/** Returns the startup warning for a process that listens on `host`, or null if none is needed. */
 export function plainWarning(host: string, tls: Pick<TlsOptions, 'allowPlain'> | null): string | null {
   if (isLoopback(host) || tls?.allowPlain === 'no') return null;
   return tls === null

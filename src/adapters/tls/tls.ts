@@ -1,9 +1,9 @@
 /**
- * The TLS of one process: the certificates in force, and who may still connect without it.
+ * Holds a process's TLS state: its active certificates, and who may still connect in plaintext.
  *
  * Invariants
- * 1. The certificates in force have passed `checkCertificates`. Files that do not pass change nothing.
- * 2. New certificates apply to new connections; open ones go on.
+ * 1. The active certificates have passed `checkCertificates`. Files that fail the check change nothing.
+ * 2. New certificates apply to new connections. Open connections are unaffected.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from '../logger.ts';
@@ -17,14 +17,14 @@ import {
 import type { AllowPlain, TlsOptions } from './options.ts';
 
 /**
- * Contents are compared, not time stamps: a refused file can become good without being written, by `chmod` or
- * when its validity begins.
+ * The reload compares contents, not modification times. A rejected file can become valid without being
+ * written, through `chmod` or when its validity period begins.
  */
 const RELOAD_MS = 2_000;
 const DAY_MS = 86_400_000;
-/** A short-lived certificate is warned of in the last quarter of its life instead. */
+/** For a short-lived certificate, the warning starts in the last quarter of its lifetime instead. */
 const WARN_BEFORE_EXPIRY_MS = 30 * DAY_MS;
-/** Whoever is refused tries again at once. */
+/** Refusals are logged at most this often, because a refused peer retries immediately. */
 const REFUSAL_LOG_PAUSE_MS = 10_000;
 
 export class Tls {
@@ -38,7 +38,7 @@ export class Tls {
   #loggedRefusalMs = Number.NEGATIVE_INFINITY;
   #plainAdmitted = 0;
 
-  /** Keeps no process alive. Rejects BAD_REQUEST. */
+  /** Loads and watches the certificates without keeping the process alive. Rejects with BAD_REQUEST. */
   static async open(options: TlsOptions, logger: Logger): Promise<Tls> {
     const certificates = await checkCertificates(options, await readTlsFiles(options));
     return new Tls(options, certificates, logger);
@@ -56,22 +56,22 @@ export class Tls {
     return this.#certificates;
   }
 
-  /** Processes show each other certificates. False: TLS is for clients only. */
+  /** True if cluster processes authenticate each other by certificate, false if TLS is only for clients. */
   get isMutual(): boolean {
     return this.#paths.clusterCa !== null;
   }
 
-  /** Of this process's URL. Compute nodes that have no certificate yet follow it, too. */
+  /** The scheme of this process's URL. Compute nodes that have no certificate yet must be able to use it. */
   get scheme(): 'http' | 'https' {
     return this.allowPlain === 'all' ? 'http' : 'https';
   }
 
-  /** On the Unix clock. */
+  /** The earliest certificate expiry, in milliseconds since the Unix epoch. */
   get expiryMs(): number {
     return expiryMsOf(this.#certificates.firstToExpire);
   }
 
-  /** How often `admitPlain` said yes. */
+  /** The number of times that `admitPlain` has returned true. */
   get plainAdmitted(): number {
     return this.#plainAdmitted;
   }
@@ -88,7 +88,7 @@ export class Tls {
     this.#logger.log('warn', 'a connection was refused', { from, why });
   }
 
-  /** Takes the files if they have changed and are good. Never rejects. */
+  /** Activates the files if they have changed and are valid. Never rejects. */
   async reload(): Promise<void> {
     try {
       const pem = await readTlsFiles(this.#paths);
