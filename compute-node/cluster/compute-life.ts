@@ -1,7 +1,7 @@
 /**
- * One life of a compute node, from its start to its end, as storage nodes and other compute nodes know it:
- * `compute-1~4k2h9vd0`. By its name alone two processes that were given the same one would take each other's
- * volumes for their own.
+ * A `life` identifies one incarnation of a compute node to storage nodes and other compute nodes, for example
+ * `compute-1~4k2h9vd0`. Without the random suffix, two processes with the same name would each mistake the
+ * other's volumes for their own.
  */
 import type { Random } from '../../src/env/env.ts';
 
@@ -11,7 +11,7 @@ export function newLife(computeId: string, random: Random): string {
   return `${computeId}~${random.id(LIFE_CHARS)}`;
 }
 
-/** As its operator calls it. */
+/** Returns the compute node's configured name, without the incarnation suffix. */
 export function nameOfLife(life: string): string {
   return life.replace(/~[0-9a-v]{8}$/, '');
 }

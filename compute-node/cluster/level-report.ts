@@ -1,4 +1,4 @@
-/** How far the cluster's level can go, judged by what its processes say that they know. */
+/** Computes how far the cluster's level can be raised, from the levels that its processes report. */
 import { FIRST_LEVEL } from '../../src/level/levels.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
@@ -6,22 +6,22 @@ import type { StatusReply } from '../../src/messages/status.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
 
 export interface LevelReport {
-  /** That the cluster is at. */
+  /** The cluster's current level. */
   readonly level: number;
-  /** That the compute node which answers knows. */
+  /** The highest level that the responding compute node supports. */
   readonly highest: number;
-  /** To which it can be raised now; `level` when it cannot. */
+  /** The level to which the cluster can be raised now. It equals `level` if no rise is possible. */
   readonly possible: number;
-  /** What keeps it from the highest, one line each. */
+  /** The obstacles to reaching `highest`, one line each. */
   readonly hindrances: readonly string[];
 }
 
-/** What a storage node told; null: it did not answer. */
+/** The levels that a storage node reported, or null if it did not respond. */
 export type ToldLevels = Pick<StatusReply, 'version' | 'highestLevel' | 'olderProcesses'> | null;
 
 /**
- * A level is possible once every process knows it. A node that does not answer may be of any release; one
- * that is being emptied as well is not waited for, as it may be gone for good.
+ * A level is possible once every process supports it. An unresponsive node may run any release, so it blocks
+ * the upgrade, unless it is also draining and may be gone for good.
  */
 export function reportLevel(
   { inForce, highest }: Pick<ProcessLevel, 'inForce' | 'highest'>,
@@ -50,7 +50,7 @@ export function reportLevel(
   return { level: inForce, highest, possible: Math.max(inForce, possible), hindrances: [...hindrances] };
 }
 
-/** Releases that tell none know the first. */
+/** A release that reports no level supports only the first. */
 function knownLevel(told: number): number {
   return Math.max(FIRST_LEVEL, told);
 }

@@ -1,16 +1,16 @@
 /**
- * The manifests a take-over writes. Pure values in, pure values out.
+ * Builds the manifests that a takeover writes. All functions are pure.
  *
- * A volume is created with an *origin run*: run 0, empty and already closed (first LSN 1, last LSN 0), which
- * says that nobody has ever written. The first take-over opens that very run under its own epoch; every later
- * one closes the head and opens the next.
+ * A new volume has an *origin run*: run 0, empty and already closed (first LSN 1, last LSN 0), which marks
+ * the volume as never written. The first takeover opens that same run under its own epoch. Every later
+ * takeover closes the head run and opens the next.
  *
  * Invariants
- * 1. A run is opened at (where its parent was closed) + LAL + 1: its writer never allocated past VDL + LAL,
- *    so no LSN is ever given out twice, whatever ghosts a deposed writer left behind.
- * 2. An origin run is opened at its own first LSN, because no LSN of it was ever given out.
- * 3. Time is monotone over runs: a run opens later than the last commit stamp known at the closing before it,
- *    and its commits are later still. So every time names one run: the last one opened by then.
+ * 1. A run opens at (the last LSN of the previous head) + LAL + 1. The previous writer never allocated past
+ *    VDL + LAL, so no LSN is ever assigned twice, whatever ghosts a deposed writer left behind.
+ * 2. An origin run opens at its own first LSN, because none of its LSNs was ever assigned.
+ * 3. Time is monotonic across runs. A run opens later than the last commit timestamp known when the previous
+ *    run closed, and its commits are later still. So every time maps to one run: the last one opened by then.
  */
 import { assert } from '../../src/base/assert.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -31,7 +31,7 @@ import { closingTail, headRun, runById } from '../../src/timeline/visibility.ts'
 
 const FIRST_LSN = toLsn(1);
 
-/** What a new volume's manifest register holds before anybody has written to the volume. */
+/** Returns the initial manifest of a new volume. */
 export function originManifest(fields: {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
@@ -61,16 +61,16 @@ export function originManifest(fields: {
 }
 
 /**
- * What a clone's manifest register holds before anybody has written to the clone: PGs and their members as
- * the parent has them now, and an origin run that shows the parent's point. Its LSNs go on from there, so
- * that along a page's history, over all ancestors, they ascend.
+ * Returns the initial manifest of a clone. It has the parent's current PGs and members, and an origin run
+ * that shows the branch point. The clone's LSNs continue from that point, so they ascend along a page's
+ * history across all ancestors.
  */
 export function cloneManifest(fields: {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
   readonly parent: ManifestValue;
   readonly at: RunParent;
-  /** Of the newest commit that the point shows. */
+  /** The timestamp of the newest commit visible at the branch point. */
   readonly lastCommitTimeMicros: number;
 }): ManifestValue {
   const { parent, at, volume, epoch, lastCommitTimeMicros } = fields;
@@ -103,13 +103,13 @@ export function cloneManifest(fields: {
   };
 }
 
-/** True while nobody has ever opened a run of this volume. */
+/** Returns true if no run of this volume has ever been opened. */
 export function isOrigin(manifest: ManifestValue): boolean {
   const head = headRun(manifest.runs);
   return manifest.runs.length === 1 && head.lastLsn !== null && head.lastLsn < head.firstLsn;
 }
 
-/** tail(PG, head's first − 1) of every PG: where each PG's chain of the head run begins. */
+/** Returns tail(PG, head's first LSN − 1) for every PG, where each PG's chain in the head run begins. */
 export function tailsBeforeHead(manifest: ManifestValue): readonly Lsn[] {
   const previous = manifest.runs.at(-2);
   return manifest.pgs.map(
@@ -117,27 +117,30 @@ export function tailsBeforeHead(manifest: ManifestValue): readonly Lsn[] {
   );
 }
 
-/** What a take-over found in the log. */
+/** The end of the log that a takeover recovered. */
 export interface FoundLog {
   readonly vdl: Lsn;
   readonly tails: readonly Lsn[];
   readonly lastCommitTimeMicros: number;
 }
 
-/** The term that begins with the new manifest. */
+/** The parameters of the epoch that begins with the new manifest. */
 export interface NewTerm {
   readonly epoch: Epoch;
   readonly lal: number;
   /** The new writer's clock. */
   readonly wallMicros: number;
   /**
-   * Backtrack: where the new run goes on from, instead of the closed run's end. A point of this volume, on
-   * one of its runs.
+   * The backtrack target, a point on one of this volume's runs. If set, the new run continues from there
+   * instead of from the end of the closed run.
    */
   readonly rewindTo: Omit<RunParent, 'volume'> | null;
 }
 
-/** Step 5 of a take-over: the head run closed at the VDL found, a new one open under the term's epoch. */
+/**
+ * Builds the manifest for step 5 of a takeover: closes the head run at the recovered VDL, and opens a new run
+ * under the new epoch.
+ */
 export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTerm): ManifestValue {
   const { epoch, lal } = term;
   const head = headRun(before.runs);
@@ -181,7 +184,7 @@ export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTe
   return { ...before, epoch, runs: [...runs, opened] };
 }
 
-/** The point as the runs are called now; throws CUT when it is none of them. */
+/** Returns the point under its run's current id. Throws CUT if the point is not on that run. */
 function onRun(runs: readonly Run[], { run: id, lsn }: Omit<RunParent, 'volume'>): Omit<RunParent, 'volume'> {
   const run = runById(runs, id);
   const lastLsn = run?.lastLsn ?? null;
@@ -193,8 +196,8 @@ function onRun(runs: readonly Run[], { run: id, lsn }: Omit<RunParent, 'volume'>
 }
 
 /**
- * Whether `a` was written after `b`, judging by content alone: a later epoch, or in the same term (one
- * writer, which only ever adds) more runs, more PGs or newer members.
+ * Returns true if `a` was written after `b`, judging only by content. It must have a later epoch or, within
+ * one epoch (whose single writer only adds), more runs, more PGs or a newer membership.
  */
 export function isNewerManifest(a: ManifestValue, b: ManifestValue): boolean {
   const byEpoch = compareEpochs(a.epoch, b.epoch);
@@ -202,7 +205,7 @@ export function isNewerManifest(a: ManifestValue, b: ManifestValue): boolean {
   return growth(a) > growth(b);
 }
 
-/** Grows with every change a writer makes to its manifest within one term. */
+/** Returns a number that increases with every manifest change within one epoch. */
 function growth(manifest: ManifestValue): number {
   return manifest.runs.length + manifest.pgs.reduce((sum, config) => sum + config.configVersion, 0);
 }

@@ -1,34 +1,34 @@
-/** One compute node asks another through its administration interface (admin.ts). JSON carries both ways. */
+/** Sends JSON requests from one compute node to another's admin API (admin.ts). */
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeHolder } from './holder.ts';
 import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
-/** Whom the request is meant for, percent-encoded. */
+/** This header names the intended recipient, percent-encoded. */
 export const MEANT_HEADER = 'tidemark-compute-id';
 
 /**
- * How a question shows that it comes from a compute node of the same cluster.
- * What a client may ask was judged where it came in.
+ * Proves that a request comes from a compute node of the same cluster. The node that received the client's
+ * request has already authorized it.
  */
 export interface Credentials {
-  /** For that life of the one who is asked. */
+  /** Returns the authentication headers for a request to that incarnation of a compute node. */
   headersFor(life: string): Promise<Readonly<Record<string, string>>>;
   readonly agents: PeerAgents;
 }
 
 export interface Question {
-  /** Begins with `/-/`. */
+  /** The request path, which starts with `/-/`. */
   readonly path: string;
   readonly body: object | null;
-  /** Absent: POST, or GET without a body. */
+  /** The method defaults to POST, or to GET if there is no body. */
   readonly method?: 'DELETE';
   readonly credentials: Credentials;
   readonly timeoutMs: number;
 }
 
-/** Rejects with what the other says, UNAVAILABLE when it says nothing. */
+/** Returns the response body. Rejects with the peer's error, or with UNAVAILABLE if it does not respond. */
 export async function askComputeNode(
   { computeId, url }: Pick<VolumeHolder, 'computeId' | 'url'>,
   { path, body, method, credentials, timeoutMs }: Question,
@@ -68,7 +68,10 @@ export async function askComputeNode(
   throw new TidemarkError(code, messageAlone(message, nextStep), nextStep == null ? {} : { nextStep });
 }
 
-/** Without a quorum nobody can tell the cluster's secret, and a request heeds no signal during a handshake. */
+/**
+ * Enforces the timeout where the signal alone does not: reading the cluster secret stalls without a quorum,
+ * and a request ignores its signal during a handshake.
+ */
 function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
@@ -77,8 +80,8 @@ function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
 }
 
 /**
- * Who was reached instead of another would ask that one too, and so itself, over and over. Throws
- * UNAVAILABLE.
+ * Throws UNAVAILABLE if the request was meant for another compute node. Otherwise this node would forward it
+ * to the same address, and so to itself, in an endless loop.
  */
 export function refuseUnlessMeant({ headers }: IncomingMessage, computeId: string): void {
   const meant = headers[MEANT_HEADER];

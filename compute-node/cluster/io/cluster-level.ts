@@ -1,9 +1,9 @@
 /**
- * The cluster's level (src/level/levels.ts): committed in a register of its own, raised once every process
- * knows the next. This process acts at it as soon as it knows, and so does everybody whom it speaks to.
+ * Manages the cluster's level (src/level/levels.ts), which is committed in its own register. This process
+ * adopts the committed level as soon as it learns it, and so does every process that it talks to.
  *
- * Rule: the register is raised only to what every storage node, and every process that speaks to one, has
- * said to know. There is no way back.
+ * The register is raised only to a level that every storage node, and every process connected to one, has
+ * reported that it supports. It is never lowered.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -18,7 +18,7 @@ import type { Registers, StorageNodeClients } from './registers.ts';
 
 const LEVEL_KEY = 'level';
 const STATUS_TIMEOUT_MS = 1_500;
-/** No volume has that id: nodes tell of themselves alone. */
+/** No volume has this id, so nodes report their own status without any segments. */
 const NO_VOLUME = '-';
 const RETRY_PAUSE_MS = 5_000;
 
@@ -27,7 +27,7 @@ export interface ClusterLevelOptions {
   readonly clients: StorageNodeClients;
   readonly registers: Registers;
   readonly view: ClusterView;
-  /** Who keep the cluster's own registers. */
+  /** The nodes that store the cluster's own registers. */
   readonly members: readonly NodeId[];
   readonly timers: Timers;
   readonly logger: Logger;
@@ -48,8 +48,8 @@ export class ClusterLevel {
   }
 
   /**
-   * Acts at what is committed. `isRaised`: and raises it whenever that is possible. Rejects WRONG_FORMAT when
-   * this build is too old.
+   * Adopts the committed level. If `isRaised` is set, also raises it whenever possible. Rejects with
+   * WRONG_FORMAT if this build is too old.
    */
   async begin({ isRaised }: { readonly isRaised: boolean }): Promise<void> {
     const { level, clients, registers, view, members } = this.#options;
@@ -61,7 +61,7 @@ export class ClusterLevel {
     if (isRaised) await this.#raiseByItself();
   }
 
-  /** By what storage nodes have told just now. */
+  /** Builds the report from status replies that the caller has just collected. */
   reportBy(told: ReadonlyMap<NodeId, ToldLevels>): LevelReport {
     const { level, view } = this.#options;
     return reportLevel(level, view.value, told);
@@ -85,7 +85,7 @@ export class ClusterLevel {
     return this.reportBy(new Map(told));
   }
 
-  /** As far as every process knows it. Rejects NOT_UPGRADED when that is no further than it is. */
+  /** Raises the level as far as all processes support. Rejects with NOT_UPGRADED if one blocks any rise. */
   async raise(): Promise<LevelReport> {
     const { level, possible, highest, hindrances } = await this.report();
     if (possible === level && level < highest) {
@@ -96,7 +96,7 @@ export class ClusterLevel {
       );
     }
     if (possible > level) await this.#commit(possible);
-    // To be asked tells them.
+    // The status requests of this report also carry the new level to the storage nodes.
     return this.report();
   }
 

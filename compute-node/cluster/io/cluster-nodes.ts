@@ -1,6 +1,6 @@
 /**
- * The nodes of the cluster register: which belong to the cluster, which are being emptied. Each change is a
- * compare-and-set; asked for twice it happens once.
+ * Edits the cluster register's lists of member nodes and draining nodes. Each change is an idempotent
+ * compare-and-set.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
@@ -12,8 +12,8 @@ import type { ClusterView } from './cluster-view.ts';
 const STATUS_TIMEOUT_MS = 2_000;
 
 /**
- * Adds a node that runs, or takes one back that was being emptied. Rejects UNAVAILABLE (it does not answer),
- * WRONG_CLUSTER, BAD_REQUEST (another node answers there, or the id or address is taken).
+ * Adds a running node, or returns a draining one to service. Rejects with UNAVAILABLE (no response),
+ * WRONG_CLUSTER or BAD_REQUEST (another node responds at the address, or the id or address is taken).
  */
 export async function addNode(
   view: ClusterView,
@@ -31,7 +31,7 @@ export async function addNode(
   });
 }
 
-/** From now on nothing is placed on it; or again, when it is not to be emptied after all. */
+/** Sets or clears a node's draining flag. Nothing new is placed on a draining node. */
 export function markDraining(view: ClusterView, nodeId: NodeId, isDraining: boolean): Promise<ClusterValue> {
   zoneOf(view.value.nodes, nodeId);
   return view.change((cluster) => {
@@ -42,7 +42,7 @@ export function markDraining(view: ClusterView, nodeId: NodeId, isDraining: bool
   });
 }
 
-/** It keeps the cluster's own registers for ever: placement never moves those. */
+/** Returns true if the node stores the cluster's own registers, which never move. */
 export function isBootstrap({ nodes }: ClusterValue, nodeId: NodeId): boolean {
   return bootstrapSix(nodes).includes(nodeId);
 }

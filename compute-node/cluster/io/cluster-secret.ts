@@ -1,7 +1,7 @@
 /**
- * What the compute nodes of a cluster share and nobody else knows: they show each other that they know it, and
- * seal with it what clients carry from one to the next. Whoever reaches the storage nodes can read it, and
- * could read and write all data anyway.
+ * The compute nodes of a cluster share a secret. They use it to authenticate each other, and to sign the data
+ * that clients carry from one node to another. Any process that can reach the storage nodes can read the
+ * secret, but such a process can already read and write all data.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Random } from '../../../src/env/env.ts';
@@ -9,12 +9,12 @@ import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeSecret, encodeSecret } from '../../../src/register/codec.ts';
 import type { Registers } from './registers.ts';
 
-/** Of a form that the first release's storage nodes take (volume-settings.ts). */
+/** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/cluster-secret';
-/** 5 bits each. */
+/** Each character carries 5 bits. */
 const SECRET_CHARS = 52;
 
-/** Made by whoever asks first. */
+/** Returns the secret. The first caller in the cluster creates it. */
 export async function clusterSecret(
   registers: Pick<Registers, 'change'>,
   members: readonly NodeId[],

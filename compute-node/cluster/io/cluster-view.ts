@@ -1,7 +1,7 @@
 /**
- * The cluster as this process knows it: the value of the cluster register, read again from time to time and
- * whenever somebody must not miss what has changed (nodes join and are emptied while processes run). Changes
- * are a compare-and-set on the register.
+ * Caches the cluster register in this process. Nodes join and drain while processes run, so the view is
+ * refreshed periodically, and on demand when a caller needs the current value. Changes are a compare-and-set
+ * on the register.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -41,12 +41,12 @@ export class ClusterView {
     return this.#joined.cluster;
   }
 
-  /** Hears of every change from now on. */
+  /** Calls `listener` on every future change. */
   onChange(listener: (joined: JoinedCluster) => void): void {
     this.#listeners.add(listener);
   }
 
-  /** What is committed now. Rejects NO_QUORUM. */
+  /** Reads the currently committed value. Rejects with NO_QUORUM. */
   refresh(): Promise<ClusterValue> {
     this.#refreshing ??= this.#read().finally(() => {
       this.#refreshing = null;
@@ -54,9 +54,7 @@ export class ClusterView {
     return this.#refreshing;
   }
 
-  /**
-   * `change` gets the current value and gives the next, or null to leave it; it may be asked more than once.
-   */
+  /** `change` maps the current value to the next, or to null to keep it. It may be called more than once. */
   async change(change: (current: ClusterValue) => ClusterValue | null): Promise<ClusterValue> {
     const { registers, members } = this.#options;
     const { content } = await registers.change(CLUSTER_KEY, members, (bytes) => {

@@ -1,6 +1,7 @@
 /**
- * The compute nodes of the cluster, as they have entered themselves: each when it starts, again now and then,
- * and out when it stops. Who is there and answers is found out by asking; this tells whom to ask.
+ * Maintains the registry of compute nodes. Each node registers at startup, renews its entry periodically and
+ * removes it on shutdown. The registry only lists candidates: a caller must contact a node to know that it is
+ * alive.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -11,14 +12,14 @@ import type { ComputeNodeEntry } from '../../../src/register/values.ts';
 import { pause } from './pause.ts';
 import type { Registers } from './registers.ts';
 
-/** Of a form that the first release's storage nodes take (volume-settings.ts). */
+/** The key has a form that storage nodes of the first release accept (volume-settings.ts). */
 const KEY = 'retention/compute-nodes';
 const ENTER_INTERVAL_MS = 60_000;
-/** Who has not been heard of for so long has gone without a word. */
+/** An entry expires if it is not renewed for this long. */
 const FORGOTTEN_AFTER_MICROS = 5 * 60_000_000;
-/** Without a quorum, a process that ends need not wait longer for a word that only spares others a question. */
+/** Deregistering only saves other nodes a request, so shutdown waits no longer than this for a quorum. */
 const LEAVE_TIMEOUT_MS = 3_000;
-/** How old what is known may be for those who only want to know whom to ask. */
+/** How long the list is cached. Callers use it only to choose which nodes to contact. */
 const LIST_AGE_MS = 2_000;
 
 export interface ComputeNodesOptions {
@@ -42,7 +43,7 @@ export class ComputeNodes {
     this.#timer = options.timers.every(ENTER_INTERVAL_MS, () => void this.enter());
   }
 
-  /** Never rejects: others find this one all the same once they meet it. */
+  /** Registers this node. A failure is only logged, because other nodes still find this one on contact. */
   async enter(): Promise<void> {
     const { self, clock } = this.#options;
     if (this.#hasLeft) return;
@@ -50,7 +51,7 @@ export class ComputeNodes {
     await this.#change((others) => [...others, { ...self, seenAtMicros }], seenAtMicros);
   }
 
-  /** False: too few storage nodes have heard it. */
+  /** Deregisters this node. Returns false if too few storage nodes confirmed the change in time. */
   async leave(): Promise<boolean> {
     if (this.#hasLeft) return true;
     this.#hasLeft = true;
@@ -62,7 +63,7 @@ export class ComputeNodes {
     ]);
   }
 
-  /** The others, as they have entered themselves. Rejects NO_QUORUM. */
+  /** Returns the other registered compute nodes. Rejects with NO_QUORUM. */
   async others(): Promise<readonly ComputeNodeEntry[]> {
     const nowMs = this.#options.clock.now().monotonicMs;
     if (this.#listed === null || nowMs - this.#listed.atMs > LIST_AGE_MS) {
@@ -88,7 +89,7 @@ export class ComputeNodes {
     const { self, registers, members, logger } = this.#options;
     try {
       await registers.change(KEY, members, (current) => {
-        // An earlier life at the same address has ended: its port is ours.
+        // An earlier incarnation at the same address must have ended, because this process has its port.
         const others = recent(current, nowMicros).filter(
           ({ life, url }) => life !== self.life && url !== self.url,
         );

@@ -1,6 +1,6 @@
 /**
- * Joining a cluster, or making it: the cluster register on the six bootstrap nodes says who belongs to it and
- * under which constants.
+ * Joins a cluster, or creates it. The cluster register on the six bootstrap nodes holds the cluster's members
+ * and constants.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -17,7 +17,7 @@ export const CLUSTER_KEY = 'cluster';
 const CLUSTER_ID_CHARS = 16;
 const STATUS_TIMEOUT_MS = 1_000;
 
-/** Constants of a cluster that is made; one that exists keeps its own. */
+/** The constants for a new cluster. An existing cluster keeps its own. */
 export type ClusterSettings = Partial<ClusterValue['constants']>;
 
 export interface JoinOptions {
@@ -33,17 +33,17 @@ export interface JoinOptions {
 
 export interface JoinedCluster {
   readonly cluster: ClusterValue;
-  /** As committed in the cluster register. */
+  /** The committed content of the cluster register. */
   readonly content: RegisterContent;
 }
 
 export interface FirstLook extends JoinedCluster {
-  /** This process has made the cluster. */
+  /** True if this process created the cluster. */
   readonly isNew: boolean;
 }
 
 export async function joinCluster(options: JoinOptions, members: readonly NodeId[]): Promise<FirstLook> {
-  // No cluster id yet: it is what this register is about to tell.
+  // The cluster id is not known yet, because it is stored in this register.
   const registers = new Registers({ ...options, clusterId: '' });
   let content = await registers.read(CLUSTER_KEY, members);
   let isNew = false;
@@ -99,8 +99,8 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
 }
 
 /**
- * An empty register beside nodes that have a cluster: the configured bootstrap nodes are not that cluster's.
- * Returns the nodes that did not respond.
+ * Throws WRONG_CLUSTER if a node already belongs to a cluster although the register is empty, which means
+ * that the wrong bootstrap nodes are configured. Returns the nodes that did not respond.
  */
 async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
   const answers = await Promise.allSettled(
@@ -118,8 +118,8 @@ async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<r
 }
 
 /**
- * Nodes that joined later need not be configured; those that are must be of this cluster, and lead to the
- * same six.
+ * Throws WRONG_CLUSTER unless all configured nodes belong to this cluster and yield the same six bootstrap
+ * nodes. The configuration may omit nodes that joined later.
  */
 function refuseIfOther(cluster: ClusterValue, nodes: readonly ClusterNode[]): void {
   const known = cluster.nodes.map(placeOf).sort();
@@ -148,7 +148,7 @@ function sameAddresses(known: readonly ClusterNode[], configured: readonly Clust
   return known.every((node) => (addressOf.get(node.nodeId) ?? node.address) === node.address);
 }
 
-/** Order and zones stay as they were made. */
+/** Updates the nodes' addresses. Their order and zones never change. */
 function withAddresses(cluster: ClusterValue, configured: readonly ClusterNode[]): ClusterValue {
   const addressOf = new Map(configured.map((node) => [node.nodeId, node.address]));
   return {

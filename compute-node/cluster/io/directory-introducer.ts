@@ -1,7 +1,7 @@
 /**
- * Tells storage nodes which cluster they belong to and who else does: those that were down when it was made,
- * and those beyond the bootstrap six, which take no part in its register. It hands them the committed cluster
- * value as a late `accept`; a node of another cluster is left alone.
+ * Sends the cluster's identity and member list to storage nodes that may lack them: nodes that were down when
+ * the cluster was created, and nodes beyond the bootstrap six, which do not vote on its register. The
+ * committed value is delivered as a late `accept`. A node of another cluster is left unchanged.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
@@ -18,7 +18,7 @@ export class ClusterIntroducer {
   readonly #logger: Logger;
   readonly #timers: Timers;
   #joined: JoinedCluster;
-  /** Register version that each node was told. */
+  /** The register version last delivered to each node. */
   readonly #told = new Map<NodeId, number>();
   #isRunning = false;
   #timer: Timer | null = null;
@@ -34,7 +34,7 @@ export class ClusterIntroducer {
     this.#timers = options.timers;
   }
 
-  /** Goes on in the background until every node was found to know what there is to know. */
+  /** Retries in the background until every node has the current version. */
   start(): void {
     if (this.#isRunning || this.#isClosed) return;
     this.#isRunning = true;
@@ -45,7 +45,7 @@ export class ClusterIntroducer {
     });
   }
 
-  /** The cluster has changed. */
+  /** Distributes a new value of the cluster register. */
   update(joined: JoinedCluster): void {
     this.#joined = joined;
     this.start();
@@ -79,15 +79,16 @@ export class ClusterIntroducer {
         this.#logger.log('error', 'a storage node belongs to another cluster', { node, clusterId, expected });
         return;
       }
-      // Naming the cluster says that it is committed: a node that belongs to none joins it on that word.
+      // Naming the cluster marks the value as committed, so a node that has no cluster joins this one.
       const request = { clusterId: cluster.clusterId, key: CLUSTER_KEY, ballot, version, value };
       const { refusal } = await client.call('registerAccept', request, options);
-      // One that does not accept has promised more, so it will hear of what is newer.
+      // Only a refusal is retried. A node that declines has promised a higher ballot, so it will get a newer
+      // value.
       if (refusal !== null) return;
       this.#told.set(node, version);
       if (clusterId === '') this.#logger.log('info', 'storage node introduced to its cluster', { node });
     } catch (error) {
-      // Not reachable now; the next round asks again.
+      // The node is unreachable. The next round retries.
       this.#logger.log('debug', 'storage node not introduced yet', { node, error });
     }
   }

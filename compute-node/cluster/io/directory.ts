@@ -1,13 +1,14 @@
 /**
- * The directory of volumes: which cluster this is, and which names lead to which volumes. All of it lives in
- * registers on the storage nodes; this process keeps nothing but what it read.
+ * The volume directory identifies the cluster and maps names to volumes. All of its state lives in registers
+ * on the storage nodes; this process holds only what it has read.
  *
  * Invariants
- * 1. A cluster is made once: its register is proposed only where it is empty, and never beside nodes that
- *    already belong to a cluster.
- * 2. A name appears only when everything behind it is committed: the volume's record (volume-records.ts),
- *    retention and manifest come first, the name last. Two creators of one name: one wins, what the other has
- *    made is cleared away like a dropped volume. So is what took too long to make.
+ * 1. A cluster is created once. A value is proposed only if the cluster register is empty, and never if a
+ *    node reports that it already belongs to a cluster.
+ * 2. A name appears only after everything behind it is committed: first the volume's record
+ *    (volume-records.ts), retention and manifest, and last the name. If two processes create the same name,
+ *    one wins, and the other's volume is cleaned up like a dropped one. So is a volume whose creation took
+ *    too long.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -52,12 +53,12 @@ export type NamedVolume = NameValue & { readonly volume: VolumeId };
 export interface NewVolume {
   readonly pgPages?: number;
   readonly windowMs?: number;
-  /** Absent: enforced. */
+  /** Whether foreign keys are enforced. The default is true. */
   readonly foreignKeys?: boolean;
 }
 
 export interface VolumeDirectory {
-  /** As it is known now. */
+  /** The last known value of the cluster register. */
   readonly cluster: ClusterValue;
   readonly view: ClusterView;
   readonly level: ClusterLevel;
@@ -65,23 +66,23 @@ export interface VolumeDirectory {
   readonly records: VolumeRecords;
   readonly settings: VolumeSettingsRegisters;
   readonly skewedSpans: SkewedSpanRegisters;
-  /** Rejects BAD_NAME, VOLUME_EXISTS, NO_QUORUM. */
+  /** Creates an empty volume. Rejects with BAD_NAME, VOLUME_EXISTS or NO_QUORUM. */
   createVolume(name: string, how?: NewVolume): Promise<NamedVolume>;
   /**
-   * The name leads to the volume from now on: all else of it is committed, when `after` has been done.
-   * Rejects VOLUME_EXISTS.
+   * Binds the name to the volume. All other state of the volume must be committed by the time `after`
+   * resolves. Rejects with VOLUME_EXISTS.
    */
   giveName(volume: NamedVolume, after?: Promise<unknown>): Promise<void>;
-  /** The name leads to the volume no more, if it did. */
+  /** Releases the name if it still refers to this volume. */
   takeName(volume: NamedVolume): Promise<void>;
-  /** null: there is no volume of that name (any more). */
+  /** Returns the volume with this name, or null if there is none. */
   lookup(name: string): Promise<NamedVolume | null>;
   list(): Promise<readonly NamedVolume[]>;
-  /** The volume's registers have moved: from now on they are looked for there. */
+  /** Records the new location of the volume's registers. */
   moveRegisters(name: NamedVolume, to: RegisterPlace): Promise<void>;
   /**
-   * Segments per node, as the nodes that answer tell; those that do not, and those being emptied, are to be
-   * avoided.
+   * Returns the number of segments on each node. Unreachable and draining nodes get a load of at least
+   * AVOIDED_LOAD.
    */
   loads(): Promise<ReadonlyMap<NodeId, number>>;
   close(): void;
@@ -89,24 +90,22 @@ export interface VolumeDirectory {
 
 export interface DirectoryOptions {
   readonly clients: StorageNodeClients;
-  /** As configured; the first two of each of the first three zones keep the cluster's registers. */
+  /** The configured nodes. The first two in each of the first three zones store the cluster's registers. */
   readonly nodes: readonly ClusterNode[];
   readonly random: Random;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
-  /** For a cluster that is yet to be made. */
+  /** These settings apply only if the cluster has to be created. */
   readonly settings?: ClusterSettings;
   readonly timeoutMs?: number;
-  /** Of this process, as its clients tell it to storage nodes; absent: the highest, in force. */
+  /** The level that this process announces to storage nodes. The default operates at the highest level. */
   readonly level?: ProcessLevel;
-  /**
-   * Raise the cluster's level whenever that is possible; of a cluster that is made here it is in any case.
-   */
+  /** If true, the cluster's level is raised whenever possible. A newly created cluster is always raised. */
   readonly isLevelRaised?: boolean;
 }
 
-/** Joins the cluster of the configured storage nodes; makes it when they belong to none yet. */
+/** Joins the cluster of the configured storage nodes, or creates it if they belong to none. */
 export async function openDirectory(options: DirectoryOptions): Promise<VolumeDirectory> {
   const members = bootstrapSix(options.nodes);
   const joined = await joinCluster(options, members);

@@ -1,10 +1,10 @@
 /**
- * Heartbeats: one stream and one message per storage node for all volumes of this process. They ask for the
- * lease promises, carry VDL when no append does, and bring back SCLs and the news of a newer epoch.
+ * Sends heartbeats for all volumes of this process, batched on one stream per storage node. A heartbeat
+ * requests lease promises and carries VDL when no append does. The response brings SCLs and reveals any newer
+ * epoch.
  *
- * Every message has a sequence number of its own, over all nodes, so that "sent after" is a comparison: an
- * answer to a sequence greater than `lastSequence` was at some moment is an answer to a message sent after
- * that moment.
+ * Sequence numbers are unique and increasing across all nodes. So if a response has a higher sequence than
+ * `lastSequence` had at some time, its request was sent after that time.
  */
 import { HEARTBEAT_INTERVAL_MS, KIB } from '../../../src/base/limits.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
@@ -14,18 +14,16 @@ import type { HeartbeatGrant, HeartbeatReply, HeartbeatVolume } from '../../../s
 import type { DiskSpace } from '../../../src/messages/status.ts';
 import type { ClockReading } from '../clock-readings.ts';
 
-/** Pause between rounds that reads without a lease ask for: those that come meanwhile share the next one. */
+/** The minimum delay between rounds requested by reads without a lease. Reads in between share a round. */
 const MIN_ROUND_PAUSE_MS = 2;
-/** PG entries of one message; more volumes go into further messages. About 30 bytes each. */
+/** The PG entries per message, at about 30 bytes each. Further volumes go into further messages. */
 const MAX_PGS_PER_MESSAGE = 5_000;
 /**
- * Retention values of one message: with many pins one is large, and a message that is too large would cost
- * every volume here its leases.
+ * The retention bytes per message. A value with many pins is large, and an oversized message would cost every
+ * volume of this process its leases.
  */
 const MAX_RETENTION_BYTES_PER_MESSAGE = 512 * KIB;
-/**
- * Unanswered messages whose send times are remembered per node; older ones are answered too late to matter.
- */
+/** The number of pending heartbeats whose send times are kept per node. Older ones no longer matter. */
 const MAX_UNANSWERED = 64;
 
 export interface SentHeartbeat {
@@ -33,13 +31,13 @@ export interface SentHeartbeat {
   readonly sentAt: ClockReading;
 }
 
-/** An open volume, as the heartbeats see it. */
+/** The interface that an open volume implements to take part in heartbeats. */
 export interface HeartbeatMember {
   readonly volume: VolumeId;
-  /** What to say to a node now; null when it holds no segment of the volume. */
+  /** Returns the volume's entry for `node`, or null if the node holds none of its segments. */
   heartbeatFor(node: NodeId, sequence: number): HeartbeatVolume | null;
   onGrant(node: NodeId, sent: SentHeartbeat, incarnation: string, grant: HeartbeatGrant): void;
-  /** What the node says of its disk, each time. */
+  /** Called on every response with the node's disk shortage, or null if it has enough space. */
   onSpace(node: NodeId, shortage: DiskSpace | null): void;
 }
 
@@ -74,7 +72,7 @@ export class Heartbeats {
     this.#timer = options.timers.every(options.intervalMs ?? HEARTBEAT_INTERVAL_MS, () => this.#sendToAll());
   }
 
-  /** Another node, or another way to one that is known. */
+  /** Connects to a new node, or replaces the connection to a known one. */
   connect(client: StorageNodeClient): void {
     const node = client.nodeId;
     this.#links.get(node)?.stream.close();
@@ -87,7 +85,7 @@ export class Heartbeats {
     this.#links.set(node, { stream, isFull: false, unanswered: new Map() });
   }
 
-  /** Sequence of the newest message sent. Whatever is sent from now on has a greater one. */
+  /** The sequence number of the last message sent. Every later message has a greater one. */
   get lastSequence(): number {
     return this.#sequence;
   }
@@ -98,7 +96,7 @@ export class Heartbeats {
     return () => this.#members.delete(member);
   }
 
-  /** A round out of turn, at once or shortly. */
+  /** Sends an extra round now, or as soon as MIN_ROUND_PAUSE_MS has passed. */
   requestRound(): void {
     if (this.#soon !== null) return;
     const sinceMs = this.#options.readClocks().monotonicMs - this.#lastRoundAtMs;
@@ -152,7 +150,7 @@ export class Heartbeats {
     const { clusterId, computeId, computeUrl, readClocks } = this.#options;
     if (!link.stream.isUp) return;
     const sequence = ++this.#sequence;
-    // Read before the message leaves: a promise counts from no later than its sending.
+    // Read the clocks before sending: a lease must be counted from no later than the send time.
     link.unanswered.set(sequence, readClocks());
     if (link.unanswered.size > MAX_UNANSWERED) {
       for (const oldest of link.unanswered.keys()) {
@@ -169,7 +167,7 @@ export class Heartbeats {
     if (sentAt === undefined) return;
     this.#links.get(node)?.unanswered.delete(reply.sequence);
     const sent = { sequence: reply.sequence, sentAt };
-    // Of a volume there are two while one term ends here and the next begins.
+    // A volume has two grants while one of its epochs ends in this process and the next begins.
     const grants = new Map<VolumeId, HeartbeatGrant[]>();
     for (const grant of reply.grants) {
       const others = grants.get(grant.volume);

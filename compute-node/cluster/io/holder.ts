@@ -1,6 +1,6 @@
 /**
- * A look at a volume before it is taken over: does a live compute node heartbeat for it, and which epochs
- * have its segments seen? Only advice: nothing here is needed for safety.
+ * Surveys a volume before a takeover: whether a live primary sends heartbeats for it, and which epochs its
+ * segments have seen. The result is advisory, and safety does not depend on it.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
@@ -17,11 +17,11 @@ import type { StorageNodeClients } from './registers.ts';
 import { runProposer } from './run-proposer.ts';
 import { sameNodes } from '../placement.ts';
 
-/** A holder whose last heartbeat is older has missed fifteen and counts as gone. */
+/** A primary that is silent for this long has missed fifteen heartbeats and is presumed dead. */
 export const HOLDER_GONE_AFTER_MS = 1_500;
 const STATUS_TIMEOUT_MS = 1_000;
 const PEEK_TIMEOUT_MS = 500;
-/** What the slower nodes get once three have answered. */
+/** The extra time that slower nodes get once three have responded. */
 const STRAGGLER_GRACE_MS = 50;
 const RETRY_PAUSE_MS = 100;
 
@@ -31,7 +31,7 @@ export interface VolumeHolder {
   readonly ageMs: number;
 }
 
-/** Another compute node has it and lives. */
+/** Reports that another live compute node is the volume's primary. */
 export class VolumeHeld extends TidemarkError {
   readonly holder: VolumeHolder;
 
@@ -45,7 +45,7 @@ export class VolumeHeld extends TidemarkError {
 }
 
 export interface VolumeSurvey {
-  /** The compute node that heartbeats for the volume, null when none does, or too few nodes hear it. */
+  /** The primary that sends heartbeats for the volume, or null if none does or too few nodes get them. */
   readonly holder: VolumeHolder | null;
   readonly highestEpochNumber: number;
 }
@@ -60,11 +60,11 @@ export interface SurveyOptions {
 }
 
 /**
- * Asks the nodes of the volume's first PG (whose segments hear every heartbeat of its holder) until at least
- * three have answered; NO_QUORUM when they do not in time.
+ * Queries the nodes of the volume's first PG, which receive every heartbeat of its primary, until at least
+ * three respond. Rejects with NO_QUORUM at the deadline.
  */
 export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey> {
-  // The volume was made with one six for its registers and its first PG, and mostly still has it.
+  // A volume starts with its registers and its first PG on the same six nodes, and usually stays so.
   const likely = options.name.registerMembers;
   const [nodes, early] = await Promise.all([nodesOfFirstPg(options), askStatus(options, likely)]);
   let answers: Answers | null = sameNodes(nodes, likely) ? early : null;
@@ -93,8 +93,8 @@ interface Answers {
 }
 
 /**
- * As the manifest register says, without disturbing who holds it. Where the register's members do not agree
- * at the moment they are as good a guess as any.
+ * Returns the nodes of the first PG by peeking at the manifest, which does not depose the primary. If the
+ * acceptors currently disagree, the register's own members serve as a guess.
  */
 async function nodesOfFirstPg({ name, cluster, clients }: SurveyOptions): Promise<readonly NodeId[]> {
   const { clusterId } = cluster;
@@ -125,7 +125,7 @@ function askStatus(
     let awaited = nodes.length;
     const settle = () => {
       awaited -= 1;
-      // Of a holder whom three hear one of any four tells.
+      // If three nodes receive a primary's heartbeats, any four replies include one that reports it.
       const isClear =
         replies.length >= WRITE_QUORUM && summarizeSurvey(volume, nodes.length, replies).holder === null;
       if (awaited === 0 || isClear) resolve({ replies, problems });
@@ -151,9 +151,9 @@ function askStatus(
 }
 
 /**
- * Who holds the volume, by what `asked` nodes' replies tell. Whoever so many nodes do not hear that fewer
- * than three can, has neither lease nor write quorum: a writer cut off from most of the cluster must not keep
- * the volume from one that is not.
+ * Determines the primary from the `replies` of the `asked` nodes. A primary that can reach fewer than three
+ * of them has neither a lease nor a write quorum, and is ignored. A writer cut off from most of the cluster
+ * must not block a takeover by a node that is not.
  */
 export function summarizeSurvey(
   volume: VolumeId,
@@ -166,7 +166,7 @@ export function summarizeSurvey(
   const [newest] = segments.filter(isHeard).sort((a, b) => a.holderAgeMs - b.holderAgeMs);
   const hears = (reply: StatusReply): boolean =>
     segmentsOf(reply).some((segment) => isHeard(segment) && segment.holderId === newest?.holderId);
-  // One that has just started may not have been found again yet.
+  // A node that has just started does not count, because the primary may not have reconnected to it yet.
   const deaf = replies.filter((reply) => reply.uptimeMs >= HOLDER_GONE_AFTER_MS && !hears(reply));
   const isCutOff = asked - deaf.length < READ_QUORUM;
   return {

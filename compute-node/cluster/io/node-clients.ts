@@ -1,6 +1,6 @@
 /**
- * The clients of the cluster's storage nodes, kept as the cluster register names them: nodes join, and move
- * to other addresses, while this process runs. Whoever holds the map sees the newest clients in it.
+ * Keeps one client per storage node, in step with the cluster register. Nodes join and change addresses while
+ * this process runs, so the map is updated in place and its users always see the current clients.
  */
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
@@ -12,7 +12,7 @@ interface KnownNode {
 }
 
 export class NodeClients {
-  /** Live. */
+  /** The current clients. `update` modifies this map in place. */
   readonly clients = new Map<NodeId, StorageNodeClient>();
   readonly #connect: (node: ClusterNode) => StorageNodeClient;
   readonly #known = new Map<NodeId, KnownNode>();
@@ -23,7 +23,7 @@ export class NodeClients {
     this.update(nodes);
   }
 
-  /** Hears of every client that comes, or takes another's place, from now on. */
+  /** Calls `listener` for every client that is added or replaced from now on. */
   onConnected(listener: (client: StorageNodeClient) => void): void {
     this.#listeners.add(listener);
   }

@@ -1,7 +1,4 @@
-/**
- * A pause in the middle of something that waits: between attempts, or for what cannot be waited for
- * otherwise.
- */
+/** Resolves after `delayMs`. Callers use it between retries, or to poll where no event can be awaited. */
 import type { Timers } from '../../../src/env/env.ts';
 
 export function pause(timers: Timers, delayMs: number): Promise<void> {

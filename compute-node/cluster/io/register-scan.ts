@@ -1,10 +1,9 @@
 /**
- * Many registers at once: every committed register of one kind, with one question to each of the six nodes
- * instead of one read per register.
+ * Reads all committed registers with a key prefix, using one scan of each of the six nodes instead of one
+ * read per register.
  *
- * Four nodes that hold the same (ballot, version) of a register prove that it is committed, as in a peek. A
- * register of which the answers do not show that is read by itself, so that what is returned is always
- * committed.
+ * As in a peek, four nodes that hold the same (ballot, version) prove that a value is committed. A register
+ * without such proof is read individually, so the result contains only committed values.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
@@ -14,7 +13,7 @@ import type { Registers, StorageNodeClients } from './registers.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 const REPLY_BYTES = 512 * 1024;
-/** Registers read by themselves at a time. */
+/** The number of individual register reads that run concurrently. */
 const READ_CONCURRENCY = 16;
 
 export interface ScanOptions {
@@ -27,14 +26,15 @@ export interface ScanOptions {
 export interface ScanFilter {
   readonly isWanted?: (key: string) => boolean;
   /**
-   * False: what the answers do not show is left out. To read a manifest by itself may end its writer's term.
+   * If false, registers without proof are omitted instead of read. Reading a manifest individually may depose
+   * its writer.
    */
   readonly isDisturbing?: boolean;
 }
 
 /**
- * Key → committed value, by key; of registers that `members` keep. Rejects NO_QUORUM when fewer than three
- * nodes answer: a committed register might be on none of those.
+ * Returns the committed values of the registers on `members`, sorted by key. Rejects with NO_QUORUM if fewer
+ * than three nodes respond, because a committed register might then be missed.
  */
 export async function scanRegisters(
   options: ScanOptions,
@@ -91,7 +91,7 @@ function byKey(lists: readonly (readonly AcceptedRegister[])[]): Map<string, Acc
   return copies;
 }
 
-/** The value that four nodes hold under one (ballot, version); null: there is none such. */
+/** Returns the value that four nodes hold under one (ballot, version), or null if there is none. */
 function agreedValue(copies: readonly AcceptedRegister[]): Uint8Array | null {
   const counts = new Map<string, number>();
   for (const { ballot, version, value } of copies) {

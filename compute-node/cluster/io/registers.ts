@@ -1,10 +1,10 @@
 /**
- * Replicated registers over the network: runs the pure proposer (src/register/proposer.ts) against the
- * storage nodes that keep a register, with a deadline on every call, and tries again with a higher ballot,
- * after a random pause, until an overall limit.
+ * Accesses replicated registers over the network. It runs the pure proposer (src/register/proposer.ts)
+ * against a register's storage nodes, with a deadline on every call. A failed attempt is retried with a
+ * higher ballot after a random delay, until an overall timeout.
  *
- * A `change` may have taken effect although an attempt of it failed, and its function then meets its own
- * value: functions given to `change` must recognise that (by an id they made up) and give null.
+ * A failed attempt of `change` may still have taken effect, and the retry then sees its own value. A function
+ * passed to `change` must recognise that case (by an id that it generated) and return null.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
@@ -25,15 +25,15 @@ import { pause } from './pause.ts';
 import { type ProposerEnd, ProposerSession, type ProposerTarget, runProposer } from './run-proposer.ts';
 import { KeyedTurns } from './turns.ts';
 
-/** One prepare or accept; the acceptor has one journal write to do. */
+/** The timeout of one prepare or accept, which costs the acceptor one journal write. */
 const CALL_TIMEOUT_MS = 2_000;
-/** How long an operation is tried in all. */
+/** The overall timeout of an operation, including retries. */
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** Pauses between attempts: long enough for a rival to finish, random so that two rivals fall out of step. */
+/** The backoff is long enough for a competing proposer to finish, and random so that two do not duel. */
 const MIN_PAUSE_MS = 5;
 const MAX_PAUSE_MS = 400;
 const WRITER_ID_CHARS = 16;
-/** A writer commits a change of its manifest within that, if it lives. */
+/** A live writer commits a manifest change within this time. */
 const PEEK_PATIENCE_MS = 1_000;
 const PEEK_PAUSE_MS = 20;
 
@@ -41,7 +41,7 @@ export type StorageNodeClients = ReadonlyMap<NodeId, StorageNodeClient>;
 
 export interface RegistersOptions {
   readonly clients: StorageNodeClients;
-  /** Empty while the cluster register itself is being made. */
+  /** The cluster id, which is empty while the cluster register itself is read or created. */
   readonly clusterId: string;
   readonly random: Random;
   readonly clock: Clock;
@@ -51,7 +51,7 @@ export interface RegistersOptions {
 
 export interface Changed {
   readonly content: RegisterContent;
-  /** False: the function gave null, `content` is what stands (committed). */
+  /** False if the function returned null. `content` is then the existing committed value. */
   readonly changed: boolean;
 }
 
@@ -62,10 +62,11 @@ export interface PlacedContent {
 
 export class Registers {
   readonly #options: RegistersOptions;
-  /** Number of the highest ballot seen per register: where the next attempt starts. */
+  /** The highest ballot number seen for each register. The next attempt starts above it. */
   readonly #highestBallot = new Map<string, number>();
   /**
-   * Changes from here would only outbid each other: clones of one volume made at once never came to an end.
+   * Serializes this process's changes per register. Concurrent changes would keep preempting each other, so
+   * that simultaneous clones of one volume would never finish.
    */
   readonly #changes = new KeyedTurns();
 
@@ -73,7 +74,7 @@ export class Registers {
     this.#options = options;
   }
 
-  /** What is committed of a volume's register, wherever it is by now. */
+  /** Reads the committed value of a volume's register, following any moves. */
   readVolume(register: VolumeRegister, volume: VolumeId, from: RegisterPlace): Promise<PlacedContent> {
     return this.#follow(register, volume, from, async (key, { members }) => {
       const seen = register === 'manifest' ? await this.#peekPatiently(key, members) : null;
@@ -82,9 +83,9 @@ export class Registers {
   }
 
   /**
-   * A manifest's ballot is its writer's epoch: to win one, only to read, would end the writer's term. While
-   * the acceptors disagree the writer is in the middle of a change, which it ends by itself; null: nobody has
-   * for a while.
+   * Peeks until the acceptors agree. A manifest's ballot is its writer's epoch, so winning a ballot just to
+   * read would depose the writer. Disagreement usually means that the writer is in the middle of a change and
+   * will finish it. Returns null if that does not happen in time.
    */
   async #peekPatiently(key: string, members: readonly NodeId[]): Promise<Changed | null> {
     const { clock, timers } = this.#options;
@@ -97,7 +98,7 @@ export class Registers {
     }
   }
 
-  /** Compare-and-set of a volume's register, wherever it is by now. `after`: see `change`. */
+  /** Runs a compare-and-set on a volume's register, following any moves. See `change` for `after`. */
   changeVolume(
     register: VolumeRegister,
     volume: VolumeId,
@@ -115,7 +116,7 @@ export class Registers {
     );
   }
 
-  /** Of a volume whose id the caller has just made up: see `create`. */
+  /** Creates a register for a volume whose id the caller has just generated. See `create`. */
   createVolume(
     register: VolumeRegister,
     volume: VolumeId,
@@ -126,8 +127,8 @@ export class Registers {
   }
 
   /**
-   * Moves it: a tombstone where it was, its value on four of the new six. Asked for again it goes on where it
-   * had stopped.
+   * Moves a volume's register: commits a tombstone at the old location, then the value on four of the new six
+   * nodes. Calling it again resumes an interrupted move.
    */
   async moveVolume(
     register: VolumeRegister,
@@ -144,16 +145,16 @@ export class Registers {
     );
   }
 
-  /** What is committed. Disturbs nobody unless the acceptors disagree. */
+  /** Reads the committed value. It preempts other proposers only if the acceptors disagree. */
   async read(key: string, members: readonly NodeId[]): Promise<RegisterContent> {
     const done = await this.#attempt(key, members, (ballot) => ({ kind: 'read', ballot }));
     return done.content;
   }
 
   /**
-   * The first value of a register whose key the caller has just made up at random: nobody else can have
-   * proposed one, so nobody is asked first. Once per key. `content` is another value when somebody was told
-   * of the key and was faster.
+   * Writes the first value of a register whose random key the caller has just generated. No other process can
+   * have proposed a value, so the prepare phase is skipped. Call it only once per key. `content` holds a
+   * different value if another process learned the key and wrote first.
    */
   async create(key: string, members: readonly NodeId[], value: Uint8Array): Promise<Changed> {
     const writerId = this.#options.random.id(WRITER_ID_CHARS);
@@ -164,10 +165,10 @@ export class Registers {
   }
 
   /**
-   * Compare-and-set: `change` gets the current value and gives the next, or null to leave it. With `after`
-   * the acceptors are asked at once, and what `change` gives is proposed only when that has been done; it is
-   * not when that fails. (`after` must not wait for another change of the same register from here: they take
-   * turns.)
+   * Runs a compare-and-set: `change` maps the current value to the next, or to null to keep it. With `after`,
+   * the prepare phase starts immediately, but the value is proposed only once `after` resolves, and not at
+   * all if it rejects. `after` must not wait for another change of the same register in this process, because
+   * those are serialized.
    */
   async change(
     key: string,
@@ -176,7 +177,7 @@ export class Registers {
     after?: Promise<unknown>,
   ): Promise<Changed> {
     const deadlineMs = this.#deadline();
-    // Its failure is told when the turn comes; until then it is nobody's.
+    // A failure of `after` is reported once this change has the lock. Until then it must not be unhandled.
     const settled = after?.catch(() => undefined);
     return this.#changes.take(key, async () => {
       if (this.#options.clock.now().monotonicMs >= deadlineMs) {
@@ -193,7 +194,7 @@ export class Registers {
     });
   }
 
-  /** null: others came in between, or too few answered. */
+  /** Makes one attempt. Returns null if another proposer intervened or too few nodes responded. */
   async #changeAfter(
     key: string,
     members: readonly NodeId[],
@@ -233,7 +234,7 @@ export class Registers {
     this.#highestBallot.set(key, Math.max(this.#highestBallot.get(key) ?? 0, seen));
   }
 
-  /** Does something at the place of a register, and again at the next one as long as it finds a tombstone. */
+  /** Runs `act` at the register's location, and repeats it at the next location after each tombstone. */
   async #follow(
     register: VolumeRegister,
     volume: VolumeId,
@@ -246,7 +247,7 @@ export class Registers {
       const { content, changed } = await act(registerKey(register, volume, place), place, before);
       const moved = movedFrom(place, content.value);
       if (moved === null) {
-        // Nobody has written at the new place yet: what it begins with is known from the old one.
+        // If the new location has not been written yet, its value is the one in the last tombstone.
         return { content: { ...content, value: content.value ?? before }, changed, place };
       }
       place = moved.place;
@@ -276,7 +277,7 @@ export class Registers {
   }
 }
 
-/** Throws what no further attempt mends. */
+/** Throws if the failure is one that no retry can fix. */
 export function failAtOnce(
   key: string,
   failure: FailedProposal,

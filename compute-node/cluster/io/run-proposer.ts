@@ -1,6 +1,6 @@
 /**
- * One run of a pure proposer over the network: its effects become calls with a deadline, the answers its
- * events. Nothing is retried here.
+ * Drives one pure proposer over the network. Its effects become calls with a deadline, and the responses
+ * become its events. This module never retries.
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
@@ -26,11 +26,11 @@ export type ProposerEnd = Extract<ProposerEffect, { kind: 'done' | 'failed' }>;
 
 export interface ProposerRun {
   readonly end: ProposerEnd;
-  /** Why nodes did not answer, or refused. */
+  /** The error of each node that failed to respond or refused. */
   readonly problems: ReadonlyMap<NodeId, TidemarkError>;
 }
 
-/** A proposer with its calls. `feed` gives it an event and resolves with the end of what that set going. */
+/** A proposer and its network calls. `feed` delivers an event and resolves with the resulting outcome. */
 export class ProposerSession {
   readonly #target: ProposerTarget;
   readonly #proposer: Proposer;

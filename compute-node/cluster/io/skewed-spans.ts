@@ -1,6 +1,7 @@
 /**
- * The periods in which a volume's commits were stamped by a wrong clock (src/timeline/clock-skew.ts), in a
- * register beside its settings. Most volumes have none. Earlier releases store the register and never read it.
+ * Stores the periods in which a wrong clock stamped a volume's commits (src/timeline/clock-skew.ts), in a
+ * register next to its settings. Most volumes have none. Earlier releases store the register but never read
+ * it.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSkewedSpans, encodeSkewedSpans } from '../../../src/register/codec.ts';
@@ -8,7 +9,7 @@ import type { SkewedSpan } from '../../../src/register/values.ts';
 import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/clock-';
-/** Beyond this the two oldest become one. */
+/** Beyond this number, the two oldest spans are merged. */
 const MAX_SPANS = 64;
 
 export class SkewedSpanRegisters {
@@ -24,7 +25,7 @@ export class SkewedSpanRegisters {
     return value === null ? [] : decodeSkewedSpans(value);
   }
 
-  /** Spans that overlap become one. */
+  /** Adds a span, and merges any spans that overlap. */
   async add(volume: VolumeId, span: SkewedSpan): Promise<void> {
     const { registers, members } = this.#options;
     await registers.change(PREFIX + volume, members, (bytes) => {

@@ -1,6 +1,6 @@
 /**
- * This process's streams to the storage nodes: per node one for appends, one for page reads (so that pages
- * never hold up acknowledgements) and one for heartbeats, shared by all volumes that are open here.
+ * Manages this process's streams to the storage nodes, which all open volumes share. Each node has one stream
+ * for appends, one for heartbeats and one for page reads, so that pages never delay acknowledgements.
  */
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import type { ClientStream, StorageNodeClient } from '../../../src/messages/transport.ts';
@@ -10,7 +10,7 @@ import type { ReadPagesReply, ReadPagesRequest } from '../../../src/messages/pag
 import { readClocks } from '../clock-readings.ts';
 import { Heartbeats } from './heartbeats.ts';
 
-/** An open volume, as the append streams see it. */
+/** The interface through which an open volume receives events of the append streams. */
 export interface AppendMember {
   readonly volume: VolumeId;
   onAppendUp(node: NodeId): void;
@@ -20,7 +20,7 @@ export interface AppendMember {
   onAppendReply(node: NodeId, reply: AppendReply): void;
 }
 
-/** An open volume, as the page streams see it. */
+/** The interface through which an open volume receives events of the page read streams. */
 export interface ReadMember {
   onReadUp(node: NodeId): void;
   onReadDown(node: NodeId): void;
@@ -29,7 +29,7 @@ export interface ReadMember {
 export interface StorageLinksOptions {
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
-  /** Stable name of this compute node, and where clients reach it. */
+  /** The id of this compute node, and the URL at which clients reach it. */
   readonly computeId: string;
   readonly computeUrl: string;
   readonly clock: Clock;
@@ -72,7 +72,7 @@ export class StorageLinks {
     });
   }
 
-  /** Another node, or another way to one that is known. */
+  /** Connects to a new node, or replaces the streams to a known one. */
   connect(client: StorageNodeClient): void {
     const node = client.nodeId;
     const append = this.#appendStreams.get(node);
@@ -86,7 +86,7 @@ export class StorageLinks {
     this.heartbeats.connect(client);
   }
 
-  /** The member hears of every node that is up already, then of what happens. */
+  /** Subscribes `member` to events. It immediately gets onAppendUp for every stream that is already up. */
   joinAppend(member: AppendMember): () => void {
     this.#appendMembers.add(member);
     for (const [node, stream] of this.#appendStreams) if (stream.isUp) member.onAppendUp(node);
@@ -99,7 +99,7 @@ export class StorageLinks {
     return () => this.#readMembers.delete(member);
   }
 
-  /** Append messages so far, to all nodes together. */
+  /** The total number of append messages sent to all nodes. */
   get appendsSent(): number {
     return this.#appendsSent;
   }
@@ -108,7 +108,7 @@ export class StorageLinks {
     return this.#appendStreams.get(node)?.isUp ?? false;
   }
 
-  /** Sends, if the stream is up; if not, its going down has been or will be told. */
+  /** Sends the request if the stream is up, and otherwise drops it. Members learn of that by onAppendDown. */
   sendAppend(node: NodeId, request: AppendRequest): void {
     const stream = this.#appendStreams.get(node);
     if (stream === undefined || !stream.isUp) return;
@@ -117,8 +117,8 @@ export class StorageLinks {
   }
 
   /**
-   * Returns the request's id, or null when the stream is down. Without an answer until the stream goes down:
-   * members hear onReadDown.
+   * Sends a read and returns its request id, or null if the stream is down. If the stream goes down before
+   * the reply, `onReply` is never called and members get onReadDown.
    */
   sendRead(
     node: NodeId,
@@ -129,7 +129,7 @@ export class StorageLinks {
     if (link === undefined || !link.stream.isUp) return null;
     const requestId = this.#nextRequestId++;
     link.unanswered.set(requestId, onReply);
-    // The router bounds what is on the way, so the transport's wish to pause needs no queue here.
+    // The router limits the requests in flight, so backpressure from the transport needs no queue here.
     link.stream.send({ ...request, requestId, clusterId: this.clusterId });
     return requestId;
   }

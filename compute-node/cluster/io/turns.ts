@@ -1,11 +1,8 @@
-/**
- * Pieces of work that must not run at the same time when they are about the same thing: each waits for those
- * that were asked for before it.
- */
+/** A keyed mutex: tasks with the same key run one at a time, in the order of their submission. */
 export class KeyedTurns {
   readonly #last = new Map<string, Promise<unknown>>();
 
-  /** Runs `work` when all before it that are about `key` are over, however they ended. */
+  /** Runs `work` after all earlier tasks for `key` have finished, whether they succeeded or failed. */
   async take<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
     const before = this.#last.get(key);
     const mine = before === undefined ? work() : before.catch(() => undefined).then(work);
@@ -17,7 +14,7 @@ export class KeyedTurns {
     }
   }
 
-  /** Resolves when all that was asked for so far is over. */
+  /** Resolves when all tasks submitted so far have finished. */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#last.values());
   }

@@ -1,13 +1,13 @@
 /**
- * Volumes by id: one register per volume, beside its name, made before anything else of it and given up last.
- * A name is gone the moment its volume is dropped, and may lead to another volume at once; the record still
- * tells what there is to clear away, and where its registers are.
+ * Indexes volumes by id. Each volume has one record register, which is created before its other state and
+ * retired last. A name is released as soon as its volume is dropped, and may be reused at once. The record
+ * still shows what must be cleaned up and where the volume's registers are.
  *
  * Invariants
- * 1. Everything that a volume has (registers, pins in its parent, segments) it has while its record stands:
- *    what a crash leaves half made or half dropped is found by the records that no name leads to.
- * 2. A record that was given up never comes back: a volume whose making was given up as an orphan's can not
- *    be finished any more.
+ * 1. A volume owns resources (registers, pins in its parent, segments) only while its record is live. A
+ *    volume that a crash left half created or half dropped is found as a record that no name refers to.
+ * 2. A retired record never comes back. Once a half-created volume is abandoned as an orphan, its creation
+ *    cannot be finished.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
@@ -24,7 +24,7 @@ export interface VolumeRecordsOptions {
   readonly registers: Registers;
   readonly clients: StorageNodeClients;
   readonly clusterId: string;
-  /** Who keep the cluster's own registers. */
+  /** The nodes that store the cluster's own registers. */
   readonly members: readonly NodeId[];
 }
 
@@ -35,7 +35,7 @@ export class VolumeRecords {
     this.#options = options;
   }
 
-  /** Rejects UNAVAILABLE when somebody has given the volume up meanwhile. */
+  /** Creates the record. Rejects with UNAVAILABLE if another process has already retired it. */
   async enter(volume: NamedVolume): Promise<void> {
     const { registers, members } = this.#options;
     const { content } = await registers.create(PREFIX + volume.volume, members, encodeName(volume));
@@ -43,20 +43,20 @@ export class VolumeRecords {
     throw makingTooSlow(volume.name);
   }
 
-  /** null: there is no such volume, or nothing of it is left. */
+  /** Returns the record, or null if the volume never existed or has been fully cleaned up. */
   async read(volume: VolumeId): Promise<NamedVolume | null> {
     const { registers, members } = this.#options;
     const { value } = await registers.read(PREFIX + volume, members);
     return value === null ? null : standing(decodeName(value));
   }
 
-  /** All that stand. */
+  /** Returns all live records. */
   async list(): Promise<readonly NamedVolume[]> {
     const found = await scanRegisters(this.#options, PREFIX);
     return [...found.values()].flatMap((value) => standing(decodeName(value)) ?? []);
   }
 
-  /** Its registers have moved. */
+  /** Records the new location of the volume's registers. */
   async lead(volume: VolumeId, to: RegisterPlace): Promise<void> {
     await this.#change(volume, (current) => {
       const record = current === null ? null : standing(decodeName(current));
@@ -65,7 +65,7 @@ export class VolumeRecords {
     });
   }
 
-  /** For good. Of a volume that has none yet, too: whoever is making it learns so. */
+  /** Retires the record permanently. If none exists yet, it writes a tombstone, so that the creator fails. */
   async giveUp(volume: VolumeId): Promise<void> {
     await this.#change(volume, (current) => {
       if (current === null) return encodeName(this.#neverMade(volume));
@@ -96,8 +96,8 @@ export class VolumeRecords {
 }
 
 /**
- * Cleared away meanwhile, as what a crash has left half made; its name goes the same way
- * (timelines/drops.ts).
+ * Returns the error for a volume that was cleaned up as an orphan while it was still being created. Its name
+ * is cleaned up in the same way (timelines/drops.ts).
  */
 export function makingTooSlow(name: string): TidemarkError {
   return new TidemarkError('UNAVAILABLE', `making volume '${name}' took too long and was given up`, {

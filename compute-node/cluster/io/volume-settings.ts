@@ -1,10 +1,10 @@
 /**
- * What holds for a volume whoever uses it, in a register of its own beside its record (volume-records.ts): it
- * goes with the volume through clones and backtracks, and nothing leads to it once the volume is dropped.
- * Volumes that the first release made have none.
+ * Stores the settings that apply to every client of a volume, in a register next to its record
+ * (volume-records.ts). Settings carry over through clones and backtracks, and become unreachable when the
+ * volume is dropped. Volumes created by the first release have no such register.
  *
- * The keys are of a form that the first release's storage nodes take. Of any other, one that compares its
- * registers with its peers' after damage would hear nothing, and never vote again.
+ * The keys have a form that storage nodes of the first release accept. With any other form, such a node would
+ * get no response when it compares its registers with its peers' after damage, and would never vote again.
  */
 import type { VolumeId } from '../../../src/log/lsn.ts';
 import { decodeSettings, encodeSettings } from '../../../src/register/codec.ts';
@@ -14,7 +14,7 @@ import type { VolumeRecordsOptions } from './volume-records.ts';
 
 const PREFIX = 'retention/settings-';
 
-/** By name, as people set them. */
+/** The settings that a user can change. */
 export type SettingsChange = Partial<Pick<SettingsValue, 'foreignKeys'>>;
 
 export class VolumeSettingsRegisters {
@@ -24,7 +24,7 @@ export class VolumeSettingsRegisters {
     this.#options = options;
   }
 
-  /** Of a volume whose id the caller has just made up. */
+  /** Writes the first settings of a volume whose id the caller has just generated. */
   async create(volume: VolumeId, { foreignKeys }: Required<SettingsChange>): Promise<void> {
     const { registers, members } = this.#options;
     const value = encodeSettings({ format: REGISTER_FORMAT, volume, foreignKeys });
@@ -46,7 +46,7 @@ export class VolumeSettingsRegisters {
     return content.value === null ? ofFirstRelease(volume) : decodeSettings(content.value);
   }
 
-  /** `of` all volumes that are given. */
+  /** Returns the settings of all given volumes, using one scan. */
   async readAll(volumes: readonly VolumeId[]): Promise<ReadonlyMap<VolumeId, SettingsValue>> {
     const found = await scanRegisters(this.#options, PREFIX);
     return new Map(
@@ -58,7 +58,9 @@ export class VolumeSettingsRegisters {
   }
 }
 
-/** It enforced no foreign keys, and rows came to rely on that. */
+/**
+ * Returns the settings of a first-release volume. It enforced no foreign keys, and its rows may rely on that.
+ */
 function ofFirstRelease(volume: VolumeId): SettingsValue {
   return { format: REGISTER_FORMAT, volume, foreignKeys: false };
 }

@@ -3,13 +3,13 @@ import { type ErrorCode, isTidemarkError } from '../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { pause } from './pause.ts';
 
-/** Longer than the storage nodes keep naming a primary that has gone silent. */
+/** The timeout exceeds the time for which storage nodes still report a primary that has gone silent. */
 const TIMEOUT_MS = 3_000;
 const RETRY_MS = 25;
 
-/** The operation has not started. */
+/** These errors guarantee that the operation has not started. */
 export const MOVED: readonly ErrorCode[] = ['VOLUME_HELD', 'DEPOSED'];
-/** For operations that may run twice. */
+/** Use these codes only for operations that are safe to run twice. */
 export const MOVED_OR_UNAVAILABLE: readonly ErrorCode[] = [...MOVED, 'UNAVAILABLE'];
 
 export async function whileMoving<T>(
