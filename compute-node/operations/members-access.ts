@@ -1,6 +1,6 @@
 /**
- * The members of a volume, for who changes them: of one that is open here directly, of one that another
- * compute node holds through that one's administration interface (admin.ts). JSON carries them as they are.
+ * Gives access to a volume's membership: directly if the volume is open in this process, and otherwise
+ * through its primary's admin API (admin.ts). The values are sent unchanged as JSON.
  */
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
@@ -11,7 +11,7 @@ import type { VolumeMembers } from '../log/volume-log.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 
-/** `onRegistersMoved`: the volume's name is to lead there from now on. */
+/** `onRegistersMoved` must point the volume's name at the new location of its registers. */
 export function localMembers(
   members: () => VolumeMembers,
   onRegistersMoved: (place: RegisterPlace) => Promise<void>,

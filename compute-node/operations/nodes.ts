@@ -1,7 +1,7 @@
 /**
- * What an operator does with storage nodes: list them, add one, empty one, put one in the place of another.
- * The work is done by the writers of the volumes (operations/segment-mover.ts); here it is found out whom to
- * ask, and told how far it is.
+ * Implements the operator's commands for storage nodes: list, add, drain and replace. Each volume's writer
+ * does the actual work (operations/segment-mover.ts). This module decides what to request, and reports
+ * progress.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -28,11 +28,11 @@ export interface NodeSummary {
   readonly az: string;
   readonly address: string;
   readonly reachable: boolean;
-  /** Nothing new is placed on it, and what it has is (or was) moved away. */
+  /** True if the node gets no new segments and its data is being, or has been, moved away. */
   readonly draining: boolean;
-  /** It keeps the cluster's own registers, which do not move. */
+  /** True if the node stores the cluster's own registers, which never move. */
   readonly bootstrap: boolean;
-  /** null: not known while it cannot be reached. */
+  /** This field and the next two are null while the node is unreachable. */
   readonly segments: number | null;
   readonly diskBytes: number | null;
   readonly version: string | null;
@@ -49,7 +49,7 @@ export type OperationProgress =
       readonly node: NodeId;
       readonly movedSegments: number;
       readonly revertedChanges: number;
-      /** What is left to know, for people. */
+      /** Follow-up advice for the operator. */
       readonly notes: readonly string[];
     };
 
@@ -57,7 +57,7 @@ export interface OperationsOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly connect: (node: ClusterNode) => StorageNodeClient;
-  /** The volume's members, wherever it is open; opened here when nowhere. */
+  /** Gives access to a volume's membership at its primary. Opens the volume here if it has no primary. */
   readonly access: (volume: string) => Promise<MembersAccess>;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -66,18 +66,18 @@ export interface OperationsOptions {
 
 interface Emptying {
   readonly nodeId: NodeId;
-  /** Who takes a segment, or a register's copy, in the place of `nodeId` among these members. */
+  /** Chooses the node that replaces `nodeId` among these members of a PG or register. */
   readonly choose: (members: readonly NodeId[]) => Promise<NodeId>;
   readonly isAbandoned: () => boolean;
 }
 
 const STATUS_TIMEOUT_MS = 1_500;
 /**
- * Others hear of a node's draining within a refresh interval; what they placed there until then is found in
- * another round.
+ * Other compute nodes learn of a drain within one refresh interval. After this delay, another round finds any
+ * segments that they placed on the node in the meantime.
  */
 const SETTLE_PAUSE_MS = 3_000;
-/** How long deletion in the background is waited for. */
+/** How long to wait for the background deletion of moved segments. */
 const CLEAR_PATIENCE_MS = 20_000;
 const CLEAR_POLL_MS = 500;
 
@@ -124,8 +124,8 @@ export class NodeOperations {
   }
 
   /**
-   * Moves everything from one node to another of its zone; to a third one what the other keeps a copy of
-   * already.
+   * Moves everything from one node to `taker`, which must be in the same zone. Anything of which `taker`
+   * already has a copy goes to a third node.
    */
   async *replace(
     nodeId: NodeId,
@@ -139,7 +139,7 @@ export class NodeOperations {
     yield* this.#empty({ nodeId, choose, isAbandoned });
   }
 
-  /** Takes back what `drain` or `replace` began and has not ended; what was moved stays where it is. */
+  /** Reverts the unfinished changes of a `drain` or `replace`. Completed moves are not undone. */
   async revert(nodeId: NodeId): Promise<OperationProgress> {
     const { directory, access, clock, timers } = this.#options;
     await markDraining(directory.view, nodeId, false);

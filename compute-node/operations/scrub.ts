@@ -1,6 +1,6 @@
 /**
- * A full scrub on demand: started on every storage node (or one), watched until each has looked at all it
- * stores and has repaired what it found. The nodes do the work and go on with it whoever watches.
+ * Starts a full scrub on the given storage nodes, and polls until each has checked all its data and repaired
+ * what it found. The nodes do the work, and continue even if the caller stops polling.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
@@ -11,14 +11,14 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 
 const CALL_TIMEOUT_MS = 3_000;
 const POLL_MS = 500;
-/** How long a node that does not answer, or repairs, is waited for before it is told as it is. */
+/** How long to wait for an unresponsive or repairing node before reporting its last known state. */
 const PATIENCE_MS = 60_000;
 
 export interface NodeScrub {
   readonly nodeId: NodeId;
-  /** Why it cannot be asked; null: it answers. */
+  /** The reason why the node cannot be queried, or null if it responds. */
   readonly error: string | null;
-  /** As last heard. */
+  /** The node's latest reply. */
   readonly scrub: ScrubReply | null;
 }
 
@@ -36,7 +36,7 @@ export interface ScrubWishes {
   readonly timers: Timers;
 }
 
-/** Ends with `done: true`. Rejects UNAVAILABLE when no node can be asked. */
+/** Yields progress, ending with `done: true`. Rejects with UNAVAILABLE if no node can be reached. */
 export async function* scrubNodes(
   wishes: ScrubWishes,
   isAbandoned: () => boolean,
@@ -57,13 +57,13 @@ export async function* scrubNodes(
   yield { done: true, nodes: watches.map((watch) => watch.told) };
 }
 
-/** One node's scrub as seen from here. */
+/** Tracks the scrub of one node. */
 class Watch {
   readonly #wishes: ScrubWishes;
   readonly #nodeId: NodeId;
   #error: string | null = null;
   #scrub: ScrubReply | null = null;
-  /** Since when nothing but waiting is left: for an answer, or for repairs. */
+  /** The time since which the watch has only been waiting for a response or for repairs. */
   #waitingSinceMs: number | null = null;
 
   constructor(wishes: ScrubWishes, nodeId: NodeId) {
@@ -106,7 +106,7 @@ class Watch {
         );
       const reply = await call(start);
       if (reply.refusal !== null) throw new TidemarkError(reply.refusal.code, reply.refusal.message);
-      // It was started anew meanwhile, to mend its store: from the beginning, then.
+      // The node restarted in the meantime to repair its store, so start the scrub again.
       this.#scrub = reply.startedMicros === 0 ? await call(true) : reply;
       this.#error = null;
     } catch (error) {

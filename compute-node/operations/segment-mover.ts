@@ -1,9 +1,9 @@
 /**
- * Moves segments off a storage node: of every volume, PG by PG, each a change of members that its writer
- * carries out and ends by itself (write/writer-manifests.ts). All that is done here is asking and waiting:
- * whoever asks may go away and ask again, and finds what is left to do.
+ * Moves segments off a storage node, one PG at a time for every volume. Each move is a membership change that
+ * the volume's writer carries out and completes on its own (write/writer-manifests.ts). This module only
+ * requests changes and waits, so an interrupted caller can run it again and finds the remaining work.
  *
- * Invariant: of one PG one member is replaced at a time, by a node of the same zone.
+ * Invariant: only one member of a PG is replaced at a time, and always by a node in the same zone.
  */
 import { assert } from '../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -14,12 +14,12 @@ import type { PgConfig } from '../../src/register/values.ts';
 import type { MemberChange } from '../log/volume-log.ts';
 import { pause } from '../cluster/io/pause.ts';
 
-/** The members of one volume, here or at the compute node that holds it. */
+/** Reads and changes one volume's membership, locally or through its primary. */
 export interface MembersAccess {
   read(): Promise<MembersReading>;
   propose(pg: PgIndex, members: readonly NodeId[]): Promise<void>;
   revert(pg: PgIndex): Promise<void>;
-  /** Moves the volume's registers, and lets its name lead there. */
+  /** Moves the volume's registers, and points its name at the new location. */
   moveRegisters(members: readonly NodeId[]): Promise<void>;
 }
 
@@ -35,7 +35,7 @@ export interface MoveProgress {
   readonly volume: string;
   readonly pg: PgIndex;
   readonly phase: MovePhase;
-  /** Who takes the segment; null while that is not decided. */
+  /** The node that receives the segment, or null until one is chosen. */
   readonly to: NodeId | null;
   readonly doneSegments: number;
   readonly totalSegments: number;
@@ -44,22 +44,22 @@ export interface MoveProgress {
 export interface MoveOptions {
   readonly leaving: NodeId;
   readonly volumes: readonly string[];
-  /** Opens the volume where it is not open anywhere. */
+  /** Gives access to a volume's membership. Opens the volume if it has no primary. */
   readonly access: (volume: string) => Promise<MembersAccess>;
-  /** Who takes the place of `leaving` among these members. Rejects NO_PLACE. */
+  /** Chooses the replacement for `leaving` among these members. Rejects with NO_PLACE. */
   readonly choose: (members: readonly NodeId[]) => Promise<NodeId>;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Asked between steps: nobody listens any more. */
+  /** Returns true if the caller has gone away. It is checked between steps. */
   readonly isAbandoned: () => boolean;
 }
 
 type AccessOptions = Pick<MoveOptions, 'access' | 'clock' | 'timers' | 'isAbandoned'>;
 
 const POLL_PAUSE_MS = 100;
-/** A line at least so often, so that who listens knows that it goes on. */
+/** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
-/** How long a volume may be without a writer that answers (a failover in the middle). */
+/** How long to retry while a volume has no responsive writer, as during a failover. */
 const ACCESS_PATIENCE_MS = 60_000;
 
 interface VolumePg {
@@ -85,10 +85,7 @@ export async function* moveSegments(options: MoveOptions): AsyncGenerator<MovePr
   }
 }
 
-/**
- * Moves the registers of every volume that keeps one on `leaving`. Yields the volumes, one by one, once it is
- * done.
- */
+/** Moves the registers of every volume that has a copy on `leaving`. Yields each volume once it is moved. */
 export async function* moveRegistersOff(
   options: AccessOptions & Pick<MoveOptions, 'volumes' | 'leaving' | 'choose'>,
 ): AsyncGenerator<string> {
@@ -106,7 +103,7 @@ export async function* moveRegistersOff(
   }
 }
 
-/** Takes back every change under way that moves a segment off `leaving`. Returns how many. */
+/** Reverts every pending change that moves a segment off `leaving`, and returns their number. */
 export async function revertMoves(
   options: AccessOptions & Pick<MoveOptions, 'volumes'>,
   leaving: NodeId,
@@ -144,7 +141,7 @@ async function* movePiece(options: MoveOptions, { volume, pg }: VolumePg): Async
   }
 }
 
-/** Asks for the next step where one is to be asked for, and says where things stand. */
+/** Proposes the membership change if it is needed and no other is pending. Returns the current phase. */
 async function advance(options: MoveOptions, access: MembersAccess, pg: PgIndex): Promise<MoveStep> {
   const { leaving } = options;
   const { pgs, changes } = await access.read();
@@ -169,7 +166,7 @@ function isKeptBy({ members, proposed }: PgConfig, node: NodeId): boolean {
   return members.includes(node) || proposed?.includes(node) === true;
 }
 
-/** One that was dropped meanwhile has nothing to move. */
+/** Reads a volume's membership. A volume that was dropped in the meantime has nothing to move. */
 async function read(
   options: AccessOptions,
   volume: string,
@@ -183,7 +180,7 @@ async function read(
   }
 }
 
-/** A volume whose writer is changing is asked again, wherever it is next. */
+/** Runs `question` against the volume's current primary, and retries transient errors such as a failover. */
 async function ask<T>(
   options: AccessOptions,
   volume: string,

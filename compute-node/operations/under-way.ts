@@ -1,31 +1,31 @@
 /**
- * Long operations of this compute node, as they go on and for a while after, so that whoever did not begin one can see
- * how far it is, and how it ended.
+ * Tracks this compute node's long-running operations, and keeps finished ones for a while. Any client can
+ * then see an operation's progress and outcome, not only the one that started it.
  */
 import type { Clock } from '../../src/env/env.ts';
 
 export type OperationKind = 'scrub' | 'drain' | 'replace' | 'import' | 'restore';
 
 export interface OperationStatus {
-  /** Unique in the cluster. */
+  /** The id is unique in the cluster. */
   readonly id: string;
   readonly kind: OperationKind;
-  /** The volume or storage node that it is about; empty: all of them. */
+  /** The volume or storage node that the operation concerns, or empty for all of them. */
   readonly target: string;
-  /** In what the operation counts: pages, segments or bytes. */
+  /** The progress in the operation's own unit: pages, segments or bytes. */
   readonly done: number;
-  /** null: not known, or not yet. */
+  /** The total amount of work, or null while it is unknown. */
   readonly total: number | null;
   readonly startedAtMicros: number;
-  /** null: it goes on. */
+  /** The end time, or null while the operation is running. */
   readonly endedAtMicros: number | null;
-  /** Why it ended before it was done. */
+  /** The reason why the operation ended early, or null. */
   readonly error: string | null;
 }
 
-/** How long one that has ended is still told of. */
+/** How long a finished operation stays listed. */
 const KEPT_MICROS = 10 * 60_000_000;
-/** Of those that have ended. */
+/** The maximum number of finished operations that stay listed. */
 const MAX_ENDED = 100;
 
 export class OperationUnderWay {
@@ -52,7 +52,7 @@ export class OperationUnderWay {
     this.#status = { ...this.#status, done, total };
   }
 
-  /** Of its one end the first word counts. */
+  /** Marks the operation as ended. Only the first call has any effect. */
   end(error: unknown = null): void {
     if (this.#status.endedAtMicros !== null) return;
     this.#status = {
@@ -65,7 +65,7 @@ export class OperationUnderWay {
 
 export class OperationsUnderWay {
   readonly #clock: Clock;
-  /** Of this compute node's life. */
+  /** The id of this compute node's incarnation. */
   readonly #life: string;
   #operations: readonly OperationUnderWay[] = [];
   #lastNumber = 0;
@@ -75,7 +75,7 @@ export class OperationsUnderWay {
     this.#life = life;
   }
 
-  /** `end` is to be called on it, whatever happens. */
+  /** Registers a new operation. The caller must call `end` on it, even on failure. */
   begin(kind: OperationKind, target: string): OperationUnderWay {
     this.#lastNumber += 1;
     const operation = new OperationUnderWay(this.#clock, `${this.#life}-${this.#lastNumber}`, kind, target);
@@ -83,7 +83,7 @@ export class OperationsUnderWay {
     return operation;
   }
 
-  /** The newest first. */
+  /** Returns the operations, newest first. */
   list(): readonly OperationStatus[] {
     return this.#worthTelling()
       .map(({ status }) => status)
