@@ -159,6 +159,8 @@ class RunningServer implements HttpServer {
       },
       (request, response) => {
         this.#responses.set(request.socket, response);
+        // A write after the end is reported as an event, which would end the process without a listener.
+        response.on('error', (error) => noteIfBug(this.#context, error, `${request.method} ${request.url}`));
         if (!canSendTrailers(response)) {
           this.#unchunked.add(response);
           response.once('close', () => this.#unchunked.delete(response));

@@ -23,6 +23,21 @@ export interface FuzzedRequest {
 const ROUTE_LIST = Object.entries(ROUTES) as [string, RouteEntry][];
 /** They have the most code behind them. */
 const SQL_ROUTES = ROUTE_LIST.filter(([route, need]) => route.includes('/VOLUME/') && 'volume' in need);
+/** The role check and the route both read the volume from the query or the body. */
+const NAMING_ROUTES = ROUTE_LIST.filter(([, need]) => 'query' in need || 'body' in need);
+/** Fields without which a route would refuse nearly every request. */
+const REQUIRED_FIELDS: Readonly<Record<string, Readonly<Record<string, readonly unknown[]>>>> = {
+  'POST /-/restore-rows': { select: ['SELECT * FROM items'] },
+  'POST /-/diff': { format: ['json', 'changeset'] },
+  'POST /-/volumes/NAME/backtrack': { to: ['-1s', 'lsn:0', 'lsn:1', 'kept'] },
+  'POST /-/volumes/NAME/snapshots': { name: ['kept', 'nowhere'] },
+  'PUT /-/volumes/NAME/window': { windowMs: [0, 3_600_000, 2 ** 53 - 1] },
+  'POST /-/volumes/NAME/members': {
+    pg: [0, 7, 2 ** 53 - 1],
+    revert: [true, false],
+    members: [[], ['az1-a'], Array(6).fill('az1-a'), ['a', 'b', 'c', 'd', 'e', 'f']],
+  },
+};
 const METHODS = 'GET HEAD POST PUT DELETE OPTIONS PATCH TRACE CONNECT PRI get'.split(' ');
 const VERSIONS = ['HTTP/1.0', 'HTTP/1.0', 'HTTP/1.0', 'HTTP/2.0', 'HTTP/0.9', 'HTTP/1.2', ''];
 const SUFFIXES =
@@ -74,13 +89,16 @@ const HEADERS: Readonly<Record<string, readonly string[]>> = {
   'tidemark-consistency': ['session', 'snapshot', 'any'],
   'tidemark-min-lsn': ['0', '1', '-1', '1e3', '99999999999999999'],
   'tidemark-max-staleness-ms': ['0', '-5', '99999999999999999'],
+  'tidemark-compute-id': ['%', 'other'],
   'tidemark-peer': ['', 'AAAA'],
   'tidemark-client': ['%', Buffer.from('{"grants":[{"volumes":"*","role":"admin"}]}').toString('base64url')],
   'tidemark-client-address': ['127.0.0.2'],
 };
 
 export function fuzzedRequest(random: SeededRandom, words: Vocabulary): FuzzedRequest {
-  const [route, need] = random.pick(random.chance(0.35) ? SQL_ROUTES : ROUTE_LIST);
+  const [route, need] = random.pick(
+    random.pick([SQL_ROUTES, SQL_ROUTES, NAMING_ROUTES, ROUTE_LIST, ROUTE_LIST]),
+  );
   const [kind = '', pattern = ''] = route.split(' ');
   const isSocket = kind === 'WebSocket' || random.chance(0.02);
   const isChanged = random.chance(0.2);
@@ -119,7 +137,7 @@ function changedPath(random: SeededRandom, path: string, words: Vocabulary): str
 function queryOf(random: SeededRandom, words: Vocabulary, need: RouteEntry): string {
   const parts: string[] = [];
   if ('query' in need)
-    for (let n = random.below(4); n > 0; n--) parts.push(`volume=${volumeOf(random, words)}`);
+    for (let n = random.pick([0, 1, 2, 2, 3]); n > 0; n--) parts.push(`volume=${volumeOf(random, words)}`);
   while (random.chance(0.3)) {
     const value = random.pick([
       volumeOf(random, words),
@@ -157,12 +175,12 @@ function bodyOf(random: SeededRandom, words: Vocabulary, route: string, need: Ro
         batch: { steps: [{ stmt }] },
         requests: [{ type: 'execute', stmt }, { type: 'close' }],
       })
-    : [...named, ...FIELDS.filter(() => random.chance(0.12))].map((field) => [
+    : [...named, ...FIELDS.filter(() => random.chance(0.04))].map((field) => [
         field,
         VOLUME_FIELDS.has(field) ? volumeOf(random, words) : random.pick(ODD_VALUES),
       ]);
-  if (route.endsWith('restore-rows')) fields.unshift(['select', 'SELECT * FROM items']);
-  if (route.endsWith('backtrack')) fields.push(['to', random.pick(SUFFIXES).slice(1)]);
+  for (const [field, values] of Object.entries(REQUIRED_FIELDS[route] ?? {}))
+    fields.unshift([field, random.pick(values)]);
   // JSON may repeat a key.
   while (fields.length > 0 && random.chance(0.2))
     fields.push([random.pick(fields)[0], random.pick([volumeOf(random, words), random.pick(ODD_VALUES)])]);

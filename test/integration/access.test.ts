@@ -429,3 +429,8 @@ it('ends the WebSockets and cursors of a removed key, and no others', async () =
   expect((await other.ask({ type: 'open_stream', stream_id: 1 })).type).toBe('response_ok');
   other.close();
 });
+
+it('refuses a malformed name of a compute node without an internal error', async () => {
+  const headers = { ...bearer(ADMINISTRATOR), 'tidemark-compute-id': '%' };
+  expect((await fetch(`${server.url}/-/status`, { headers })).status).toBe(503);
+});

@@ -25,6 +25,7 @@ beforeAll(async () => {
       if (request.url === '/-/value') toLsn(-1);
       // In HTTP/1.0 this header makes the error response throw as well.
       if (request.url === '/-/twice') response.setHeader('trailer', 'x');
+      if (request.url === '/-/late') return void response.end().write('more');
       if (request.url === '/-/midway') response.writeHead(200);
       throw request.url === '/-/null' ? null : new Error('a bug');
     },
@@ -64,6 +65,7 @@ describe('an exception', () => {
     ['/-/plain', { status: 500 }],
     ['/-/null', { status: 500 }],
     ['/-/value', { status: 500 }],
+    ['/-/late', { status: 200 }],
     ['/-/twice', { status: 0 }],
     ['/-/midway', { failure: 'ECONNRESET' }],
   ])('at %s ends that request, and is logged and counted', async (path, expected) => {

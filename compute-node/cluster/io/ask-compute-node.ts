@@ -88,7 +88,16 @@ export function refuseUnlessMeant({ headers }: IncomingMessage, computeId: strin
   if (meant === undefined || meant === encodeURIComponent(computeId)) return;
   throw new TidemarkError(
     'UNAVAILABLE',
-    `at ${headers.host}, where compute node ${decodeURIComponent(String(meant))} is said to be, compute node ${computeId} answers`,
+    `at ${headers.host}, where compute node ${percentDecoded(String(meant))} is said to be, compute node ${computeId} answers`,
     { nextStep: 'Start each with --advertise-url URL, where the other compute nodes reach it.' },
   );
+}
+
+/** Any client can send the header, so it may not be valid. */
+function percentDecoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
 }
