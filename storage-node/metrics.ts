@@ -46,10 +46,18 @@ export async function serveMetrics(
       response.writeHead(404, { 'content-type': 'text/plain' }).end('There is GET /metrics here.\n');
       return;
     }
-    void readStatuses(nodes).then((statuses) => {
-      response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' });
-      response.end(storageMetricsText(statuses, tls));
-    });
+    readStatuses(nodes)
+      .then((statuses) => {
+        const text = storageMetricsText(statuses, tls);
+        response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' });
+        response.end(text);
+      })
+      .catch((error: unknown) => {
+        // Prometheus shows the failed scrape; the storage nodes go on.
+        response
+          .writeHead(500, { 'content-type': 'text/plain' })
+          .end(`The metrics cannot be read: ${error}\n`);
+      });
   });
   const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
   await new Promise<void>((resolve, reject) => {
