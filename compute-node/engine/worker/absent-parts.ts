@@ -1,9 +1,9 @@
 /**
- * What a database asks of the program that opens it and this SQLite does not have: functions and collations
- * of an application, modules of virtual tables. SQLite opens such a database and works with all that does
- * without them; so it comes in, and whoever brings it is told what will not work.
+ * Finds what a database needs but this SQLite lacks: application-defined functions and collations, and
+ * virtual table modules. SQLite can open such a database and use everything that does not need them, so the
+ * import accepts it and warns the user about what will not work.
  *
- * A part is looked for by preparing a statement that needs it.
+ * A missing part is detected by preparing a statement that needs it.
  */
 import { SqlFailure } from '../api.ts';
 import { quoted } from '../sql-names.ts';
@@ -16,19 +16,19 @@ const UTF8 = 1;
 const DETERMINISTIC = 0x800;
 const INNOCUOUS = 0x200000;
 
-/** libSQL's indexes over vectors, and the tables that it keeps for them. */
+/** The names of libSQL's vector index function and of its metadata table. */
 const VECTOR_INDEX = 'libsql_vector_idx';
 const VECTOR_INDEXES = 'libsql_vector_meta_shadow';
-/** Tables of FTS3 and FTS4 that hold nothing but their index; the text is in `_content`. */
+/** The FTS3 and FTS4 shadow tables that hold only the index. The text is in `_content`. */
 const FTS4_INDEX_TABLES = ['segments', 'segdir', 'docsize', 'stat'];
 
 export interface AbsentModule {
   readonly table: string;
-  /** SQLite's words. */
+  /** SQLite's error message. */
   readonly because: string;
 }
 
-/** Virtual tables that cannot be used at all, not even dropped. */
+/** Returns the virtual tables that cannot be used at all, or even dropped. */
 export function absentModules(db: PlainDatabase): readonly AbsentModule[] {
   const tables = db.query(
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY rowid",
@@ -40,14 +40,14 @@ export function absentModules(db: PlainDatabase): readonly AbsentModule[] {
   });
 }
 
-/** Full-text tables whose application split text into words by itself. They can be read and dropped. */
+/** Returns the full-text tables with an application-defined tokenizer. They can be read and dropped. */
 export function absentTokenizers(db: PlainDatabase): readonly AbsentModule[] {
   const tables = db.query(
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%using%fts5%' ORDER BY rowid",
   );
   return tables.flatMap(([name]) => {
     const table = String(name);
-    // It is asked for when a search begins, not before.
+    // SQLite looks up the tokenizer only when a search starts.
     const because = objection(
       db,
       `SELECT 1 FROM ${quoted(table)} WHERE ${quoted(table)} MATCH 'a' LIMIT 1`,
@@ -58,8 +58,8 @@ export function absentTokenizers(db: PlainDatabase): readonly AbsentModule[] {
 }
 
 /**
- * Takes the virtual tables out of the schema. The tables behind them stay, as ones like any other, and so
- * does their text.
+ * Removes the virtual tables from the schema and returns notes for the user. The shadow tables that hold
+ * their text remain as ordinary tables.
  */
 export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): readonly string[] {
   const notes = modules.map(({ table, because }) => `virtual table ${table} is left out: ${because}`);
@@ -80,7 +80,7 @@ export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): r
     "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'trigger' ORDER BY rowid",
   );
   for (const [name, table, sql] of triggers) {
-    // What fills the virtual table would keep everything else from being written.
+    // A trigger that writes to the removed table would make every write to its own table fail.
     const words = new Set(
       String(sql)
         .toLowerCase()
@@ -94,8 +94,8 @@ export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): r
 }
 
 /**
- * Tells what will not work, table by table. Indexes that nobody could keep up to date, and that only make
- * queries fast, are dropped: nothing could be written to their tables with them.
+ * Returns notes on what will not work, table by table. Drops non-unique indexes that cannot be maintained
+ * here: they only speed up queries, and would make their tables unwritable.
  */
 export function tellAbsentParts(db: PlainDatabase): readonly string[] {
   const notes: string[] = [];
@@ -120,7 +120,7 @@ export function tellAbsentParts(db: PlainDatabase): readonly string[] {
   return notes;
 }
 
-/** The statement needs a function, collation or module that this SQLite does not have. */
+/** Returns true if a statement failed for lack of a function, collation, module or tokenizer. */
 export function isAbsentPart({ message }: SqlFailure): boolean {
   return ABSENT.test(message);
 }
@@ -159,7 +159,7 @@ function dropVectors(db: PlainDatabase, index: string): void {
 }
 
 /**
- * Of a part that is not here, in SQLite's words; null: none, or something that stands against it everywhere.
+ * Returns SQLite's message if `sql` needs a missing part, or null if it works or fails for another reason.
  */
 function objection(db: PlainDatabase, sql: string, isRun = false): string | null {
   try {
@@ -173,9 +173,9 @@ function objection(db: PlainDatabase, sql: string, isRun = false): string | null
 }
 
 /**
- * Stands in for functions and collations while a database is checked or copied as it is, which asks for them
- * without needing what they say: rows and index entries keep their order, and a CHECK is not held against
- * anything.
+ * Registers stubs for missing functions and collations while a database is checked or copied. SQLite requires
+ * them to exist but does not need their results there: rows and index entries keep their order, and CHECK
+ * constraints are not enforced.
  */
 export class StandIns {
   readonly #lib: SqliteLibrary;
@@ -184,11 +184,11 @@ export class StandIns {
   readonly #compare: Pointer;
   readonly #answer: Pointer;
   /**
-   * How often they were asked for what only the real ones know: values, and an order where rows do not come
-   * in it already.
+   * The number of calls that needed the real implementation: any function call, and any comparison of rows
+   * that are not already sorted.
    */
   asked = 0;
-  /** Rows come in their order: what is there already lies before what comes. */
+  /** True if rows arrive sorted, so that an existing row always compares less than a new one. */
   isOrdered = true;
 
   constructor(lib: SqliteLibrary, db: PlainDatabase) {
@@ -208,7 +208,7 @@ export class StandIns {
     return this.#known.size > 0;
   }
 
-  /** Runs `work` until it lacks nothing. */
+  /** Runs `work`, adding a stub and retrying each time it fails for a missing part. */
   during<T>(work: () => T): T {
     for (;;) {
       try {

@@ -1,10 +1,10 @@
 /**
- * Changes the declaration of a column, with libSQL's syntax: its type, DEFAULT, NOT NULL, CHECK, COLLATE and
- * REFERENCES. Whatever says where rows and indexes lie stays as it is.
+ * Changes a column's declaration with libSQL's syntax: its type, DEFAULT, NOT NULL, CHECK, COLLATE and
+ * REFERENCES. Anything that determines the layout of rows and indexes cannot be changed.
  *
- * The table's entry in sqlite_schema is written by hand, so all of it is tried in an empty database first;
- * and it is one change, in a savepoint of its own. Unlike in libSQL, existing rows are converted and verified
- * (column-rows.ts), because SQLite's planner and integrity check rely on the declaration.
+ * The table's entry in sqlite_schema is written directly, so the change is first tried in an empty database,
+ * and then applied atomically in its own savepoint. Unlike in libSQL, existing rows are converted and
+ * verified (column-rows.ts), because SQLite's planner and integrity check rely on the declaration.
  */
 import { SqlFailure, type SqlValue } from '../api.ts';
 import { quoted } from '../sql-names.ts';
@@ -20,7 +20,7 @@ const RELOAD = 'PRAGMA writable_schema=RESET';
 const DBCONFIG_ENABLE_FKEY = 1002;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 
-/** The connection that it is done on, which holds the writer lock. */
+/** The connection that makes the change. It holds the writer lock. */
 export interface SchemaEditor {
   readonly database: Pointer;
   readonly isAutocommit: boolean;
@@ -64,7 +64,7 @@ export function alterColumn(lib: SqliteLibrary, editor: SchemaEditor, change: Co
   try {
     withoutEnforcement(lib, editor, (enforced) => {
       if (before.mayBeLacking && after.initial !== before.initial) {
-        // Rows from before an ADD COLUMN lack the column and are read with its DEFAULT, so that is stored first.
+        // Rows from before an ADD COLUMN lack the column and read as its DEFAULT, so store that value first.
         writeEntry(lib, editor, entry, replaceColumn(entry.sql, index, before.bareDeclaration));
         const column = quoted(change.column);
         editor.queryRows(`UPDATE OR ABORT ${entry.schema}.${quoted(entry.name)} SET ${column} = ${column}`);
@@ -119,7 +119,7 @@ function writeEntry(lib: SqliteLibrary, editor: SchemaEditor, { schema, name }: 
       sql,
       name,
     ]);
-    // Other connections read the schema anew when it has another number.
+    // A new schema version makes other connections reload the schema.
     editor.execute(`PRAGMA ${schema}.schema_version = ${Number(version?.[0]) + 1}`);
   } finally {
     setSchemaWritable(lib, editor.database, false);
@@ -129,7 +129,7 @@ function writeEntry(lib: SqliteLibrary, editor: SchemaEditor, { schema, name }: 
   editor.queryRows(`SELECT * FROM ${schema}.${quoted(name)} LIMIT 0`);
 }
 
-/** Throws where `sql` is no table of the same layout. */
+/** Tries `sql` in an empty database. Throws unless it defines a table with the same layout. */
 function tryOut(
   lib: SqliteLibrary,
   { name, sql: before }: Entry,
@@ -155,7 +155,7 @@ function tryOut(
   return { before: present, after };
 }
 
-/** Runs `work` without triggers, foreign key actions and CHECKs, and tells it what the connection enforces. */
+/** Runs `work` with triggers, foreign keys and CHECKs off, and passes it what was enforced before. */
 function withoutEnforcement(
   lib: SqliteLibrary,
   editor: SchemaEditor,

@@ -1,10 +1,9 @@
 /**
- * Applies a changeset of SQLite's session extension inside of an open transaction, and says what stood
- * against it. Nothing is asked meanwhile: what is to become of a conflict is fixed beforehand, as SQLite's
- * callback must answer at once.
+ * Applies a changeset of SQLite's session extension in an open transaction and reports the conflicts. The
+ * conflict policy is fixed in advance, because SQLite's callback must return synchronously.
  *
- * A change that the database has already is no conflict, whoever made it: a deleted row that is gone, an
- * inserted one that is there in the same words, an updated one that has the new values.
+ * A change that the database already has is not a conflict, regardless of who made it: deleting a missing
+ * row, inserting an identical row, or updating a row that already has the new values.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ChangesetConflict, ConflictPolicy, SqlValue } from '../api.ts';
@@ -15,13 +14,14 @@ const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey:
 const ANSWER = { omit: 0, replace: 1 } as const;
 const OPERATION = { delete: 9, insert: 18, update: 23 } as const;
 /**
- * Cascades are left alone: what they did is in the changeset, and what they would do beyond it is a conflict.
+ * Disables foreign key actions. The changeset already contains their effects, and any further effect is a
+ * conflict.
  */
 const NO_FOREIGN_KEY_ACTIONS = 8;
 const VALUE_TYPE = { integer: 1, real: 2, text: 3, blob: 4 } as const;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
-/** What is told of conflicts is bounded; they are counted on. */
+/** At most this many conflicts are reported in detail. The rest are only counted. */
 const MAX_TOLD = 1_000;
 
 export interface AppliedChangeset {
@@ -45,7 +45,7 @@ export class ChangesetApplier {
     this.#lib = lib;
   }
 
-  /** Triggers do not fire: what they did is in the changeset. */
+  /** Applies the changeset without firing triggers, because it already contains their effects. */
   apply(db: Pointer, changeset: Uint8Array, policy: ConflictPolicy): AppliedChangeset {
     const lib = this.#lib;
     const { capi } = lib.sqlite3;
@@ -56,7 +56,7 @@ export class ChangesetApplier {
     this.#applying = applying;
     const at = lib.allocate(Math.max(1, changeset.length));
     capi.sqlite3_db_config(db, DBCONFIG_ENABLE_TRIGGER as never, 0, 0);
-    // Tables that a virtual table keeps take writes only so.
+    // The shadow tables of virtual tables are writable only with defensive mode off.
     capi.sqlite3_db_config(db, DBCONFIG_DEFENSIVE as never, 0, 0);
     try {
       lib.heap.set(changeset, at);
@@ -150,7 +150,7 @@ export class ChangesetApplier {
     return { operation, table, columns, isKey };
   }
 
-  /** undefined: the change says nothing of the column. */
+  /** Returns a column's value, or undefined if the change does not include the column. */
   #value(
     read: (change: Pointer, index: number, out: Pointer) => number,
     change: Pointer,

@@ -1,6 +1,6 @@
 /**
- * The little that read-ahead must know of SQLite's file format: an interior b-tree page lists its children in
- * key order.
+ * Parses the one part of SQLite's file format that read-ahead needs: an interior b-tree page lists its
+ * children in key order.
  */
 
 const INTERIOR_INDEX = 0x02;
@@ -13,8 +13,8 @@ export function isInteriorPage(page: number, data: Uint8Array): boolean {
 }
 
 /**
- * Children from first to last; empty when the page does not make sense. Pages of other kinds can look like
- * interior ones: the answer is a hint only.
+ * Returns the child page numbers in order, or none if the page is malformed. The result is only a hint,
+ * because other kinds of pages can look like interior pages.
  */
 export function childrenOf(page: number, data: Uint8Array): number[] {
   if (!isInteriorPage(page, data)) return [];

@@ -1,8 +1,8 @@
 /**
- * What changes() and total_changes() say on a SQLite connection. They belong to the client that has the
- * connection, as last_insert_rowid() does; but SQLite has a function to set only that one. The other two lie
- * side by side in the connection's own structure. Where, is found out by numbers that nothing else in there
- * has; an SQLite that keeps them elsewhere is noticed here, not by clients.
+ * Reads and sets changes() and total_changes() of a SQLite connection. Like last_insert_rowid(), they belong
+ * to the client that is using the connection, but SQLite has no setters for them. They are adjacent fields of
+ * the connection's struct, which are located by searching it for distinctive values. A SQLite build with a
+ * different layout fails an assertion here instead of giving clients wrong values.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Changes } from '../client-memory.ts';
@@ -10,17 +10,17 @@ import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
 export const NO_CHANGES: Changes = { last: 0n, total: 0n };
 
-/** More than the structure has. */
+/** An upper bound on the size of the struct. */
 const SEARCHED_BYTES = 2_048;
 const INTEGER_BYTES = 8;
 const OPEN_READWRITE_CREATE = 0x6;
-/** Rows of two statements. */
+/** The row counts of the two probe statements. */
 const FIRST_ROWS = 3;
 const SECOND_ROWS = 41;
 
 export class ChangeCounts {
   readonly #lib: SqliteLibrary;
-  /** Of the last statement's rows, in the connection's structure; the total follows. */
+  /** The offset of the last statement's change count in the struct. The total follows it. */
   readonly #offset: number;
 
   constructor(lib: SqliteLibrary) {

@@ -1,7 +1,7 @@
 /**
- * Looks at a database file before it is imported, and makes it fit: SQLite's quick check, what is absent
- * here, other page sizes, reserved bytes and encodings. Runs in a worker of its own, with a WebAssembly
- * instance of its own: nothing of the volume is touched, nor the file.
+ * Checks and converts a database file before an import. It runs SQLite's quick check, finds missing functions
+ * and modules, and converts other page sizes, reserved bytes and encodings. It has its own worker and
+ * WebAssembly instance, and modifies neither the volume nor the file.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -24,7 +24,7 @@ import { installVfs, type PlainFile, type Vfs, VFS_NAME } from './vfs.ts';
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
 const NO_PATCHES: Patches = { byOffset: new Map() };
 const RECOVER = "Check it with sqlite3's integrity_check; .recover may save what is left.";
-/** SQLite reads the schema's text anew when it opens a database, and names the entry where it stops. */
+/** SQLite parses the schema when it opens a database, and this error names the entry that failed. */
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
 const NOT_READ_WHOLE =
@@ -123,7 +123,7 @@ class Check {
   #rebuild(file: PatchedFile, utf16: Utf16, target: NewFile): readonly string[] {
     const db = this.#open(target);
     try {
-      // Its schema cannot be read yet.
+      // The source's schema cannot be parsed yet, which writable_schema tolerates.
       db.execute(`PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA writable_schema=ON`);
       this.#vfs.expectPlain(file);
       db.execute("ATTACH 'file:old' AS old");
@@ -174,7 +174,9 @@ class Check {
     );
   }
 
-  /** `except`: tables that check themselves by what is not here. Returns warnings about rows. */
+  /**
+   * Refuses a damaged file and returns warnings about rows. Skips `except`, whose checks need missing parts.
+   */
   #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
     if (!this.#setup.isReadWhole) return [];
     const tables =
@@ -184,7 +186,7 @@ class Check {
       if (except.has(String(table))) continue;
       const reason = said(() =>
         standIns.during(() => {
-          // An index is in the order of the real collation or function, which its stand-in does not know.
+          // A stub cannot verify an index, which is ordered by the real collation or function.
           const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
           const report = checkIntegrity(db, check, table === null ? null : quoted(String(table)));
           warnings.push(...report.warnings);
@@ -196,7 +198,7 @@ class Check {
     return warnings;
   }
 
-  /** Returns the number of pages. */
+  /** Writes the converted copy and returns its page count. */
   #convert(db: PlainDatabase, standIns: StandIns, to: NonNullable<CheckSetup['convertTo']>): number {
     standIns.asked = 0;
     const target = new NewFile(to.path, to.key);
@@ -224,7 +226,7 @@ class Check {
   }
 }
 
-/** Foreign keys are enforced from now on, which changes nothing in rows that are there. */
+/** Returns notes on rows that violate foreign keys. Enforcement after the import leaves them unchanged. */
 function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
   const ask = (): SqlValue[][] =>
     db.query(
@@ -236,7 +238,7 @@ function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[
       return `foreign keys of table ${table} lead to no row of ${parent}: ${count} of them${first}`;
     });
   } catch (error) {
-    // A key that no UNIQUE rule backs: SQLite names it to whoever writes to the table.
+    // A parent key may lack a UNIQUE constraint. SQLite reports that to any client that writes to the table.
     if (isAboutFile(error)) return [`foreign keys could not be checked: ${error.message}`];
     throw error;
   }
@@ -248,12 +250,12 @@ function isOutOfMemory(error: unknown): boolean {
     : isTidemarkError(error, 'OVERLOADED');
 }
 
-/** A lack of memory says nothing about the file. */
+/** Returns true for a SQLite error that the file caused. Running out of memory is not one. */
 function isAboutFile(error: unknown): error is SqlFailure {
   return error instanceof SqlFailure && !isOutOfMemory(error);
 }
 
-/** What `ask` answers, or what SQLite has against it. */
+/** Returns the result of `ask`, or SQLite's error message if the file makes it fail. */
 function said(ask: () => string): string {
   try {
     return ask();

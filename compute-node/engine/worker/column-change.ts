@@ -1,7 +1,7 @@
 /**
- * libSQL's `ALTER TABLE t ALTER COLUMN c TO c TEXT NOT NULL …`, as text: SQLite does not know it. The new
- * declaration takes the place of the old one in the table's CREATE statement; what it may change is for
- * alter-column.ts to say.
+ * Parses libSQL's `ALTER TABLE t ALTER COLUMN c TO c TEXT NOT NULL …`, which SQLite does not support. The new
+ * declaration replaces the old one in the table's CREATE statement. alter-column.ts decides which changes are
+ * allowed.
  */
 import { type Token, tokensOf } from '../sql-tokens.ts';
 import { firstWords } from '../sql-words.ts';
@@ -9,18 +9,18 @@ import { firstWords } from '../sql-words.ts';
 const BEFORE_IT = /^[\s;]*/;
 
 export interface ColumnChange {
-  /** null: none is named. */
+  /** The schema name, or null if the table name is unqualified. */
   readonly schema: string | null;
   readonly table: string;
   readonly column: string;
-  /** The name that the declaration begins with: it must be the column's. */
+  /** The name at the start of the new declaration, which must equal `column`. */
   readonly declared: string;
   readonly declaration: string;
-  /** Of the text that it was found in: where the statement ends, with its semicolon. */
+  /** The offset in the parsed text at which the statement ends, including its semicolon. */
   readonly end: number;
 }
 
-/** `text` may go on after the statement. null: it begins with another one. */
+/** Parses the first statement of `text`. Returns null if it is not an ALTER COLUMN. */
 export function parseColumnChange(text: string): ColumnChange | null {
   if (firstWords(text, 1)[0] !== 'ALTER') return null;
   const offset = BEFORE_IT.exec(text)?.[0].length ?? 0;
@@ -63,7 +63,7 @@ export function parseColumnChange(text: string): ColumnChange | null {
   };
 }
 
-/** `createSql`: as sqlite_schema has it. Columns come first in it, one after another. */
+/** Replaces the declaration of column `index` in a CREATE TABLE from sqlite_schema. Columns come first. */
 export function replaceColumn(createSql: string, index: number, declaration: string): string {
   let depth = 0;
   let column = 0;
@@ -85,7 +85,7 @@ export interface CheckConstraint {
   readonly names: readonly string[];
 }
 
-/** The CHECK constraints in a CREATE TABLE statement or in a column's declaration. */
+/** Returns the CHECK constraints in a CREATE TABLE statement or in a column's declaration. */
 export function checksOf(sql: string): readonly CheckConstraint[] {
   const tokens = tokensOf(sql);
   return tokens.flatMap(({ kind, text }, at) => {

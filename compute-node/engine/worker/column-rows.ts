@@ -1,5 +1,5 @@
 /**
- * Brings the existing rows of a table under a column's new declaration, which is already in the schema. The
+ * Makes a table's existing rows conform to a column's new declaration, which is already in the schema. The
  * caller has switched off triggers and the enforcement of CHECK constraints and foreign keys, and rolls
  * everything back if a row is refused.
  *
@@ -14,7 +14,7 @@ import { checksOf } from './column-change.ts';
 import { failure } from './sql-errors.ts';
 import type { Affinity, TableLayout } from './table-layout.ts';
 
-/** Of each key value in an error message. */
+/** Error messages truncate each key value to this length. */
 const MAX_SHOWN_CHARACTERS = 80;
 /** The types of stored values that an affinity may convert to another type. */
 const CONVERTED_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
@@ -23,7 +23,7 @@ const CONVERTED_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
   real: ['text'],
   none: [],
 };
-/** The same, and the types that a STRICT table refuses. */
+/** CONVERTED_TYPES plus the types that a STRICT table refuses. */
 const STRICT_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
   text: ['integer', 'real', 'blob'],
   numeric: ['text', 'real', 'blob'],
@@ -77,7 +77,7 @@ export class ColumnRows {
     if (after.isGenerated) this.#reindex();
   }
 
-  /** The column's own constraints, and the table's that the change may affect. */
+  /** Verifies the column's own CHECK constraints, and those of the table that the change may affect. */
   verifyChecks(): void {
     const { table, column, sql, declaration, after } = this.#altered;
     const affected = new Set([column, ...after.generatedColumns].map((name) => name.toLowerCase()));
@@ -91,7 +91,7 @@ export class ColumnRows {
     }
   }
 
-  /** The keys that the column is part of, as a child or as a parent. */
+  /** Verifies the foreign keys that the column is part of, as a child or as a parent. */
   verifyForeignKeys(): void {
     const { schema, table, column } = this.#altered;
     const isAltered = (owner: string, names: readonly string[]): boolean =>
@@ -161,7 +161,7 @@ export class ColumnRows {
     }
   }
 
-  /** Partial indexes and indexes on expressions are not searched. */
+  /** Describes a row that violates a unique index. Partial and expression indexes are not searched. */
   #findDuplicate(): string | null {
     const { schema, table } = this.#altered;
     const indexes = this.#query(
@@ -211,7 +211,7 @@ export class ColumnRows {
     return `the row of ${table} with ${key.join(' and ')}`;
   }
 
-  /** Quoted columns that identify a row and that the conversion does not change. */
+  /** Returns the quoted columns that identify a row and that the conversion does not change. */
   #rowKey(table: string): readonly string[] {
     return (this.#altered.after.hasRowid ? [this.#rowidName(table)] : this.#primaryKey(table)).map(quoted);
   }
@@ -223,7 +223,7 @@ export class ColumnRows {
     ]).map(([name]) => String(name));
   }
 
-  /** A column may have taken one of the names of the rowid. */
+  /** Returns a name for the rowid that no column shadows. */
   #rowidName(table: string): string {
     const taken = this.#query('SELECT lower(name) FROM pragma_table_xinfo(?1, ?2)', [
       table,

@@ -1,4 +1,4 @@
-/** Whether a step of a program is run: by what became of the steps before it. */
+/** Decides whether a step of a batch runs, based on the outcomes of earlier steps. */
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Condition } from '../api.ts';
 

@@ -1,6 +1,6 @@
 /**
- * A client's connection in the worker: its SQLite handle while it has one, its transaction's state, and its
- * programs, which run one after another.
+ * The worker's side of a client connection: its SQLite handle if it has one, its transaction state, and its
+ * queue of batches, which run sequentially.
  */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
@@ -19,16 +19,16 @@ export interface QueuedProgram {
   readonly source: ProgramSource | ReadSource;
 }
 
-/** A read of a program that runs in another thread. */
+/** An offloaded read, whose batch runs in another thread. */
 export interface ReadSource {
   readonly kind: 'read';
   readonly read: OffloadedRead;
 }
 
-/** How long a read may keep this thread where others could run it. Long enough for all that an index finds. */
+/** How long a read may run here before it moves to a reader thread. This is enough for index lookups. */
 const PATIENCE_MS = 10;
 
-/** Not for clients: the read goes on in another thread. */
+/** An internal signal that the read must restart in a reader thread. Clients never see it. */
 export const OUTLASTED = failure('SQLITE_INTERRUPT', 'takes longer than others should wait for it');
 
 export interface ConnectionEnvironment {
@@ -37,9 +37,9 @@ export interface ConnectionEnvironment {
   nowMs(): number;
   isInterrupted(slot: number, run: number): boolean;
   leaseHandle(connection: Connection): SqlHandle;
-  /** Called with every look SQLite gives us while a statement runs long. */
+  /** Called each time a running statement checks whether it must stop. */
   duringStatement(): void;
-  /** … and SQLite is free for small things on other connections. */
+  /** Called during a long statement at points where SQLite can do small tasks on other connections. */
   duringStep(): void;
 }
 
@@ -52,27 +52,27 @@ export class Connection implements HandleUser {
   readonly #env: ConnectionEnvironment;
   #handle: SqlHandle | null = null;
   #memory: ClientMemory | null = null;
-  /** Of the handle that it had. */
+  /** True if the connection's previous handle had session state. */
   #hadState = false;
   task: Task | null = null;
   program: Program | null = null;
   isClosing = false;
   /** Set while a transaction is open. */
   transactionSinceMs: number | null = null;
-  /** When it is rolled back, whatever it is doing. */
+  /** The time at which the transaction is rolled back, even in the middle of a statement. */
   transactionDeadlineMs: number | null = null;
   isReadonlyTransaction = false;
-  /** Who opened the transaction; see library-transactions.ts. */
+  /** How the transaction was opened; see library-transactions.ts. */
   openedBy: 'sql' | 'lone-begin' | 'library' = 'sql';
-  /** Why the client's transaction is gone although the client did not end it. */
+  /** The reason why the transaction was rolled back without the client's request. */
   lost: SqlFailure | null = null;
-  /** Of the running statement. */
+  /** The time at which the running statement times out. */
   statementDeadlineMs: number | null = null;
-  /** Of the running read, which goes to another thread when it takes long; null: it stays. */
+  /** Times the running read, which is offloaded if it takes too long. It is null if the read cannot move. */
   patience: ReadClock | null = null;
-  /** Of the running program, in another thread. */
+  /** The current batch's read that is running in a reader thread. */
   offload: Offload | null = null;
-  /** Another thread's read that is run here is read there. */
+  /** The read point of the offloaded read that this connection runs for another thread. */
   givenReadPoint: Lsn | null = null;
 
   constructor(
@@ -88,7 +88,7 @@ export class Connection implements HandleUser {
     this.role = role;
   }
 
-  /** Opened at the first use. May throw SqlFailure. */
+  /** Returns the SQLite handle, leasing one on first use. May throw SqlFailure. */
   handle(): SqlHandle {
     if (this.#handle === null) {
       this.#handle = this.#env.leaseHandle(this);
@@ -110,14 +110,14 @@ export class Connection implements HandleUser {
     return handle;
   }
 
-  /** Of a program that runs in another thread, whose client it stands in for. */
+  /** Takes on the client state, read point and deadline of an offloaded read. */
   serve({ client, readPoint, timeLeftMs }: OffloadedRead): void {
     this.#memory = client;
     this.givenReadPoint = readPoint;
     this.transactionDeadlineMs = timeLeftMs === null ? null : this.#env.nowMs() + timeLeftMs;
   }
 
-  /** Another client has it from now on. */
+  /** Resets the connection for a new client. */
   renew(): void {
     this.#memory = null;
     this.#hadState = false;
@@ -128,12 +128,12 @@ export class Connection implements HandleUser {
     return this.#handle?.hasState ?? this.#hadState;
   }
 
-  /** Highest CPL that the client has written or seen here. */
+  /** The highest CPL that the client has written or seen on this connection. */
   get seenLsn(): Lsn {
     return this.#handle?.seenLsn ?? this.#memory?.seenLsn ?? NO_LSN;
   }
 
-  /** What its client was told so far is durable once this is. */
+  /** All results that the client has received so far are durable once this LSN is. */
   get shownLsn(): Lsn {
     return this.#handle?.shownLsn ?? this.seenLsn;
   }
@@ -170,8 +170,8 @@ export class Connection implements HandleUser {
   }
 
   /**
-   * After every statement and rollback: the writer lock is held exactly as long as SQLite holds its RESERVED
-   * lock, and the transaction's clock runs exactly while one is open.
+   * Must be called after every statement and rollback. It ensures that the writer lock is held exactly as
+   * long as SQLite's RESERVED lock, and that the transaction timer runs exactly while a transaction is open.
    */
   settle(transactionTimeoutMs: number): void {
     const handle = this.#handle;

@@ -1,11 +1,11 @@
 /**
- * The SQL engine's core: SQLite with all connections of one volume, in one thread. It is fed messages and
- * given turns; what it has to say goes to its host. Free of threads and timers, so that tests drive it
- * directly.
+ * The SQL engine's core, which runs SQLite for all connections of one volume in one thread. Its host passes
+ * it messages, calls `turn` to give it time slices, and receives its output. It uses no threads or timers, so
+ * tests can drive it directly.
  *
  * Invariants
  * 1. An MTR is posted before any output that depends on it.
- * 2. A bug anywhere in here ends the engine (`failed`); nothing is posted after it.
+ * 2. Any bug in the core ends the engine with a `failed` message, after which nothing is posted.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -32,33 +32,33 @@ import { installVfs } from './vfs.ts';
 import { VolumeState } from './volume-state.ts';
 import { WriterLock } from './writer-lock.ts';
 
-/** Bytes of MTRs that the main thread has not taken yet; past it no write starts. */
+/** No write starts while the main thread has more than this many bytes of MTRs left to take. */
 const MAX_MTR_BYTES_UNDER_WAY = 16 * MIB;
-/** Longest that collected messages wait for the turn's end while a statement runs. */
+/** The longest that buffered messages wait to be flushed while a statement runs. */
 const FLUSH_DELAY_MS = 1;
-/** A statement that still runs then will not leave for another thread: others are served in its middle. */
+/** A statement still running after this long will not be offloaded, so other clients are served during it. */
 const LONG_STATEMENT_MS = 15;
-/** Between two looks at the others. */
+/** How often other clients are served during a long statement. */
 const SERVE_INTERVAL_MS = 1;
 const IMPORT_CONNECTION = 0;
-/** SQLite's memory never shrinks: a thread where it has grown beyond is not for another volume. */
+/** SQLite's heap never shrinks, so a thread with a larger heap is not reused for another volume. */
 const MAX_REUSED_HEAP_BYTES = 64 * MIB;
 
 export interface CoreOptions {
   readonly limits: EngineLimits;
   readonly headLsn: Lsn;
   readonly databaseName: string;
-  /** What a write is refused with; null: SQLite's own words. */
+  /** The error message for refused writes, or null to use SQLite's. */
   readonly readonlyReason: string | null;
-  /** For all who do not say otherwise. */
+  /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;
-  /** By another compute node. Absent: it is not. */
+  /** True if another compute node writes to the volume. False if absent. */
   readonly isWrittenElsewhere?: boolean;
-  /** Absent: this is the volume's only thread. */
+  /** The shared page cache. Absent if this is the volume's only thread. */
   readonly pages?: SharedPages;
-  /** Absent: the writer's. */
+  /** The thread's role, 'writer' by default. */
   readonly role?: ThreadRole;
-  /** Those that other threads run; absent: there are none. */
+  /** The reads that are known to be long. Absent if there are no reader threads to offload to. */
   readonly longReads?: LongReads;
 }
 
@@ -96,7 +96,7 @@ export class EngineCore {
   #sliceStartMs = 0;
   #lastServedMs = 0;
   #isNested = false;
-  /** Others' reads may have been given away for want of time. */
+  /** True if reads may have been offloaded only because this thread was busy. */
   #wasBusy = false;
   #hasFailed = false;
 
@@ -174,8 +174,8 @@ export class EngineCore {
   }
 
   /**
-   * Continues on another instance of SQLite. False, with nothing changed, while a statement, a transaction or a
-   * connection's state needs the present one.
+   * Switches to another SQLite instance. Returns false and changes nothing if a statement, a transaction or
+   * session state still needs the current one.
    */
   replaceLibrary(lib: SqliteLibrary): boolean {
     if (this.#hasFailed || !this.#handles.closeAll()) return false;
@@ -192,7 +192,7 @@ export class EngineCore {
     return this.#scheduler.hasReady && !this.#hasFailed;
   }
 
-  /** When `turn` has to be called although nothing came in. */
+  /** The time at which `turn` must be called even if no message has arrived. */
   get nextDeadlineMs(): number | null {
     let next = this.#scheduler.nextDeadlineMs;
     for (const { transactionDeadlineMs: at } of this.#openTransactions) {
@@ -201,7 +201,7 @@ export class EngineCore {
     return next;
   }
 
-  /** SQLite handles, in use or idle. */
+  /** The number of SQLite handles, in use or idle. */
   get handles(): number {
     return this.#handles.size;
   }
@@ -245,7 +245,7 @@ export class EngineCore {
         this.#scheduler.wake(task);
         return;
       }
-      // These may cross the word that the connection is gone.
+      // The following messages may arrive after the connection is gone.
       case 'cancel': {
         const connection = this.#connections.get(message.connection);
         if (connection !== undefined) this.#cancel(connection, message.run);
@@ -293,7 +293,7 @@ export class EngineCore {
     }
   }
 
-  /** Closes what SQLite has open, unless somebody still uses it. */
+  /** Closes SQLite's handles unless a connection remains, and reports whether the thread is reusable. */
   #retire(): void {
     const isIdle = this.#connections.size === 0 && !this.#hasFailed;
     if (isIdle) this.#handles.closeIdle();
@@ -301,7 +301,7 @@ export class EngineCore {
     this.#post({ kind: 'retired', isReusable });
   }
 
-  /** Runs what is ready, about `maxMs` long. */
+  /** Runs ready tasks for about `maxMs`. */
   turn(maxMs: number): void {
     if (this.#hasFailed) return;
     try {
@@ -345,10 +345,12 @@ export class EngineCore {
     connection.task = this.#scheduler.start(program.work(), onEnd, true);
   }
 
-  /** Of a program in another thread; its connection is there. */
+  /**
+   * Runs an offloaded read on a temporary connection. The client's own connection is in the writer thread.
+   */
   #startRead(read: OffloadedRead): void {
     this.#volume.toldSchemas.tell(read.readPoint, read.schema);
-    // Whatever its client's role is, it may read.
+    // Every role may read, so the client's role does not matter.
     const kind = { readonly: true, role: 'schema' } as const;
     const connection = new Connection(this.#connectionEnvironment, read.connection, read.slot, kind);
     connection.serve(read);
@@ -405,13 +407,13 @@ export class EngineCore {
     this.#post({ kind: 'disconnected', connection: connection.id });
   }
 
-  /** Rolls back what is open, and lets the writer lock go. */
+  /** Rolls back any open transaction, and releases the handle and the writer lock. */
   #giveHandleBack(connection: Connection): void {
     this.#handles.giveBack(connection);
     connection.settle(this.#options.limits.transactionTimeoutMs);
   }
 
-  /** Idle transactions whose time is up, and waits that are over. */
+  /** Rolls back idle transactions that have timed out, and wakes tasks whose deadline has passed. */
   #expire(nowMs: number): void {
     for (const connection of [...this.#openTransactions]) {
       const deadlineMs = connection.transactionDeadlineMs;
@@ -428,7 +430,7 @@ export class EngineCore {
       host.isWritable() && this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_UNDER_WAY;
     if (check()) return true;
     host.wantNews();
-    // It may have changed just before the wish was heard.
+    // The state may have changed just before the main thread saw the request.
     return check();
   }
 
@@ -438,13 +440,13 @@ export class EngineCore {
     this.#commits += 1;
     const writer = this.#writerLock.owner;
     assert(writer !== null, 'an MTR made without the writer lock');
-    // An import's VACUUM belongs to none.
+    // An MTR from `#erase` belongs to no batch.
     const run = writer.program?.run ?? 0;
     const { inLine } = this.#writerLock;
     this.#post({ kind: 'mtr', connection: writer.id, run, cpl, changes: packed, inLine });
   }
 
-  /** SQLite is busy with one statement; what the others were answered should not wait for it. */
+  /** Flushes messages during a statement, so that responses to other clients do not wait for it. */
   #duringStatement(): void {
     const nowMs = this.#host.nowMs();
     if (nowMs - this.#lastFlushMs < FLUSH_DELAY_MS) return;
@@ -452,7 +454,7 @@ export class EngineCore {
     this.#host.flush();
   }
 
-  /** SQLite is in the middle of one statement, and stays there: reads of others go to other threads. */
+  /** Serves other clients from inside a long statement, and offloads their reads to reader threads. */
   #serveOthers(): void {
     if (this.#isNested || this.#options.longReads === undefined) return;
     const nowMs = this.#host.nowMs();
@@ -501,7 +503,7 @@ export class EngineCore {
     });
   }
 
-  /** Waits for nothing: returns false while clients or an import use the volume. */
+  /** Erases pages without waiting. Returns false while clients or an import are using the volume. */
   #erase(pages: readonly number[]): boolean {
     if (this.#writerLock.owner !== null || this.#isNested || !this.#isWritable()) return false;
     const kind = { readonly: false, role: 'schema' } as const;

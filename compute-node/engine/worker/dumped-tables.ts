@@ -1,11 +1,10 @@
 /**
- * Dumps with virtual tables in them. The sqlite3 tool writes such a table's entry into sqlite_schema by hand,
- * between `PRAGMA writable_schema=ON` and `OFF`, and makes and fills the tables that the virtual one keeps as
- * they were. Those entries are taken here, and nothing else is: what a client writes into sqlite_schema can
- * make a database unreadable.
+ * Supports loading dumps that contain virtual tables. The sqlite3 tool inserts such a table's entry directly
+ * into sqlite_schema, between `PRAGMA writable_schema=ON` and `OFF`, and creates and fills its shadow tables.
+ * Only those inserts are accepted, because arbitrary writes to sqlite_schema can make a database unreadable.
  *
- * SQLite learns of such a table when it reads the schema again. That must not be before the dump has made the
- * tables behind it, which nobody may write to from then on; so it is done at OFF.
+ * SQLite discovers the table when it reloads the schema, and its shadow tables are read-only from then on.
+ * The reload therefore waits for OFF, when the dump has filled them.
  */
 import { SqlFailure, type SqlValue } from '../api.ts';
 import { setSchemaWritable } from './open-connection.ts';
@@ -20,10 +19,10 @@ const ENTRY = new RegExp(
     String.raw`\s*VALUES\s*\(\s*'table'\s*,\s*${TEXT}\s*,\s*${TEXT}\s*,\s*0\s*,\s*${TEXT}\s*\)\s*(?:;|$)`,
   'i',
 );
-/** Any name that nobody has. */
+/** A name that no user's object is likely to have. */
 const NEWS = '"tidemark: the schema has changed"';
 
-/** What is asked of the handle that the dump is read by. */
+/** The operations needed from the handle that loads the dump. */
 export interface DumpReader {
   readonly database: Pointer;
   execute(sql: string): void;
@@ -34,7 +33,7 @@ export class DumpedTables {
   readonly #lib: SqliteLibrary;
   readonly #reader: DumpReader;
   #isOn = false;
-  /** sqlite_schema has tables that SQLite has not heard of. */
+  /** True if sqlite_schema has tables that this SQLite connection has not loaded yet. */
   #hasNews = false;
   #isWriting = false;
 
@@ -43,14 +42,14 @@ export class DumpedTables {
     this.#reader = reader;
   }
 
-  /** `PRAGMA writable_schema`. */
+  /** Emulates `PRAGMA writable_schema`. */
   pragma(argument: string | null): PragmaAnswer {
     if (argument === null) return { kind: 'value', column: 'writable_schema', value: this.#isOn ? 1 : 0 };
     this.#isOn = /^(?:on|yes|true|[1-9]\d*)$/i.test(argument.trim());
     return { kind: 'value', column: 'writable_schema', value: null };
   }
 
-  /** Before a statement is prepared. True: SQLite has to read the schema anew first. */
+  /** Returns true, once, if SQLite must reload the schema. Call it before preparing a statement. */
   takeNews(): boolean {
     if (this.#isOn || !this.#hasNews) return false;
     this.#hasNews = false;
@@ -58,8 +57,8 @@ export class DumpedTables {
   }
 
   /**
-   * SQLite has refused to prepare `sql`. True: it is a dump's entry for a virtual table, and can be prepared
-   * now, until `endEntry`. Throws where the table could not be made.
+   * Handles `sql` that SQLite refused to prepare. Returns true if it is a dump's entry for a virtual table,
+   * which can then be prepared until `endEntry`. Throws if the table could not be created here.
    */
   beginEntry(sql: string): boolean {
     const [, name, table, definition] = (this.#isOn ? ENTRY.exec(sql) : null) ?? [];
@@ -69,7 +68,7 @@ export class DumpedTables {
     return true;
   }
 
-  /** It is in the file: other connections read the schema anew when it has another number. */
+  /** Finishes a written entry, and changes the schema version so that other connections reload the schema. */
   entryIsWritten(): void {
     this.endEntry();
     this.#hasNews = true;
@@ -85,7 +84,7 @@ export class DumpedTables {
     setSchemaWritable(this.#lib, this.#reader.database, on);
   }
 
-  /** Tried in an empty database: the entry must be what SQLite itself would have written. */
+  /** Tries the definition in an empty database. The entry must be exactly what SQLite would have written. */
   #refuseUnlessMakeable(name: string, definition: string): void {
     const isTaken = this.#reader.queryNumber(
       'SELECT count(*) FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE',

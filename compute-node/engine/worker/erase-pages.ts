@@ -30,7 +30,7 @@ export function erasePages(volume: VolumeState, pages: readonly number[]): boole
   return true;
 }
 
-/** null if page 1 cannot be read. */
+/** Returns the page count of the newest state, or null if page 1 cannot be read. */
 function newestSize(volume: VolumeState): number | null {
   const reader = {
     readAhead: new ReadAhead(0),

@@ -1,6 +1,6 @@
 /**
- * Why a call of SQLite failed, where SQLite has only a code for it: storage, the client's rights, a stop.
- * Noted while SQLite works, and told instead of its own words.
+ * Records why a SQLite call failed when SQLite itself has only a code: a storage error, a denied permission
+ * or an interrupt. The reason is recorded during the call and replaces SQLite's message.
  */
 import type { TidemarkError } from '../../../src/base/errors.ts';
 import { sizeText } from '../../../src/base/limits.ts';
@@ -19,7 +19,7 @@ const INSTEAD_OF_BY_HAND =
 
 export class FailureReasons {
   readonly #lib: SqliteLibrary;
-  /** Of every write; null: there is none but SQLite's. */
+  /** The error message for refused writes, or null to use SQLite's. */
   readonly #readonlyReason: string | null;
   readonly #maxRowBytes: number;
   readonly #role: SqlRole;
@@ -34,14 +34,14 @@ export class FailureReasons {
     this.#maxRowBytes = maxRowBytes;
   }
 
-  /** Before each call. */
+  /** Clears the recorded reasons. Call it before each SQLite call. */
   clear(): void {
     this.storage = null;
     this.denial = null;
     this.stop = null;
   }
 
-  /** After one that failed. `stop`: asked where SQLite was interrupted and nobody has said why. */
+  /** Returns the error of a failed call. `stop` supplies the reason for an interrupt if none was recorded. */
   failureOf(database: Pointer, stop: () => SqlFailure | null): SqlFailure {
     const { c } = this.#lib;
     const extended = c.sqlite3_extended_errcode(database);

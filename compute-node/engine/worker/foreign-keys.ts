@@ -1,6 +1,6 @@
 /**
- * Whether a SQLite connection enforces foreign keys: as its volume has it, until its client says otherwise by
- * `PRAGMA foreign_keys`. In a transaction neither changes anything, as SQLite has it.
+ * Tracks whether a SQLite connection enforces foreign keys. It follows the volume's setting until the client
+ * sets `PRAGMA foreign_keys`. As in SQLite, neither takes effect inside a transaction.
  */
 import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
 
@@ -10,9 +10,9 @@ const ASK = -1;
 export class ForeignKeys {
   readonly #lib: SqliteLibrary;
   readonly #ofVolume: () => boolean;
-  /** As SQLite has it now. */
+  /** The setting that is currently active in SQLite. */
   #isOn = false;
-  /** What the client has set; null: nothing. */
+  /** The client's own setting, or null if it has none. */
   #own: boolean | null = null;
 
   constructor(lib: SqliteLibrary, ofVolume: () => boolean) {
@@ -24,12 +24,12 @@ export class ForeignKeys {
     return this.#own;
   }
 
-  /** The connection has another client, who has set that. */
+  /** Takes on the setting of the connection's new client. */
   lend(own: boolean | null): void {
     this.#own = own;
   }
 
-  /** Outside of a transaction: what is in force from now on. */
+  /** Applies the client's setting, or else the volume's. Call it outside a transaction. */
   follow(database: Pointer): void {
     const wanted = this.#own ?? this.#ofVolume();
     if (wanted === this.#isOn) return;
@@ -37,7 +37,7 @@ export class ForeignKeys {
     this.#config(database, wanted ? 1 : 0);
   }
 
-  /** Outside of a transaction: the client has just set it. */
+  /** Records the value that the client has just set. Call it outside a transaction. */
   noteSet(database: Pointer): void {
     this.#config(database, ASK);
     this.#isOn = this.#lib.view.getInt32(this.#lib.out, true) !== 0;

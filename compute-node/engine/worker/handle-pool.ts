@@ -1,22 +1,22 @@
 /**
- * The SQLite handles of one thread, lent to its connections. There are fewer than connections may be: one that
- * is idle outside of a transaction can lose its handle to another, and gets one when it needs it again.
+ * Pools one thread's SQLite handles and lends them to its connections. There may be fewer handles than
+ * connections: one that is idle outside a transaction can lose its handle, and gets another when needed.
  */
 import type { Connection } from './connection.ts';
 import { asSqlFailure } from './sql-errors.ts';
 import { type HandleEnvironment, type HandleKind, SqlHandle } from './sql-handle.ts';
 
-/** Open at a time, a few hundred KiB each. */
+/** Above this many open handles (a few hundred KiB each), idle connections lose theirs. */
 const MAX_HANDLES = 256;
-/** Kept open for the next connection, of each kind. */
+/** How many unused handles of each kind stay open for future connections. */
 const MAX_IDLE_HANDLES = 64;
 
 export class HandlePool {
   readonly #env: HandleEnvironment;
   readonly #handles = new Map<number, SqlHandle>();
-  /** By kind. */
+  /** The unused handles by kind. */
   readonly #idle = new Map<string, SqlHandle[]>();
-  /** With a handle that another could have, longest idle first. */
+  /** The connections whose handle could be taken away, longest idle first. */
   readonly #idleConnections = new Set<Connection>();
   #lastHandle = 0;
 
@@ -24,17 +24,17 @@ export class HandlePool {
     this.#env = env;
   }
 
-  /** In use or idle. */
+  /** The number of handles, in use or idle. */
   get size(): number {
     return this.#handles.size;
   }
 
-  /** As SQLite's callbacks name it. */
+  /** Looks up a handle by the id that SQLite passes to callbacks. */
   get(id: number): SqlHandle | undefined {
     return this.#handles.get(id);
   }
 
-  /** May throw SqlFailure. */
+  /** Returns a handle of this kind, opening one if necessary. May throw SqlFailure. */
   lease(kind: HandleKind): SqlHandle {
     const idle = this.#idleOf(kind).pop();
     if (idle !== undefined) return idle;
@@ -42,7 +42,7 @@ export class HandlePool {
     return (isFull ? this.#takeFromIdleConnection(kind) : null) ?? this.#open(kind);
   }
 
-  /** Rolls back what is open. */
+  /** Takes back the connection's handle and rolls back any open transaction. */
   giveBack(connection: Connection): void {
     this.#idleConnections.delete(connection);
     const handle = connection.takeHandle();
@@ -52,7 +52,7 @@ export class HandlePool {
     else this.#close(handle);
   }
 
-  /** Until it is busy. */
+  /** Makes the connection's handle available to others until `noteBusy`, if it is clean. */
   noteIdle(connection: Connection): void {
     if (connection.openHandle?.isClean) this.#idleConnections.add(connection);
   }
@@ -65,7 +65,7 @@ export class HandlePool {
     for (const idle of this.#idle.values()) for (const handle of idle.splice(0)) this.#close(handle);
   }
 
-  /** Closes every handle. False, with none closed, if one is in use or holds a client's state. */
+  /** Closes every handle. Returns false and closes none if any is in use or holds session state. */
   closeAll(): boolean {
     const lent = [...this.#idleConnections].filter(({ openHandle }) => openHandle?.isClean === true);
     if (lent.length + [...this.#idle.values()].flat().length < this.#handles.size) return false;
@@ -74,7 +74,7 @@ export class HandlePool {
     return true;
   }
 
-  /** Of the connection that has been idle for longest. null: all are in use. */
+  /** Takes the handle of the longest-idle connection of this kind, or returns null if there is none. */
   #takeFromIdleConnection(kind: HandleKind): SqlHandle | null {
     for (const connection of this.#idleConnections) {
       if (keyOf(connection) !== keyOf(kind)) continue;

@@ -8,9 +8,9 @@ import type { EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
 import { SqliteLibrary } from './sqlite-library.ts';
 
-/** Between two attempts, while the heap is worth replacing. */
+/** The interval between attempts to replace a wasteful heap. */
 const RETRY_MS = 50;
-/** While the budget has room, a large heap is kept this long: the next statement may need it again. */
+/** Unless memory is scarce, a large heap is kept this long, because the next statement may need it. */
 const KEEP_MS = 10_000;
 
 export class HeapRenewal {
@@ -18,7 +18,7 @@ export class HeapRenewal {
   readonly #share: MemoryShare;
   #library: SqliteLibrary;
   #replacement: SqliteLibrary | null = null;
-  /** Null: the thread is between two volumes. */
+  /** The current core, or null while the thread is between volumes. */
   #core: EngineCore | null = null;
   #isWatching = false;
 
@@ -32,7 +32,9 @@ export class HeapRenewal {
     return this.#library;
   }
 
-  /** Called whenever `core` has done its work; with null when it has retired. */
+  /**
+   * Starts to watch the heap if it is wasteful. Call it when `core` goes idle, or with null once it retires.
+   */
   consider(core: EngineCore | null): void {
     this.#core = core;
     if (this.#isWatching || !this.#isWasteful()) return;

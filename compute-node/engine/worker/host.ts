@@ -1,28 +1,28 @@
 /**
- * What the SQL core needs from the thread it runs in. The worker entry gives the real one; unit tests give
- * one that answers from memory, so that the whole core can be driven in one thread.
+ * The services that the SQL core needs from its thread. main.ts provides the real implementation. Unit tests
+ * provide an in-memory one, so that they can drive the whole core in one thread.
  */
 import type { FromWorker, PageAnswer } from '../worker-messages.ts';
 
 export interface Host {
-  /** Monotone. */
+  /** Returns the time of a monotonic clock. */
   nowMs(): number;
   vdl(): number;
-  /** False while no write transaction should start. */
+  /** Returns false while no write transaction should start. */
   isWritable(): boolean;
-  /** Bytes of posted MTRs that the volume has taken. */
+  /** Returns the total bytes of posted MTRs that the volume has accepted. */
   mtrBytesTaken(): number;
-  /** Asks for a `news` message once VDL, mtrBytesTaken or writability has changed. */
+  /** Requests a `news` message once VDL, mtrBytesTaken or writability has changed. */
   wantNews(): void;
   isInterrupted(slot: number, run: number): boolean;
-  /** Collected, in order, until the next flush. */
+  /** Buffers a message, in order, until the next flush. */
   post(message: FromWorker): void;
   flush(): void;
-  /** In the middle of a statement: hands over what came meanwhile, by the core's `accept`. */
+  /** Passes newly arrived messages to the core's `accept` in the middle of a statement. */
   takeMessages(): void;
   /**
-   * The next answer on the page port, sleeping up to `timeoutMs` for it. Throws UNAVAILABLE when the engine
-   * was closed meanwhile.
+   * Returns the next response on the page port, blocking for up to `timeoutMs`. Throws UNAVAILABLE if the
+   * engine was closed in the meantime.
    */
   nextPageAnswer(timeoutMs: number): PageAnswer | null;
 }

@@ -1,6 +1,6 @@
 /**
- * The worker's part of an import: hold the writer lock over an empty database, while the main thread hands
- * the file's pages to the volume. The lock stays with the import's connection until `import-end`.
+ * The worker's part of an import. It holds the writer lock on an empty database while the main thread submits
+ * the file's pages to the volume. The import's connection keeps the lock until `import-end`.
  */
 import type { FromWorker } from '../worker-messages.ts';
 import type { Connection } from './connection.ts';
@@ -34,7 +34,7 @@ export function* beginImport(
     if (handle.queryNumber('SELECT count(*) FROM sqlite_schema') > 0) {
       return refuse('NOT_EMPTY', 'the volume has tables already; import into a new volume');
     }
-    // What earlier tables left behind (free pages) would be written over before the end: get rid of it first.
+    // Remove the free pages of dropped tables first, or the import would overwrite them before it commits.
     if (handle.queryNumber('PRAGMA page_count') > 1) {
       handle.setVacuuming(true);
       try {

@@ -22,7 +22,7 @@ export interface IntegrityReport {
   readonly warnings: readonly string[];
 }
 
-/** `table`: a quoted name, or null for the whole database. Throws if SQLite cannot run the check. */
+/** Checks `table` (a quoted name), or the whole database if null. Throws if SQLite cannot run the check. */
 export function checkIntegrity(
   db: PlainDatabase,
   pragma: 'integrity_check' | 'quick_check',
@@ -74,13 +74,16 @@ function report(db: PlainDatabase, pragma: string, table: string | null): Integr
   return { damage: null, warnings };
 }
 
-/** The fault without its row number; null if a broken declaration cannot be its cause. */
+/** Returns the fault without its row number, or null if a broken declaration cannot have caused it. */
 function kindOf(message: string): string | null {
   const fault = message.replace(/^row \d+ /, '');
   return BROKEN_DECLARATION.test(fault) || INDEX_FAULT.test(fault) ? fault : null;
 }
 
-/** An UPDATE of another column converts a row to the declared types, but leaves its index entry as it was. */
+/**
+ * Counts the index entries that still have a column's old type. An UPDATE of another column converts a row to
+ * the declared types, but leaves its index entry unchanged.
+ */
 function unconvertedEntries(db: PlainDatabase, index: string): number {
   const columns = db.query(
     `SELECT s.tbl_name, c.name, c.type, t.strict
@@ -102,7 +105,7 @@ function unconvertedEntries(db: PlainDatabase, index: string): number {
   return Number(db.query(`SELECT count(*) FROM ${from} WHERE ${conditions.join(' OR ')}`)[0]?.[0]);
 }
 
-/** In a NOT NULL column SQLite counts each NULL after the first as a duplicate. */
+/** Counts the NULLs in an index's NOT NULL columns. SQLite reports each after the first as a duplicate. */
 function nullsInIndex(db: PlainDatabase, index: string, counts: ReadonlyMap<string, number>): number {
   const faults = db.query(
     `SELECT 'NULL value in ' || s.tbl_name || '.' || i.name FROM sqlite_schema s, pragma_index_info(s.name) i

@@ -6,21 +6,21 @@
 import type { Step } from '../api.ts';
 import { kindOf } from './sql-text.ts';
 
-/** What libSQL's clients send on its own when a transaction starts with `executeMultiple`. */
+/** The statements that libSQL's clients send alone when a transaction starts with `executeMultiple`. */
 const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED']);
 
-/** The step is a BEGIN, and the next step is conditional. */
+/** Returns true if the step is a BEGIN and the next step is conditional. */
 export function beginsForLibrary(steps: readonly Step[], index: number): boolean {
   return steps[index + 1]?.condition != null && kindOf(steps[index]?.statement.sql ?? '') === 'begin';
 }
 
-/** The batch is a library's BEGIN if a script comes next. */
+/** Returns true if the batch looks like a library's BEGIN. It counts as one only if a script follows. */
 export function isLoneBegin(steps: readonly Step[]): boolean {
   const statement = steps.length === 1 ? steps[0]?.statement : undefined;
   return statement !== undefined && !statement.wantRows && LONE_BEGINS.has(statement.sql);
 }
 
-/** A later step of the batch ends the transaction, so no other request belongs to it. */
+/** Returns true if a later step of the batch ends the transaction, so no other request belongs to it. */
 export function endsLater(steps: readonly Step[], index: number): boolean {
   return steps.slice(index + 1).some(({ statement, condition }) => {
     const kind = kindOf(statement.sql);

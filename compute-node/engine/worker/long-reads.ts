@@ -1,18 +1,18 @@
 /**
- * Texts of statements that took long in another thread when they last ran there: while they are remembered, they
- * go there at once. That one has outlasted its welcome here says little: it may have waited for a processor, or
- * been the first of its kind.
+ * Remembers the SQL texts whose last run in a reader thread was long, so that they are offloaded immediately
+ * the next time. Exceeding the limit in the writer thread is weak evidence: the statement may have waited for
+ * a CPU, or been the first of its kind.
  */
 
-/** Twice what a thread waits for a read that could run elsewhere (turns.ts). */
+/** Twice the time after which a read is offloaded (PATIENCE_MS in connection.ts). */
 const LONG_MS = 20;
-/** Then it is tried here again: the data, or its pages' places, may have changed. */
+/** After this long, a text is tried in the writer thread again: the data or the cache may have changed. */
 const REMEMBERED_MS = 60_000;
 const MAX_TEXTS = 256;
 const MAX_TEXT_LENGTH = 16_384;
 
 export class LongReads {
-  /** With the end of their time. Oldest first. */
+  /** Each text with its expiry time, oldest first. */
   readonly #texts = new Map<string, number>();
 
   has(sql: string, nowMs: number): boolean {
@@ -24,7 +24,7 @@ export class LongReads {
     return false;
   }
 
-  /** It has run in another thread. */
+  /** Records how long a statement took in a reader thread. */
   note(sql: string, tookMs: number, nowMs: number): void {
     this.#texts.delete(sql);
     if (tookMs < LONG_MS || sql.length > MAX_TEXT_LENGTH) return;

@@ -1,9 +1,9 @@
 /**
- * The SQL worker's entry: the core (core.ts) between two ports and the event loop.
+ * The SQL worker's entry point, which connects the core (core.ts) to two ports and the event loop.
  *
- * Messages are taken whenever a turn ends, without going back to the event loop; what the core says is posted
- * in one array per turn. While a statement waits for pages the thread sleeps; it is woken through shared
- * memory and takes the answer from the page port.
+ * After each time slice, the worker posts the core's output as one array and takes new messages without
+ * returning to the event loop. While a statement waits for pages, the thread sleeps. It is woken through
+ * shared memory and takes the response from the page port.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../src/base/assert.ts';
@@ -33,12 +33,12 @@ import { giveWay } from './thread-priority.ts';
 import { warmUp } from './warm-up.ts';
 
 /**
- * After so long the collected answers go out, so that the main thread works on them while this one goes on.
- * Each time costs both threads more than a small transaction does; and those who write together wait for one
- * another anyway (ADR 10).
+ * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each
+ * post costs both threads more than a small transaction does, and concurrent writers wait for one another
+ * anyway (ADR 10).
  */
 const TURN_MS = 2;
-/** Messages collected before they are posted in any case. */
+/** The buffer is flushed immediately once it holds this many messages. */
 const MAX_COLLECTED = 64;
 const UNUSED_AFTER_MS = 50;
 
@@ -47,7 +47,7 @@ class ThreadHost implements Host {
   readonly #pagePort: MessagePort;
   readonly #shared: SharedState;
   #collected: FromWorker[] = [];
-  /** Set once there is a core to take them. */
+  /** This is assigned once a core exists to receive the messages. */
   takeMessages: () => void = () => {};
 
   constructor(port: MessagePort, pagePort: MessagePort, shared: SharedState) {
@@ -93,7 +93,7 @@ class ThreadHost implements Host {
   }
 
   nextPageAnswer(timeoutMs: number): PageAnswer | null {
-    // The count is read before the port is looked at, so an answer in between wakes the sleeper at once.
+    // Read the count before polling the port, so that a response in between ends the wait immediately.
     const seen = this.#shared.flag('pageAnswers');
     const arrived = receiveMessageOnPort(this.#pagePort);
     if (arrived !== undefined) return arrived.message as PageAnswer;
@@ -105,7 +105,7 @@ class ThreadHost implements Host {
   }
 }
 
-/** SQLite is loaded before it is known for which volume; when one is closed, the next may come. */
+/** Loads SQLite before the thread's volume is known, then serves one volume after another. */
 async function awaitEngine(
   port: MessagePort,
   { isSpare, sqlite, loaded }: EngineStart,
@@ -114,12 +114,12 @@ async function awaitEngine(
   const module = sqlite ?? (await compileSqlite());
   const heap = new HeapRenewal(module, share, await SqliteLibrary.load(module, share));
   if (isSpare) warmUp(heap.library);
-  // Its volume may turn out to be another compute node's: then it waits for a failover.
+  // Warm up if no setup arrives soon: another node may be the primary, leaving this thread for a failover.
   const unused = isSpare ? undefined : setTimeout(() => warmUp(heap.library), UNUSED_AFTER_MS);
   loaded.postMessage({ sqlite: module } satisfies Loaded);
   loaded.close();
   let accept: ((posted: Posted<ToWorker>) => void) | null = null;
-  // One listener from the first message on: between two of them a message could be lost.
+  // Use one listener for all messages, because a message could be lost while switching listeners.
   port.on('message', (message: WorkerSetup | Posted<ToWorker>) => {
     if (accept !== null) {
       accept(message as Posted<ToWorker>);
@@ -168,7 +168,7 @@ function runEngine(
   };
   const takeMore = (): boolean => {
     let any = false;
-    // What comes after the last message is the next volume's.
+    // Messages after `retire` belong to the next volume.
     while (!isRetired) {
       const more = receiveMessageOnPort(port);
       if (more === undefined) break;
@@ -185,7 +185,7 @@ function runEngine(
       core.turn(TURN_MS);
       publish(core, shared);
       host.flush();
-      // Some messages are answered without a turn, so what was taken calls for another round.
+      // Some messages are answered outside a time slice, so any new message requires another round.
     } while (takeMore() || core.hasReady);
     heap.consider(isRetired ? null : core);
     if (isRetired) {

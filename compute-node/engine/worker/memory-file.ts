@@ -1,13 +1,13 @@
 /**
- * SQLite's temporary files (sorting, materialized views with temp_store=FILE): bytes in this worker's memory,
- * gone on close.
+ * Keeps SQLite's temporary files (sorts, materialized views with temp_store=FILE) in this worker's memory.
+ * Their content is discarded on close.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
 import type { PlainFile } from './vfs.ts';
 
-/** One temporary file; what SQLite keeps in its own memory instead is bounded by that. */
+/** The size limit of one temporary file. What SQLite keeps in its heap falls under the heap's limit. */
 const MAX_BYTES = 512 * MIB;
 const FIRST_BYTES = 64 * 1024;
 
@@ -17,7 +17,7 @@ export class MemoryFile implements PlainFile {
   readonly #lib: SqliteLibrary | null;
   #countedBytes = 0;
 
-  /** Takes `bytes` over. With `lib`, its growth counts against that thread's memory budget until `close`. */
+  /** Takes ownership of `bytes`. With `lib`, growth counts against its memory budget until `close`. */
   constructor(bytes: Uint8Array = new Uint8Array(0), lib: SqliteLibrary | null = null) {
     this.#lib = lib;
     this.#bytes = bytes;
@@ -48,7 +48,7 @@ export class MemoryFile implements PlainFile {
     this.#sizeBytes = Math.min(this.#sizeBytes, sizeBytes);
   }
 
-  /** Everything written so far; shares memory with the file. */
+  /** Returns everything written so far, as a view of the file's memory. */
   content(): Uint8Array {
     return this.#bytes.subarray(0, this.#sizeBytes);
   }

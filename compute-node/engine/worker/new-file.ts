@@ -1,14 +1,14 @@
-/** A scratch file that SQLite writes from its beginning, as a database. */
+/** A scratch file into which SQLite writes a new database. */
 import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { PlainFile } from './vfs.ts';
 
 export class NewFile implements PlainFile {
   readonly #file: ScratchFile;
-  /** Why something could not be written: SQLite only tells that it could not. */
+  /** The cause of a failed write, which SQLite's own error does not include. */
   failure: TidemarkError | null = null;
 
-  /** What lies at `path` is gone. */
+  /** Creates the file, replacing any file at `path`. */
   constructor(path: string, key: Uint8Array) {
     this.#file = ScratchFile.create(path, key);
   }

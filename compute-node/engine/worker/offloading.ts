@@ -1,7 +1,7 @@
 /**
- * Gives a read to another thread, and waits for its end. The other thread reads at this connection's read
- * point, which is held meanwhile, and gives its client the result itself; the program keeps its connection,
- * its transaction and its place here.
+ * Offloads a read to a reader thread and waits for it to end. The reader uses this connection's read point,
+ * which stays pinned meanwhile, and sends the result to the client itself. The batch keeps its connection,
+ * its transaction and its position in this thread.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { FromWorker, OffloadedRead, ReadEnded, ReadOutcome } from '../worker-messages.ts';
@@ -12,10 +12,10 @@ import type { SqlHandle } from './sql-handle.ts';
 import type { Turns } from './turns.ts';
 
 export interface Offload {
-  /** Held for it. */
+  /** The read point, which stays pinned until the read ends. */
   readonly readPoint: Lsn;
   readonly isLong: boolean;
-  /** null: not yet. */
+  /** The result, or null while the read is running. */
   ended: Pick<ReadEnded, 'outcome' | 'tookMs'> | null;
 }
 
@@ -29,7 +29,7 @@ export interface OffloadEnvironment {
   readonly post: (message: FromWorker) => void;
 }
 
-/** All output of the program so far must have been posted. */
+/** Runs a read in a reader thread. All earlier output of the batch must already have been posted. */
 export function* offload(
   env: OffloadEnvironment,
   { underWay, longReads }: Offloading,
@@ -55,11 +55,11 @@ export function* offload(
       timeLeftMs: transactionDeadlineMs === null ? null : transactionDeadlineMs - env.nowMs(),
     },
   });
-  // Whoever wants it stopped tells the other thread, too: what runs there ends there first.
+  // A cancellation also reaches the reader thread, so always wait for the read to end there first.
   while (away.ended === null) yield* turns.waitInAnyCase(null);
   underWay.delete(away);
   connection.offload = null;
-  // Its client has seen the volume there, whatever this handle has read.
+  // The client has now seen the volume at this read point, whatever this handle has read.
   handle.file.noteVersion(readPoint);
   const { outcome, tookMs } = away.ended;
   if (tookMs !== null) longReads.note(read.statement.sql, tookMs, env.nowMs());

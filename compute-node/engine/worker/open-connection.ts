@@ -1,18 +1,18 @@
-/** Opens a SQLite connection on the volume's file, with the limits and settings that all of them have. */
+/** Opens a SQLite connection on the volume's file, with the limits and settings common to all connections. */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { EngineLimits } from '../api.ts';
 import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from './sqlite-library.ts';
 import { type Vfs, VFS_NAME, type VfsClient } from './vfs.ts';
 
 /**
- * SQLite's own cache per connection; the real one is PageCache. Also the point from which a transaction
+ * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
  * spills into the overlay.
  */
 const SQLITE_CACHE_KIB = 512;
-/** SQLite's small allocations: 8 KiB per handle rather than 48. */
+/** SQLite's lookaside pool for small allocations takes 8 KiB per handle instead of 48. */
 const LOOKASIDE_BYTES = 128;
 const LOOKASIDE_SLOTS = 64;
-/** VM instructions between two looks at the clock and the interrupt flag: some tens of microseconds. */
+/** The VM instructions between checks of the clock and the interrupt flag: tens of microseconds. */
 const PROGRESS_OPS = 2_000;
 
 const OPEN_READWRITE_CREATE = 0x2 | 0x4;
@@ -35,8 +35,8 @@ export interface ConnectionFrame {
 }
 
 /**
- * `id` names the connection to the callbacks. Where it could not be opened SQLite's error is the
- * connection's, which has to be closed all the same.
+ * Opens a connection, which `client.id` identifies in callbacks. If opening fails, the returned connection
+ * holds SQLite's error and must still be closed.
  */
 export function openConnection(
   { lib, vfs, limits, databaseName, authorizerCallback, progressCallback }: ConnectionFrame,
@@ -62,22 +62,22 @@ export function openConnection(
   c.sqlite3_progress_handler(database, PROGRESS_OPS, progressCallback, client.id);
   c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));
   c.sqlite3_limit(database, LIMIT.sqlLength, Math.min(limits.maxSqlBytes, MAX_LENGTH_BYTES));
-  // VACUUM needs one.
+  // VACUUM needs one attached database.
   c.sqlite3_limit(database, LIMIT.attached, 1);
   return database;
 }
 
-/** To be run first. */
+/** The settings to execute first on every connection. */
 export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=MEMORY; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
 
-/** After the settings: SQLite would ignore journal_mode. */
+/** Enables defensive mode. Call it after the settings, or SQLite would ignore their journal_mode. */
 export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {
   lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 1, 0);
 }
 
 /**
- * While one of our own statements writes an entry of sqlite_schema: what a client writes there can make a
- * database unreadable.
+ * Allows or forbids writes to sqlite_schema. Allow them only while one of the engine's own statements writes
+ * an entry, because a client's write there can make a database unreadable.
  */
 export function setSchemaWritable(lib: SqliteLibrary, database: Pointer, on: boolean): void {
   const { capi } = lib.sqlite3;

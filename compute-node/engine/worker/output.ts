@@ -1,9 +1,9 @@
 /**
- * A program's output on its way to the main thread: collected, posted in bounded pieces, held back when the
+ * Buffers a batch's output for the main thread, posts it in bounded pieces, and applies backpressure when the
  * client is slow.
  *
- * Each piece names the highest CPL that it depends on, and whether all of it is covered by an MTR that the
- * program made afterwards: what is not, is a read, and has to be confirmed before it is given out.
+ * Each piece carries the highest CPL that it depends on, and whether a later MTR of the batch covers all of
+ * it. Uncovered output is a read, which must be confirmed before it is released.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB } from '../../../src/base/limits.ts';
@@ -25,7 +25,7 @@ export class Output {
   #ungivenBytes = 0;
   #isUncovered = false;
   #hasUnpackableValue = false;
-  // At the mark.
+  // These fields save the state at `mark`.
   #markedEvents = 0;
   #markedBytes = 0;
   #wasUncovered = false;
@@ -41,7 +41,7 @@ export class Output {
     this.#closeRows();
     this.#events.push(event);
     this.#bytes += EVENT_BYTES;
-    // Whether a step is skipped follows from what the steps before it said.
+    // A skipped step reveals nothing new, because it follows from the results of earlier steps.
     if (event.kind !== 'step-skipped') this.#isUncovered = true;
   }
 
@@ -56,12 +56,12 @@ export class Output {
     this.#isUncovered = true;
   }
 
-  /** The outcome itself is a reply. */
+  /** Marks the output as uncovered, for an outcome that reveals database state without an event. */
   touch(): void {
     this.#isUncovered = true;
   }
 
-  /** The program just made an MTR: all it said so far and has not posted is covered by it. */
+  /** Records that the batch has just made an MTR, which covers all output not yet posted. */
   cover(): void {
     this.#isUncovered = false;
   }
@@ -70,7 +70,7 @@ export class Output {
     return this.#events.length === 0 && this.#rows === null;
   }
 
-  /** A step begins that `takeBack` may take back. */
+  /** Saves the state at the start of a step, so that `takeBack` can restore it. */
   mark(): void {
     this.#closeRows();
     this.#markedEvents = this.#events.length;
@@ -79,7 +79,7 @@ export class Output {
     this.#hadUnpackableValue = this.#hasUnpackableValue;
   }
 
-  /** What came since the mark, and was not posted, is said by another. */
+  /** Discards the unposted output since `mark`, because a reader thread will produce it again. */
   takeBack(): void {
     this.#rows = null;
     this.#events.length = this.#markedEvents;
@@ -88,7 +88,7 @@ export class Output {
     this.#hasUnpackableValue = this.#hadUnpackableValue;
   }
 
-  /** Collected and not posted. */
+  /** The size of the output that is buffered but not yet posted. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -105,7 +105,7 @@ export class Output {
     this.#ungivenBytes -= bytes;
   }
 
-  /** `seenLsn`: highest CPL that the client has written or seen. */
+  /** Posts the buffered output. `seenLsn` is the highest CPL that the client has written or seen. */
   post(lsn: Lsn, done: ProgramDone | null, seenLsn = lsn): void {
     this.#closeRows();
     const bytes = this.#bytes;

@@ -1,26 +1,25 @@
 /**
- * The page cache of one open volume as one SQL thread sees it: the durable pages that it shares with the
- * others, and over them what the writer has handed over and storage does not have yet. Every SQLite
- * connection of the thread reads through it, each at its own read point.
+ * One SQL thread's view of a volume's page cache: the durable pages shared with other threads, overlaid with
+ * the versions that the writer has submitted but that are not durable yet. Every SQLite connection of the
+ * thread reads through it, each at its own read point.
  *
  * Invariants
- * 1. A version whose LSN is above VDL is here until VDL covers it: storage could not give it back.
- * 2. Once durable, a version goes to the shared pages if somebody can see it: VDL, a live read point. What
- *    lies between goes.
- * 3. What the writer's thread fetched at VDL is valid up to the next version that it has handed over: it reads
- *    above VDL, too, where storage cannot tell.
+ * 1. A version above VDL stays here until VDL covers it, because it could not be fetched from storage.
+ * 2. Once durable, a version moves to the shared pages if it is visible at VDL or at a read point in use.
+ *    Versions in between are dropped.
+ * 3. A version that the writer thread fetched at VDL is valid up to the next version that it has submitted.
+ *    That thread also reads above VDL, where storage cannot answer.
  *
- * Only the writer's thread hands over; the others read at VDL or below it, and need nothing but what is
- * shared.
+ * Only the writer thread submits versions. The others read at or below VDL and need only the shared pages.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Found, type IsSeen, SharedPages } from '../shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 
-/** Frames kept for reuse: enough for the churn of commits, little enough to be given back to the system. */
+/** How many frames are kept for reuse: enough for commit churn, without holding on to much memory. */
 const MAX_FREE_FRAMES = 256;
 
-/** What a page that was never written reads as. Never changed, never recycled. */
+/** The content of a page that was never written. It must never be modified or recycled. */
 export const ZERO_PAGE: Uint8Array = new Uint8Array(PAGE_SIZE_BYTES);
 
 interface WrittenVersion {
@@ -31,18 +30,18 @@ interface WrittenVersion {
 export class PageCache {
   readonly #limitBytes: number;
   readonly #shared: SharedPages;
-  /** Above VDL as far as this thread knows. By page, oldest first, never empty. */
+  /** The versions above the last known VDL, by page. Each list is oldest first and never empty. */
   readonly #written = new Map<number, WrittenVersion[]>();
-  /** The pages of those, in the order of hand-over. */
+  /** The page and LSN of those versions, in submission order. */
   #handedOver: { readonly page: number; readonly lsn: number }[] = [];
   #durable = 0;
-  /** All versions above it are in `#written`. Infinity: others write. */
+  /** All versions above this LSN are in `#written`. It is Infinity if this thread is not the writer. */
   #knownFrom: number;
   readonly #copy = new Uint8Array(PAGE_SIZE_BYTES);
   readonly #freeFrames: Uint8Array[] = [];
   hits = 0;
   misses = 0;
-  /** Of the version that `get` or `peek` gave last. */
+  /** The LSN of the version that `get` or `peek` last returned. */
   givenLsn = 0;
 
   constructor(
@@ -63,12 +62,12 @@ export class PageCache {
     return this.#shared.bytes + this.#writtenBytes;
   }
 
-  /** Much waits for VDL: it should be told when that moves. */
+  /** True if so many pages are waiting for VDL that the thread should be notified when it advances. */
   get isWaiting(): boolean {
     return this.#writtenBytes * 8 > this.#limitBytes;
   }
 
-  /** The page at read point `at`, or null when it must be fetched. Valid until the next call: copy it. */
+  /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
   get(page: number, at: number): Uint8Array | null {
     const data = this.#writtenAt(page, at) ?? this.#copied(this.#shared.read(page, at, this.#copy));
     if (data === null) this.misses += 1;
@@ -76,7 +75,7 @@ export class PageCache {
     return data;
   }
 
-  /** Like get, without a trace in statistics and eviction order. */
+  /** Works like `get`, but affects neither the statistics nor the eviction order. */
   peek(page: number, at: number): Uint8Array | null {
     return this.#writtenAt(page, at) ?? this.#copied(this.#shared.peek(page, at, this.#copy));
   }
@@ -85,7 +84,7 @@ export class PageCache {
     return this.#writtenAt(page, at) !== null || this.#shared.has(page, at);
   }
 
-  /** A frame to fill and hand to `putHandedOver`, or to give back. Its content is undefined. */
+  /** Returns a frame with undefined content, to be passed to `putHandedOver` or `giveFrame`. */
   takeFrame(): Uint8Array {
     return this.#freeFrames.pop() ?? new Uint8Array(PAGE_SIZE_BYTES);
   }
@@ -95,8 +94,8 @@ export class PageCache {
   }
 
   /**
-   * A version just written by this engine: newer than all others of its page. The cache owns `frame` from now
-   * on. Called before anybody can ask storage for it.
+   * Adds a version that this engine has just written, the newest of its page, and takes ownership of `frame`.
+   * It must be called before any thread can request that version from storage.
    */
   putHandedOver(page: number, lsn: number, frame: Uint8Array): void {
     const versions = this.#written.get(page);
@@ -107,15 +106,17 @@ export class PageCache {
   }
 
   /**
-   * A version that storage gave for read point `at`; `data` is copied, null means never written. `isAhead`:
-   * nobody has asked for it yet.
+   * Caches a copy of a version that storage returned for read point `at`. `data` is null for a page that was
+   * never written, and `isAhead` marks a prefetched page.
    */
   putFetched(page: number, lsn: number, at: number, data: Uint8Array | null, isAhead: boolean): void {
     const through = at >= this.#knownFrom ? this.#throughOf(page, at) : null;
     this.#shared.putFetched(page, lsn, at, through, data, isAhead);
   }
 
-  /** VDL may have moved: what is durable now can be had from storage, and others may read it. */
+  /**
+   * Moves the versions that `vdl` has made durable to the shared pages, where other threads can read them.
+   */
   advance(vdl: number, isSeen: IsSeen): void {
     if (vdl > this.#knownFrom) this.#knownFrom = vdl;
     for (;;) {
@@ -130,8 +131,8 @@ export class PageCache {
   }
 
   /**
-   * Forgets everything. Only when nothing above VDL is held (after an import has hardened). `lsn`: all that
-   * was written past this cache is at or below it.
+   * Empties the cache, which must hold nothing above VDL (as after an import has become durable). All writes
+   * that bypassed the cache must be at or below `lsn`.
    */
   clear(lsn: number): void {
     this.#written.clear();
@@ -155,7 +156,7 @@ export class PageCache {
     this.giveFrame(data);
   }
 
-  /** Before the first version above `at`. */
+  /** Returns the LSN before the page's first version above `at`, or Infinity if there is none. */
   #throughOf(page: number, at: number): number {
     const next = this.#written.get(page)?.find(({ lsn }) => lsn > at);
     return next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;

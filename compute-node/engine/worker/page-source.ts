@@ -1,12 +1,11 @@
 /**
- * Pages for SQLite: from the cache, else from storage through the main thread. A miss puts this thread to
- * sleep until the answer is there.
+ * Supplies pages to SQLite from the cache, or else from storage through the main thread. A miss blocks this
+ * thread until the response arrives.
  *
- * 1. A page is asked for at min(read point, VDL): storage serves nothing above VDL. That is enough, because
- *    whatever this engine changed above VDL is in the cache (page-cache.ts, invariant 1).
- * 2. What was collected for posting goes out before this thread sleeps, so that no reply and no MTR waits for
- *    a page.
- * 3. A fetch that failed gives an error, never an older page.
+ * 1. A page is requested at min(read point, VDL), because storage serves nothing above VDL. That suffices:
+ *    all of this engine's changes above VDL are in the cache (page-cache.ts, invariant 1).
+ * 2. Buffered messages are flushed before the thread blocks, so that no response or MTR waits for a page.
+ * 3. A failed fetch returns an error, never an older page.
  */
 import { type ErrorCode, TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
@@ -19,31 +18,31 @@ import type { Plan, ReadAhead } from './read-ahead.ts';
 import type { PagesTaken } from './use-meter.ts';
 
 /**
- * Storage hedges and gives up by itself, with a better reason; this only bounds a bug or a stalled main
- * thread.
+ * Storage reads hedge and time out on their own, with a better error. This timeout only guards against a bug
+ * or a stalled main thread.
  */
 const ANSWER_TIMEOUT_MS = 60_000;
-/** How often a sleeping statement looks whether it was interrupted, or has had its time. */
+/** How often a blocked statement checks for an interrupt or a timeout. */
 const INTERRUPT_CHECK_MS = 10;
-/** Pages asked ahead and not answered yet: 1 MiB. */
+/** Prefetching pauses while more than this many pages (1 MiB) are in flight. */
 const MAX_AHEAD_PAGES = 256;
-/** Windows asked ahead whose first page nobody has read yet. */
+/** The limit on prefetched windows whose first page has not been read yet. */
 const MAX_MARKERS = 64;
-/** A page can be answered and evicted again before it is read; more than a few times in a row is a bug. */
+/** A fetched page can be evicted before it is read, but more than a few times in a row is a bug. */
 const MAX_ATTEMPTS = 8;
 
 interface Request {
   readonly pages: readonly number[];
-  /** True when nobody waits for the answer. */
+  /** True if no statement is waiting for the response. */
   isAhead: boolean;
 }
 
 export interface Reader {
   readonly readAhead: ReadAhead;
-  /** Size of the database as this reader last saw it: where read-ahead ends. */
+  /** The database's size as this reader last saw it, which bounds read-ahead. */
   readonly knownSizePages: number;
   isInterrupted(): boolean;
-  /** It was given a page of this LSN. */
+  /** Records that the reader received a page version with this LSN. */
   noteVersion(lsn: number): void;
   readonly taken: PagesTaken;
 }
@@ -52,11 +51,11 @@ export class PageSource {
   readonly #host: Host;
   readonly #cache: PageCache;
   readonly #requests = new Map<number, Request>();
-  /** Page → the request it is part of. */
+  /** Maps each page in flight to its request. */
   readonly #pending = new Map<number, number>();
-  /** Of requests that failed and that someone waits for. */
+  /** The errors of failed requests that a statement is waiting for. */
   readonly #failures = new Map<number, TidemarkError>();
-  /** By a window's first page: asks for the window after it. Oldest first. */
+  /** Maps a window's first page to a function that prefetches the next window, oldest first. */
   readonly #markers = new Map<number, () => void>();
   #lastRequest = 0;
   #waitedMs = 0;
@@ -67,8 +66,8 @@ export class PageSource {
   }
 
   /**
-   * The page at `at`. Throws a TidemarkError; INTERRUPTED when the reader was. Copy the result before
-   * anything else is read.
+   * Returns the page at read point `at`. Copy the result before the next read. Throws a TidemarkError on
+   * failure, with code INTERRUPTED if the reader was interrupted.
    */
   read(page: number, at: Lsn, reader: Reader): Uint8Array {
     this.#passMarker(page);
@@ -80,12 +79,12 @@ export class PageSource {
     return data;
   }
 
-  /** In which this thread has slept until pages came, in all. */
+  /** The total time that this thread has been blocked waiting for pages. */
   get waitedMs(): number {
     return this.#waitedMs;
   }
 
-  /** Takes what has been answered meanwhile. Cheap when nothing has. */
+  /** Processes the responses that have arrived. This is cheap if there are none. */
   takeAnswers(): void {
     if (this.#requests.size === 0) return;
     for (;;) {
@@ -103,7 +102,7 @@ export class PageSource {
       if (arrived !== null) return arrived;
       const pending = this.#pending.get(page);
       if (pending !== undefined) {
-        // On its way already; if that fails, the next round asks for it alone and gives the reason.
+        // The page is in flight. If that fails, the next attempt requests it itself and reports the error.
         this.#await(pending, reader);
         this.#failures.delete(pending);
       } else {
@@ -132,12 +131,12 @@ export class PageSource {
   }
 
   #plan(page: number, at: Lsn, reader: Reader): Plan {
-    // Page 1 tells the size, so it cannot be planned with it.
+    // Page 1 holds the database's size, which planning needs, so it is fetched alone.
     if (page === 1) return { now: [page], stream: null };
     return reader.readAhead.planMiss(page, reader.knownSizePages, (p) => this.#cache.peek(p, at));
   }
 
-  /** Asks for the window after those under way; reading its first page asks for the one after it. */
+  /** Prefetches the stream's next window. Reading that window's first page prefetches the one after it. */
   #askAhead(plan: Plan, at: Lsn, reader: Reader): void {
     const { stream } = plan;
     if (stream === null || this.#pending.size > MAX_AHEAD_PAGES) return;
@@ -147,7 +146,7 @@ export class PageSource {
       if (window.length === 0) return;
       const pages = window.filter((page) => page >= 2 && page <= last && this.#isWanted(page, at));
       if (pages.length === 0) continue;
-      // Whoever reads on has a read point of its own; what it then wants is judged at that one.
+      // A later reader may have another read point; its reads are checked against that one.
       this.#markers.set(pages[0] as number, () => this.#askAhead(plan, at, reader));
       const oldest = this.#markers.keys().next();
       if (this.#markers.size > MAX_MARKERS && oldest.done !== true) this.#markers.delete(oldest.value);
@@ -221,8 +220,7 @@ export class PageSource {
   }
 
   #store(request: Request, answer: Extract<PageAnswer, { readonly error: null }>): void {
-    // From the last to the first: the first is the one that was missed, and must not be evicted by its own
-    // companions.
+    // Store in reverse order: the first page is the one that missed, and the others must not evict it.
     let end = answer.data.length;
     for (let i = answer.pages.length - 1; i >= 0; i -= 1) {
       const page = answer.pages[i] as number;

@@ -1,6 +1,6 @@
 /**
- * A database file on disk that is read and never written to: what SQLite changes in it (a transaction of its
- * journal taken back, a write-ahead log brought in, an index dropped) is kept beside it, page by page.
+ * A database file on disk that is never written to. SQLite's changes to it (rolling back a journal, applying
+ * a write-ahead log, dropping an index) are kept in memory as page patches.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { type ScratchKey, ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
@@ -9,17 +9,17 @@ import { MIB } from '../../../src/base/limits.ts';
 import { applyPatches, type Patches } from '../patches.ts';
 import type { PlainFile } from './vfs.ts';
 
-/** Held in memory. */
+/** The limit on the patches held in memory. */
 const MAX_PATCH_BYTES = 512 * MIB;
 
 export class PatchedFile implements PlainFile, Patches {
   readonly byOffset = new Map<number, Uint8Array>();
   readonly #file: ReadFile;
-  /** Of the file on disk: what lies behind its end reads as zeros. */
+  /** The usable size of the file on disk. Bytes beyond it read as zeros. */
   #diskBytes: number;
   #sizeBytes: number;
 
-  /** `scratch`: of a scratch file. */
+  /** Opens the file. `scratch` is the key of a scratch file, or null for an ordinary one. */
   constructor(path: string, scratch: ScratchKey | null = null) {
     this.#file = scratch === null ? openPlain(path) : ScratchFile.open(path, scratch);
     this.#diskBytes = this.#file.sizeBytes;
@@ -38,7 +38,7 @@ export class PatchedFile implements PlainFile, Patches {
     return offset + into.length <= this.#sizeBytes;
   }
 
-  /** SQLite writes whole pages. */
+  /** Stores a patch. SQLite always writes whole pages. */
   write(bytes: Uint8Array, offset: number): void {
     if (this.byOffset.size * bytes.length >= MAX_PATCH_BYTES) {
       throw new TidemarkError('TOO_LARGE', `more than ${MAX_PATCH_BYTES / MIB} MiB of it have to be changed`);

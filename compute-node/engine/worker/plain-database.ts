@@ -1,6 +1,6 @@
 /**
- * A SQLite connection beside those of the volume, without any of their rules: for databases that are looked
- * at, or made, before they come into a volume. What fails is thrown as SqlFailure.
+ * A plain SQLite connection, without the rules of a volume's connections. It is used to inspect or build
+ * databases before they enter a volume. Failures are thrown as SqlFailure.
  */
 import type { SqlValue, Statement } from '../api.ts';
 import { failure, noMemory } from './sql-errors.ts';
@@ -24,7 +24,7 @@ export class PlainDatabase {
     this.pointer = pointer;
   }
 
-  /** `vfs`: null for SQLite's own, which `:memory:` never asks. */
+  /** Opens a database. A null `vfs` selects SQLite's default, which `:memory:` never uses. */
   static open(lib: SqliteLibrary, name: string, vfs: string | null = null): PlainDatabase {
     const vfsName = vfs === null ? 0 : lib.ownedString(vfs);
     const rc = lib.withString(name, (at) =>
@@ -38,24 +38,24 @@ export class PlainDatabase {
       throw error;
     }
     const { capi } = lib.sqlite3;
-    // Strings in double quotes, as in schemas of old.
+    // Accept double-quoted strings, which old schemas contain.
     for (const option of [DBCONFIG_DQS_DML, DBCONFIG_DQS_DDL])
       capi.sqlite3_db_config(database.pointer, option as never, 1, 0);
     return database;
   }
 
-  /** Any number of statements, without results. */
+  /** Executes any number of statements and discards their results. */
   execute(sql: string): void {
     const rc = this.#lib.withString(sql, (at) => this.#lib.c.sqlite3_exec(this.pointer, at, 0, 0, 0));
     if (rc !== 0) throw this.error();
   }
 
-  /** All rows of one statement. */
+  /** Runs one statement and returns all its rows. */
   query(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
     return [...this.rows(sql, args)];
   }
 
-  /** The same, one row at a time. */
+  /** Runs one statement and yields its rows one at a time. */
   *rows(sql: string, args: readonly SqlValue[] = []): Generator<SqlValue[], void> {
     const statement = this.prepare(sql);
     try {
@@ -71,7 +71,7 @@ export class PlainDatabase {
     }
   }
 
-  /** To be finalized by the caller. */
+  /** Prepares a statement, which the caller must finalize. */
   prepare(sql: string): PreparedStatement {
     const { c, out } = this.#lib;
     const rc = this.#lib.withString(sql, (at, length) =>

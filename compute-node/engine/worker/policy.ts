@@ -1,7 +1,7 @@
 /**
- * What clients may not do, whatever SQLite could: reach other files, turn off what keeps a database whole, or
- * change what this storage engine decides; and what takes another role than theirs. And what they may do, but
- * not with a connection that others have had or will have. Asked by SQLite's authorizer at every prepare.
+ * The rules that SQLite's authorizer applies to every statement that is prepared. Clients may not access
+ * other files, disable integrity protections, change settings that the storage engine controls, or exceed
+ * their role. The rules also identify allowed actions that make a SQLite connection unfit for other clients.
  */
 import { STATEMENTS, type StatementEntry } from '../../../src/access/needs.ts';
 import { covers, type Role } from '../../../src/access/roles.ts';
@@ -16,14 +16,14 @@ const ACTION = {
   function: 31,
 } as const;
 
-/** Of a table's column: the authorizer is asked for each, so that `authorize` is not. */
+/** The action code for reading a column. It occurs for every column, so it bypasses `authorize`. */
 export const READ = 20;
-/** The statements that the connection has prepared, with their texts. */
+/** The virtual table that lists the connection's prepared statements with their SQL. */
 export const STATEMENTS_TABLE = 'sqlite_stmt';
 
 export type Verdict =
   | { readonly kind: 'allowed' }
-  /** Allowed, but leaves a trace in the connection: it is not handed to another client afterwards. */
+  /** The action is allowed but leaves state in the connection, which no other client may then use. */
   | { readonly kind: 'leaves-trace' }
   | { readonly kind: 'denied'; readonly reason: string; readonly nextStep?: string };
 
@@ -32,7 +32,7 @@ export type Denial = Extract<Verdict, { readonly kind: 'denied' }>;
 const ALLOWED: Verdict = { kind: 'allowed' };
 const LEAVES_TRACE: Verdict = { kind: 'leaves-trace' };
 
-/** To set them. */
+/** The PRAGMAs that clients may read but not set. */
 const DENIED_PRAGMAS: ReadonlySet<string> = new Set([
   'temp_store_directory',
   'data_store_directory',
@@ -40,7 +40,7 @@ const DENIED_PRAGMAS: ReadonlySet<string> = new Set([
   'soft_heap_limit',
 ]);
 
-/** PRAGMAs with an argument that change nothing in the connection (or nothing at all). */
+/** The PRAGMAs that leave no state in the connection, even with an argument. */
 const TRACELESS_PRAGMAS: ReadonlySet<string> = new Set([
   'application_id',
   'auto_vacuum',
@@ -76,14 +76,14 @@ const PRAGMA_ROLES: ReadonlyMap<string, Role> = new Map(
     role === null ? [] : pragmas.map((name) => [name, role] as const),
   ),
 );
-/** It writes although it may be given no value. */
+/** This PRAGMA writes even without an argument. */
 const INCREMENTAL_VACUUM = 'incremental_vacuum';
 /**
- * INSERT, UPDATE, DELETE. Virtual tables prepare these as soon as somebody reads them (R-trees do), so that they
- * cannot be refused here: who may only read has a read-only handle, where SQLite refuses to run them.
+ * The actions INSERT, UPDATE and DELETE. They cannot be refused here, because virtual tables such as R-trees
+ * prepare them even for a read. Instead, a read-only client gets a read-only handle, which cannot run them.
  */
 const ROW_CHANGES: ReadonlySet<number> = new Set(STATEMENTS['INSERT, REPLACE, UPDATE, DELETE'].actions);
-/** By role: what it may not do. */
+/** The actions that each role is refused, with the role that they require. */
 const REFUSED: Readonly<Record<SqlRole, ReadonlyMap<number, Role>>> = {
   read: refusedTo('read'),
   write: refusedTo('write'),
@@ -107,13 +107,13 @@ function takesRole(needed: Role, role: SqlRole): Denial {
   };
 }
 
-/** Of what is no matter of SQLite's authorizer. */
+/** Returns the error for a missing role, for checks made outside SQLite's authorizer. */
 export function roleFailure(needed: Role, role: SqlRole): SqlFailure {
   const { reason, nextStep } = takesRole(needed, role);
   return failure('SQLITE_AUTH', reason, { nextStep });
 }
 
-/** Actions that `authorize` has an opinion on. The names of others are not even read. */
+/** Returns true if `authorize` has a rule for the action. The arguments of other actions are not decoded. */
 export function isJudged(action: number, role: SqlRole): boolean {
   return (
     action === ACTION.pragma ||
@@ -124,7 +124,7 @@ export function isJudged(action: number, role: SqlRole): boolean {
   );
 }
 
-/** `isVacuuming`: SQLite itself attaches a nameless temporary database while it vacuums. */
+/** Decides on one action. While `isVacuuming`, SQLite itself attaches an unnamed temporary database. */
 export function authorize(
   action: number,
   first: string | null,

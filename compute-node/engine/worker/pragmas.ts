@@ -1,15 +1,15 @@
 /**
- * PRAGMAs that SQLite could only answer for itself: about files, journals and waiting. The log is the
- * database here, so most of them have one value; like SQLite where it cannot follow, setting another one is
- * answered with the value in force.
+ * Answers the PRAGMAs about files, journals and lock waits, for which SQLite's own answers would not apply.
+ * The log is the database here, so most have a fixed value. As in SQLite, an attempt to set an unsupported
+ * value returns the current one.
  */
 
 export type PragmaAnswer =
   | {
       readonly kind: 'value';
-      /** As SQLite names it. */
+      /** The column name that SQLite would use. */
       readonly column: string;
-      /** null: no row. */
+      /** The value, or null to return no row. */
       readonly value: string | number | null;
     }
   | { readonly kind: 'refused'; readonly message: string };
@@ -20,10 +20,10 @@ export interface PragmaSettings {
 }
 
 const NOTHING: PragmaAnswer = { kind: 'value', column: '', value: null };
-/** SQLite does nothing about a PRAGMA that it does not know, and returns no columns. */
+/** A no-op statement: SQLite ignores an unknown PRAGMA and returns no columns. */
 export const UNKNOWN_PRAGMA = 'PRAGMA tidemark_nothing';
 
-/** `argument`: null when it is asked for. Returns null where SQLite is to handle it. */
+/** Answers a PRAGMA, or returns null if SQLite should handle it. `argument` is null for a query. */
 export function answerPragma(
   name: string,
   argument: string | null,
@@ -47,7 +47,7 @@ export function answerPragma(
     case 'cache_size':
     case 'cache_spill':
     case 'default_cache_size':
-      // The page cache is the engine's, not the connection's.
+      // The page cache belongs to the engine, so a connection cannot configure it.
       return argument === null ? null : NOTHING;
     case 'busy_timeout': {
       if (argument !== null) {
@@ -64,8 +64,8 @@ export function answerPragma(
 }
 
 /**
- * A statement that returns the answer. SQLite itself takes an answer as a text, and names the column after
- * it: programs that read `row.journal_mode` would find nothing.
+ * Returns a statement that produces the answer. If the VFS answered, SQLite would return the value as text
+ * and name the column after it, so applications that read `row.journal_mode` would find nothing.
  */
 export function answeringSql({ column, value }: Extract<PragmaAnswer, { readonly kind: 'value' }>): string {
   if (value === null) return UNKNOWN_PRAGMA;

@@ -1,6 +1,6 @@
 /**
- * The prepared statements of one SQLite connection: those in use, and those kept for when the same text comes
- * again, from this client or the next. To prepare a statement costs more than to run most of them.
+ * Tracks the prepared statements of one SQLite connection: those in use, and those cached for when this or a
+ * later client sends the same text. Preparing costs more than running for most statements.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { KIB } from '../../../src/base/limits.ts';
@@ -11,26 +11,26 @@ const MAX_KEPT_SQL_LENGTH = 16 * KIB;
 
 interface Kept {
   readonly statement: PreparedStatement;
-  /** Whose it was first. */
+  /** The client that first prepared the statement. */
   readonly client: number;
 }
 
 export class PreparedStatements {
-  /** Longest unused first, once they are many. */
+  /** The cache, in LRU order once it is more than half full. */
   readonly #kept = new Map<string, Kept>();
   readonly #used = new Set<PreparedStatement>();
   #client = 0;
 
-  /** The connection goes to another client. */
+  /** Records that the connection has been lent to another client. */
   changeClient(): void {
     this.#client += 1;
   }
 
-  /** The kept one of that text; null: it is not there, or in use. */
+  /** Takes the cached statement for `sql`, or returns null if there is none or it is in use. */
   take(sql: string): PreparedStatement | null {
     const kept = this.#kept.get(sql);
     if (kept === undefined || this.#used.has(kept.statement)) return null;
-    // Who was used last matters only once some have to go.
+    // The LRU order matters only when evictions are near.
     if (this.#kept.size * 2 > MAX_KEPT) {
       this.#kept.delete(sql);
       this.#kept.set(sql, kept);
@@ -39,7 +39,7 @@ export class PreparedStatements {
     return kept.statement;
   }
 
-  /** Until `finish`. */
+  /** Marks a statement as in use until `finish`. */
   use(statement: PreparedStatement): void {
     this.#used.add(statement);
   }
@@ -60,7 +60,7 @@ export class PreparedStatements {
     if (!statement.isKept) statement.finalize();
   }
 
-  /** Ends what runs. Whoever uses a statement still finishes it. */
+  /** Resets all running statements. Their users must still call `finish`. */
   resetUsed(): void {
     for (const statement of this.#used) statement.reset();
   }
@@ -69,12 +69,12 @@ export class PreparedStatements {
     for (const sql of [...this.#kept.keys()]) this.#forget(sql);
   }
 
-  /** Of earlier clients. */
+  /** Evicts the statements that earlier clients prepared. */
   forgetOthers(): void {
     for (const [sql, { client }] of [...this.#kept]) if (client !== this.#client) this.#forget(sql);
   }
 
-  /** In use or not. */
+  /** Finalizes all statements, including those in use. */
   close(): void {
     const all = new Set([...this.#used, ...[...this.#kept.values()].map(({ statement }) => statement)]);
     for (const statement of all) statement.finalize();

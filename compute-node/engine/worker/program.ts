@@ -1,17 +1,17 @@
 /**
- * Runs one program (a batch of steps, a script, or a description) on a connection. Everything that must not
- * happen inside of SQLite happens around its steps here: waiting for the writer lock and for a writable
- * volume, yielding to other connections, waiting for a slow client.
+ * Runs one client request ("program": a batch of steps, a script or a describe) on a connection. Everything
+ * that must not happen inside SQLite happens here, between its steps: waiting for the writer lock, a writable
+ * volume or a slow client, and yielding to other connections.
  *
- * 1. A statement that may write holds the writer lock before SQLite takes SHARED, and so sees the newest MTR;
- *    it never waits in xLock.
- * 2. A transaction whose snapshot is older than the newest commit is refused to write (SQLITE_BUSY_SNAPSHOT),
- *    as in SQLite's WAL mode.
- * 3. What an autocommit statement that writes returns is posted after its commit, not while it runs.
- * 4. A read that outlasts this thread's patience is begun anew in another, at the same read point; nothing of
- *    it was posted here. The program waits for its end, and keeps its connection, transaction and place.
- * 5. In the middle of another program's statement SQLite is free for what is small and of a known size: to
- *    begin and end a transaction, and to give a read to another thread. Everything else waits.
+ * 1. A statement that may write holds the writer lock before SQLite takes SHARED, so it sees the newest MTR.
+ *    It never waits in xLock.
+ * 2. A transaction whose snapshot is older than the newest commit cannot write (SQLITE_BUSY_SNAPSHOT), as in
+ *    SQLite's WAL mode.
+ * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
+ * 4. A read that takes too long here restarts in a reader thread at the same read point, and none of its
+ *    output is posted here. The batch waits for it and keeps its connection, transaction and position.
+ * 5. In the middle of another batch's statement, only small, bounded work may run: beginning or ending a
+ *    transaction, and offloading a read. Everything else waits.
  * 6. When a failure rolls back the whole transaction, statements are refused until the client ends it. The
  *    exception is a rollback that the SQL asked for, unless a client library manages the transaction.
  */
@@ -48,18 +48,18 @@ import { Turns, type TurnsEnvironment } from './turns.ts';
 import { UseMeter } from './use-meter.ts';
 import { WritePermission, type WriteEnvironment } from './write-permission.ts';
 
-/** Rows between two looks at the clock. */
+/** The number of rows between checks of the clock. */
 const ROWS_PER_LOOK = 32;
-/** What an autocommit statement that writes may return: all of it waits here for the commit. */
+/** The result limit for a writing autocommit statement, whose rows are buffered until it commits. */
 const MAX_RETURNED_BYTES = 32 * MIB;
-/** Of a read that may still go to another thread. */
+/** A read that can still be offloaded buffers its output, and is offloaded when it exceeds this size. */
 const MAX_HELD_BACK_BYTES = MIB;
 const NO_ARGUMENTS: Pick<Statement, 'args' | 'namedArgs'> = { args: [], namedArgs: [] };
 
 export interface ProgramEnvironment extends TurnsEnvironment, WriteEnvironment, OffloadEnvironment {
   readonly limits: EngineLimits;
   countStatement(): void;
-  /** Other threads for long reads; null: there are none. */
+  /** The state for offloading long reads, or null if there are no reader threads to offload to. */
   readonly offloading: Offloading | null;
 }
 
@@ -71,9 +71,9 @@ export class Program {
   readonly #connection: Connection;
   readonly #source: ProgramSource | ReadSource;
   readonly #turns: Turns;
-  /** An MTR was made by the statement that is being run. */
+  /** True if the current statement has made an MTR. */
   #commits = false;
-  /** Of the statement, or script, that is being run; null: SQLite has not understood it yet. */
+  /** Measures the current statement or script. It is null until SQLite has prepared the statement. */
   #meter: UseMeter | null = null;
 
   constructor(
@@ -196,7 +196,7 @@ export class Program {
     });
   }
 
-  /** Between steps, where a stop is for the next one to tell. */
+  /** Posts a full piece between steps. If the batch must stop, the next step reports that. */
   *#postFullPiece(): Work {
     if (!this.output.isPieceFull) return;
     this.output.post(this.#connection.shownLsn, null);
@@ -205,7 +205,7 @@ export class Program {
     }
   }
 
-  /** False: it has failed, and the client was told. */
+  /** Runs one step. Returns false if it failed in a reader thread, which has sent the error already. */
   *#step(index: number, statement: Statement): Generator<Wait, boolean, Wake> {
     const { sql } = statement;
     this.#meter = null;
@@ -245,7 +245,7 @@ export class Program {
     return (yield* this.#runElsewhere(index, statement, handle, offloading, true)) === 'ok';
   }
 
-  /** Or here, where no other thread can. */
+  /** Runs a read in a reader thread, or here if the reader refuses it. */
   *#runElsewhere(
     step: number,
     statement: Statement,
@@ -261,12 +261,12 @@ export class Program {
       yield* this.#runHere(step, statement, handle, false);
       return 'ok';
     }
-    // That the program goes on without it is a reply, too.
+    // Continuing after the error also reveals state, so the output needs confirmation.
     if (outcome === 'error') this.output.touch();
     return outcome;
   }
 
-  /** Of a program in another thread. */
+  /** Runs, in a reader thread, a read that the writer thread has offloaded. */
   *#read({ connection, run, step, statement }: OffloadedRead): Work {
     const clock = new ReadClock(this.#env);
     let outcome: ReadOutcome = 'ok';
@@ -284,7 +284,7 @@ export class Program {
     this.#env.post({ kind: 'read-ended', connection, run, outcome, tookMs: clock.ms });
   }
 
-  /** `mayLeave`: a read that takes long may end with OUTLASTED instead. */
+  /** Runs a statement in this thread. With `mayLeave`, a long read may throw OUTLASTED instead. */
   *#runHere(
     index: number,
     { sql, args, namedArgs, wantRows, hasExactText = false }: Statement,
@@ -341,7 +341,7 @@ export class Program {
         throw thrown;
       } finally {
         self.output.touch();
-        // Before the locks are looked at: a statement that is not reset holds its own.
+        // Reset before `#afterStatement` checks the locks, because an active statement still holds its own.
         statement.reset();
         self.#afterStatement();
         self.#setReadMode(handle, false);
@@ -367,7 +367,7 @@ export class Program {
     }
   }
 
-  /** The transaction has waited for the writer lock, and for a volume that takes writes, when it began. */
+  /** Applies a changeset. The transaction obtained the writer lock and a writable volume when it began. */
   #applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
     const handle = this.#handle();
     if (handle.isAutocommit || !this.#connection.holdsWriterLock()) {
@@ -384,13 +384,13 @@ export class Program {
     }
   }
 
-  /** Once interrupted, a program only cleans up: short statements would run through without looking up. */
+  /** Allows only ROLLBACK after an interrupt. Short statements would finish without ever checking for one. */
   #refuseStopped(sql: string): void {
     const reason = this.#connection.stopReason();
     if (reason !== null && (sql === '' || kindOf(sql) !== 'rollback')) throw reason;
   }
 
-  /** The handle, set to read what a plain read would see. */
+  /** Returns the connection's handle, with the read mode of a plain read. */
   #handle(): SqlHandle {
     const handle = this.#connection.handle();
     this.#setReadMode(handle, false);
@@ -402,7 +402,7 @@ export class Program {
     handle.setReadMode(writes || inTransaction ? 'head' : 'durable');
   }
 
-  /** Steps to the end. Returns the number of rows. */
+  /** Steps a statement to completion and returns its row count. */
   *#execute(
     handle: SqlHandle,
     statement: PreparedStatement,
@@ -440,7 +440,7 @@ export class Program {
         hasRow = handle.step(statement);
       }
     } catch (thrown) {
-      // It has written before its first row: only reset, SQLite would keep that.
+      // The statement wrote before its first row, and a mere reset would keep those writes.
       if (mayWrite && isBetweenRows) handle.abort(statement);
       throw thrown;
     } finally {
@@ -453,8 +453,8 @@ export class Program {
   }
 
   /**
-   * Invariant 6, for a statement that has just failed: the error for the statements that follow, or null if
-   * they may run. Must be called before `#afterStatement`, which forgets the transaction.
+   * Applies invariant 6 to a statement that has just failed. Returns the error for the statements that
+   * follow, or null if they may run. Call it before `#afterStatement`, which forgets the transaction.
    */
   #rollbackBy(kind: StatementKind, failed: SqlFailure): SqlFailure | null {
     const { transactionSinceMs, isAutocommit, openedBy } = this.#connection;
@@ -490,8 +490,9 @@ export class Program {
   }
 
   /**
-   * After its transaction was rolled back behind its back, a client's statements are refused until it has
-   * ended or begun one: they were meant for the transaction. True: a ROLLBACK, which has nothing left to do.
+   * Refuses statements after the engine has rolled back the client's transaction, because they were meant for
+   * it. This lasts until the client ends or begins a transaction. Returns true for a ROLLBACK, which has
+   * nothing left to do.
    */
   #isAnsweredAsLost(sql: string): boolean {
     const { lost } = this.#connection;
@@ -506,7 +507,10 @@ export class Program {
   }
 }
 
-/** A constraint rolls back the transaction only by `RAISE(ROLLBACK)`, `OR ROLLBACK` or `ON CONFLICT ROLLBACK`. */
+/**
+ * Returns true if the SQL requested a rollback. A constraint rolls back the transaction only by
+ * `RAISE(ROLLBACK)`, `OR ROLLBACK` or `ON CONFLICT ROLLBACK`.
+ */
 function isAskedFor({ error }: SqlFailure): boolean {
   return error.code === 'SQLITE_CONSTRAINT';
 }
@@ -519,7 +523,7 @@ const NOTHING_DONE = {
   rowsWritten: 0,
 } as const;
 
-/** The transaction's time is up: rolls it back, and has the client told. */
+/** Rolls back a transaction that has timed out, and records the error for the client's next statement. */
 export function loseTransaction(connection: Connection, limits: EngineLimits): void {
   connection.openHandle?.rollback();
   connection.lost = failure(

@@ -1,38 +1,38 @@
 /**
- * Read-ahead: guesses from the pages a connection reads which ones it will want next. Only ever a hint: a
- * wrong guess costs a fetch.
+ * Predicts which pages a connection will read next from those that it has read. A prediction is only a hint,
+ * and a wrong one costs a fetch.
  *
- * Two kinds of streams are followed. *Siblings*: the children of an interior b-tree page in key order, which
- * is what a table or index scan visits, wherever on disk they lie. *Neighbours*: pages one after another
- * (overflow chains, a freshly loaded table). A stream's window doubles with each miss it explains, from 4 to
- * MAX_WINDOW_PAGES; a page missed out of order is fetched alone.
+ * It follows two kinds of streams. *Siblings* are the children of an interior b-tree page in key order, which
+ * a table or index scan visits wherever they are in the file. *Neighbours* are consecutive pages (overflow
+ * chains, a freshly loaded table). A stream's window doubles with each miss that it explains, from 4 to
+ * MAX_WINDOW_PAGES. A miss that fits no stream is fetched alone.
  */
 import { childrenOf } from './btree-page.ts';
 
-/** 256 KiB: as much as one reply of a storage node carries. */
+/** The largest window: 256 KiB, the most that one response from a storage node carries. */
 const MAX_WINDOW_PAGES = 64;
 const FIRST_WINDOW_PAGES = 4;
 const REMEMBERED_READS = 8;
 const REMEMBERED_INTERIORS = 8;
 const MAX_STREAMS = 4;
 
-/** Pages in the order in which they will be wanted. */
+/** A sequence of pages in their predicted read order. */
 interface Stream {
-  /** Interior page for siblings, 0 for neighbours. */
+  /** The parent page of a sibling stream, or 0 for a neighbour stream. */
   readonly interior: number;
   readonly pages: readonly number[];
-  /** Index of the first page not asked for yet. */
+  /** The index of the first page that has not been requested yet. */
   next: number;
   window: number;
 }
 
 export interface Plan {
-  /** To be fetched now, the missed page first. */
+  /** The pages to fetch now, starting with the one that missed. */
   readonly now: readonly number[];
   readonly stream: Stream | null;
 }
 
-/** One connection's reading habits. */
+/** Tracks the access pattern of one connection. */
 export class ReadAhead {
   readonly #maxWindow: number;
   readonly #reads: number[] = [];
@@ -45,7 +45,7 @@ export class ReadAhead {
     this.#maxWindow = Math.max(1, Math.min(MAX_WINDOW_PAGES, maxWindowPages));
   }
 
-  /** Every page read, hit or miss. */
+  /** Records a page read. Call it for both hits and misses. */
   noteRead(page: number, isInterior: boolean): void {
     if (isInterior) {
       const known = this.#interiors.indexOf(page);
@@ -58,7 +58,9 @@ export class ReadAhead {
     this.#readAt = (this.#readAt + 1) % REMEMBERED_READS;
   }
 
-  /** `lookUp` gives a cached page or null; `lastPage` is the database's size. */
+  /**
+   * Plans the fetch for a miss. `lookUp` returns a cached page or null; `lastPage` is the database's size.
+   */
   planMiss(page: number, lastPage: number, lookUp: (page: number) => Uint8Array | null): Plan {
     const siblings = this.#siblingsOf(page, lookUp);
     if (siblings !== null) {
@@ -76,12 +78,12 @@ export class ReadAhead {
     return { now: [page], stream: null };
   }
 
-  /** The stream's next window, empty at its end. */
+  /** Returns the stream's next window, which is empty at the end of the stream. */
   nextWindow(stream: Stream): readonly number[] {
     const pages = stream.pages.slice(stream.next, stream.next + stream.window);
     stream.next += pages.length;
     stream.window = Math.min(this.#maxWindow, stream.window * 2);
-    // The scan will most likely go on under the next interior page: it need not start small again.
+    // The scan will probably continue under the next interior page, so carry the window size over.
     if (stream.interior !== 0 && stream.next >= stream.pages.length) this.#carriedWindow = stream.window;
     return pages;
   }

@@ -1,15 +1,15 @@
 /**
- * For how long a read has kept its thread from others, as far as another thread would have helped. Its first
- * waits for pages do not count: they last as long anywhere, and a thread that has to be started takes longer. A
- * follower reads that way after each write of the holder, which ends what it had kept.
+ * Measures how long a read has occupied its thread, counting only time that offloading would have saved. The
+ * first page waits are excluded: they take as long in any thread, and starting a thread takes longer. A read
+ * replica has such waits after each write by the primary, which invalidates its cached pages.
  */
 
-/** Waits beyond it count: others should not stand behind a scan of storage. */
+/** Page waits beyond this total do count, so that other clients do not wait behind a scan of storage. */
 const MAX_UNCOUNTED_MS = 50;
 
 export interface ReadClockEnvironment {
   nowMs(): number;
-  /** In which this thread has slept until pages came, in all. */
+  /** Returns the total time that this thread has been blocked waiting for pages. */
   pageWaitsMs(): number;
 }
 
@@ -29,7 +29,7 @@ export class ReadClock {
     return this.#env.nowMs() - this.#startMs - Math.min(waitsMs, MAX_UNCOUNTED_MS);
   }
 
-  /** What `others` has measured so far was theirs. */
+  /** Excludes the time since `others` was started, during which other batches ran. */
   leaveOut(others: ReadClock): void {
     this.#startMs += this.#env.nowMs() - others.#startMs;
     this.#waitsBeforeMs += this.#env.pageWaitsMs() - others.#waitsBeforeMs;

@@ -1,6 +1,6 @@
 /**
- * The schemas of a volume that another compute node writes to: told apart by the cookie in the database's
- * header, which SQLite changes with every change of the schema.
+ * Provides schema versions for a volume that another compute node writes to. The version is the schema cookie
+ * in the database header, which SQLite changes with every schema change.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { SCHEMA_COOKIE_AT, u32 } from '../sqlite-header.ts';
@@ -8,7 +8,7 @@ import type { PageSource, Reader } from './page-source.ts';
 import { ReadAhead } from './read-ahead.ts';
 import type { SchemaHistory, SchemaVersion } from './schema-versions.ts';
 
-/** Nobody's: what it reads is shown to no client. */
+/** An internal reader, whose pages are never shown to a client. */
 const READER: Reader = {
   readAhead: new ReadAhead(0),
   knownSizePages: 1,
@@ -26,7 +26,7 @@ export class ReadSchemaVersions implements SchemaHistory {
     this.#source = source;
   }
 
-  /** Throws what reading the header can meet. */
+  /** Returns the schema version at `readPoint`. Throws if page 1 cannot be read. */
   at(readPoint: Lsn): SchemaVersion {
     if (this.#last?.readPoint === readPoint) return this.#last.version;
     const version = u32(this.#source.read(1, readPoint, READER), SCHEMA_COOKIE_AT);

@@ -1,18 +1,18 @@
 /**
- * Runs the programs of all connections on this one thread. A program is a generator: it yields to let others
- * run, or with what it waits for. Ready ones run first come first served; one that yields its turn goes to
- * the end of the line.
+ * Schedules the batches of all connections cooperatively on one thread. Each task is a generator, which
+ * yields to let others run or to wait for an event. Ready tasks run in FIFO order, and a task that gives up
+ * its time slice goes to the end of the queue.
  *
- * Nothing here sleeps: the owner of the event loop calls `turn`, and again at `nextDeadlineMs`. While one
- * program's statement keeps the thread for long, those that allow it are given slices in its middle.
+ * The scheduler never sleeps: the owner of the event loop calls the core's `turn`, and calls it again at
+ * `nextDeadlineMs`. During a long statement, nestable tasks get time slices from inside it.
  */
 
 export type Wait =
-  /** Others may run first. */
+  /** The task lets other ready tasks run first. */
   | { readonly kind: 'turn' }
-  /** No other task is in the middle of its slice. */
+  /** The task waits until no other task is in the middle of its time slice. */
   | { readonly kind: 'free' }
-  /** `wake` has to be called, or the deadline passes (null: none). */
+  /** The task waits until `wake` is called or the deadline, if there is one, passes. */
   | { readonly kind: 'event'; readonly deadlineMs: number | null };
 
 export type Wake = 'woken' | 'late';
@@ -22,7 +22,7 @@ export type Work = Generator<Wait, void, Wake>;
 export class Task {
   readonly work: Work;
   readonly onEnd: () => void;
-  /** It knows what it may do in the middle of another's statement. */
+  /** True if the task is safe to run in the middle of another task's statement. */
   readonly isNestable: boolean;
   status: 'ready' | 'waiting' | 'ended' = 'ready';
   wake: Wake = 'woken';
@@ -42,7 +42,7 @@ export class Scheduler {
   #ready: Task[] = [];
   #readyAt = 0;
   readonly #waiting = new Set<Task>();
-  /** Not to be looked at again in the middle of the same slice. */
+  /** The tasks that must wait for the current time slice to end. */
   readonly #untilFree: Task[] = [];
 
   get hasReady(): boolean {
@@ -55,7 +55,7 @@ export class Scheduler {
     return task;
   }
 
-  /** What the task waits for has come, or may have. */
+  /** Makes a waiting task ready, because its event has or may have occurred. */
   wake(task: Task, wake: Wake = 'woken'): void {
     if (task.status !== 'waiting') return;
     this.#waiting.delete(task);
@@ -82,7 +82,7 @@ export class Scheduler {
     return next;
   }
 
-  /** In the middle of another task's slice: one for each that allows it. */
+  /** Gives each ready, nestable task one time slice from inside another task's slice. */
   runNested(): void {
     for (let left = this.#ready.length - this.#readyAt; left > 0; left -= 1) {
       const next = this.#ready[this.#readyAt] as Task;
@@ -95,7 +95,7 @@ export class Scheduler {
     }
   }
 
-  /** Gives one ready task its slice. False: none is ready. */
+  /** Runs one ready task for a time slice. Returns false if none is ready. */
   runOne(): boolean {
     if (this.#untilFree.length > 0) this.#ready.push(...this.#untilFree.splice(0));
     return this.#runNext();

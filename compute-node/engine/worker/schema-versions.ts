@@ -1,32 +1,31 @@
 /**
- * The schema of the volume, as it is at the read points of this engine, and as one SQLite connection
- * remembers it.
+ * Tracks the volume's schema version at each read point, and the version that a SQLite connection has cached.
  *
- * SQLite prepares statements by the schema that it remembers, and finds out by the schema cookie that it is
- * another one only where a statement that needs it runs. Whatever is refused or answered before that goes by
- * an old schema; and here by one that is too new as well, for a connection's next client may read what was
- * there before its last commit. So before anything is prepared, what SQLite remembers is held against the
- * schema at the statement's read point: a comparison of two numbers, as long as nobody changes the schema.
+ * SQLite prepares statements against its cached schema, and checks the schema cookie only when it runs a
+ * statement that needs it. Errors and answers before that may reflect an outdated schema. Here the cached
+ * schema can also be too new, because a connection's next client may read the state before its last commit.
+ * So before every prepare, the cached version is compared with the one at the statement's read point. While
+ * the schema does not change, that only compares two numbers.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 
-/** Two read points have the same one exactly when no commit between them changed the schema. */
+/** Two read points have the same version exactly when no commit between them changed the schema. */
 export type SchemaVersion = number;
 
-/** More than there are reads under way in one thread. */
+/** This exceeds the number of concurrent reads in one thread. */
 const MAX_TOLD = 1_000;
-/** No version: a connection that remembers it reads the schema anew. */
+/** Stands for an unknown version. A connection that has it cached reloads the schema. */
 const UNTOLD: SchemaVersion = -1;
 
 export interface SchemaHistory {
-  /** The one of all read points that can be taken now; null: it depends. */
+  /** The version common to all read points that can be taken now, or null if they may differ. */
   readonly only: SchemaVersion | null;
   at(readPoint: Lsn): SchemaVersion;
 }
 
-/** In the thread that changes it. */
+/** The schema history in the writer thread, which makes the changes. */
 export class SchemaVersions implements SchemaHistory {
-  /** Where each begins. Ascending, never empty; read points lie at the first or above it. */
+  /** Each version with its first LSN, ascending and never empty. No read point is below the first. */
   readonly #versions: { readonly from: Lsn; readonly version: SchemaVersion }[];
 
   constructor(head: Lsn) {
@@ -41,22 +40,22 @@ export class SchemaVersions implements SchemaHistory {
     return (this.#versions.findLast(({ from }) => from <= readPoint) ?? this.#versions[0]!).version;
   }
 
-  /** By the commit with this CPL, the newest. */
+  /** Records that the newest commit, at `cpl`, changed the schema. */
   changed(cpl: Lsn): void {
     this.#versions.push({ from: cpl, version: this.#versions.at(-1)!.version + 1 });
   }
 
-  /** No new read point is below `vdl`. */
+  /** Drops the versions that end below `vdl`, where no new read point can be taken. */
   forgetBelow(vdl: Lsn): void {
     const first = this.#versions.findLastIndex(({ from }) => from <= vdl);
     if (first > 0) this.#versions.splice(0, first);
   }
 }
 
-/** In a thread that only reads: what it was told, read point by read point. */
+/** The schema history in a reader thread, which receives the version with each offloaded read point. */
 export class ToldSchemaVersions implements SchemaHistory {
   readonly only = null;
-  /** Oldest first. */
+  /** The received versions by read point, oldest first. */
   readonly #told = new Map<Lsn, SchemaVersion>();
 
   tell(readPoint: Lsn, version: SchemaVersion): void {
@@ -70,39 +69,40 @@ export class ToldSchemaVersions implements SchemaHistory {
   }
 }
 
-/** One connection's. */
+/** Tracks which schema version one SQLite connection has cached. */
 export class RememberedSchema {
   readonly #versions: SchemaHistory;
-  /** At the read point that was taken last. */
+  /** The version at the most recent read point. */
   #read: SchemaVersion = 0;
-  /** 'none': nothing is remembered yet. 'unknown': it may be one of several. */
+  /** The cached version: 'none' if nothing is cached yet, 'unknown' if it could be one of several. */
   #remembered: SchemaVersion | 'none' | 'unknown' = 'none';
 
   constructor(versions: SchemaHistory) {
     this.#versions = versions;
   }
 
-  /** At the read point that was taken last. */
+  /** The version at the most recent read point. */
   get here(): SchemaVersion {
     return this.#read;
   }
 
-  /** A read point was taken. Whether SQLite looks at the schema there is its own business. */
+  /** Records a new read point, at which SQLite may or may not load the schema. */
   readFrom(readPoint: Lsn): void {
     this.#read = this.#versions.only ?? this.#versions.at(readPoint);
     if (this.#remembered === 'none') this.#remembered = this.#read;
     else if (this.#remembered !== this.#read) this.#remembered = 'unknown';
   }
 
-  /** The connection's own changes SQLite knows. */
+  /** Records the connection's own commit, whose schema changes SQLite already knows. */
   committed(cpl: Lsn): void {
     this.#read = this.#versions.at(cpl);
     if (this.#remembered !== 'unknown') this.#remembered = this.#read;
   }
 
   /**
-   * What is prepared now may go by another schema than that of its read point. `isReading`: that is the one
-   * which was taken last; else `takeReadPoint` is called where it makes a difference.
+   * Returns true if the cached schema may differ from that of the next statement's read point. If
+   * `isReading`, that is the most recent read point; otherwise `takeReadPoint` is called when the choice
+   * matters.
    */
   isStale(isReading: boolean, takeReadPoint: () => void): boolean {
     const { only } = this.#versions;
@@ -111,7 +111,7 @@ export class RememberedSchema {
     return this.#remembered !== wanted && this.#remembered !== 'none';
   }
 
-  /** SQLite remembers nothing any more, and reads the schema anew before it prepares anything. */
+  /** Records that SQLite has dropped its cached schema and will reload it before the next prepare. */
   forgotten(isReading: boolean): void {
     this.#remembered = isReading ? this.#read : 'none';
   }

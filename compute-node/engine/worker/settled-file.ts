@@ -1,7 +1,6 @@
 /**
- * A database file as SQLite finds it when it opens it: with the commits that lie in a write-ahead log beside
- * it, and without a transaction that was cut off and whose journal is there to take it back. What that
- * changes is kept in memory; no file is written to.
+ * Recovers a database file as SQLite would when opening it: applies the commits in its write-ahead log, and
+ * rolls back an interrupted transaction from its journal. The changes stay in memory; no file is written.
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { ScratchKey } from '../../../src/adapters/encryption/scratch-file.ts';
@@ -13,10 +12,10 @@ import { PlainDatabase } from './plain-database.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
 import { type Companions, type PlainFile, type Vfs, VFS_NAME } from './vfs.ts';
 
-/** Read into memory. */
+/** The size limit for a journal or write-ahead log, which is read into memory. */
 const MAX_COMPANION_BYTES = 512 * MIB;
 
-/** To be closed by the caller. Throws SqlFailure where SQLite cannot read it. */
+/** Opens and recovers a file, which the caller must close. Throws SqlFailure if SQLite cannot read it. */
 export function openSettled(
   lib: SqliteLibrary,
   vfs: Vfs,
@@ -28,8 +27,8 @@ export function openSettled(
     vfs.expectPlain(file, companionsOf(path));
     const db = PlainDatabase.open(lib, 'settled', VFS_NAME);
     try {
-      // The schema is nothing to stop at here. Alone with the file, SQLite needs no memory that it shares
-      // with others.
+      // writable_schema tolerates an unreadable schema, and an exclusive lock makes shared memory
+      // unnecessary.
       db.execute('PRAGMA writable_schema=ON; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=DELETE');
     } finally {
       db.close();

@@ -1,11 +1,11 @@
-/** The SQL engine's own errors, in the form of SQLite's. */
+/** Builds the SQL engine's own errors in the same form as SQLite's. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type SqlError, SqlFailure } from '../api.ts';
 import type { SqliteLibrary } from './sqlite-library.ts';
 
 /**
- * Codes beside SQLite's: libSQL's server names the first three so, and its clients know them. A statement
- * also fails with an ErrorCode (NO_QUORUM, GONE, …) when storage is the reason.
+ * The error codes that SQLite does not have. The first three match libSQL's server, so its clients know them.
+ * If storage is the cause, a statement fails with an ErrorCode instead (NO_QUORUM, GONE, …).
  */
 export type EngineSqlCode =
   | 'SQL_NO_STATEMENT'
@@ -13,9 +13,9 @@ export type EngineSqlCode =
   | 'ARGS_INVALID'
   /** The transaction was open for too long and was rolled back. */
   | 'TRANSACTION_TIMEOUT'
-  /** It was rolled back with a statement that failed. */
+  /** The transaction was rolled back because one of its statements failed. */
   | 'TRANSACTION_LOST'
-  /** A result has text in it that no client could be given as it is. */
+  /** A result contains text that is not UTF-8, so it cannot be sent to a client unchanged. */
   | 'NOT_UTF8';
 
 export function failure(
@@ -35,13 +35,13 @@ export function failure(
 
 export const CODE_NO_MEMORY = 7;
 
-/** SQLITE_NOMEM, with the limit that was reached. */
+/** Returns a SQLITE_NOMEM error that names the limit that was reached. */
 export function noMemory(lib: SqliteLibrary): SqlFailure {
   const { message, nextStep = '' } = lib.outOfMemory();
   return failure('SQLITE_NOMEM', message, { nextStep });
 }
 
-/** What a program may report to its client; a bug is thrown on. */
+/** Converts an error into one that can be reported to the client. Anything else is a bug and is rethrown. */
 export function asSqlFailure(thrown: unknown): SqlFailure {
   if (thrown instanceof SqlFailure) return thrown;
   if (isTidemarkError(thrown)) {

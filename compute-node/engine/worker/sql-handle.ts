@@ -1,11 +1,10 @@
 /**
- * One SQLite connection on the volume: the handle, its volume file, its prepared statements, and the
- * translation of SQLite's failures. Lent to one client connection at a time; `reset` hands it back clean, or
- * says that it must be closed.
+ * Wraps one SQLite connection to the volume, with its volume file, prepared statements and error translation.
+ * A handle is lent to one client connection at a time; `reset` cleans it or reports that it must be closed.
  *
- * Which read point a statement sees is decided here, when SQLite takes its SHARED lock:
- *   'durable'  VDL, unless this client has seen or written something newer; then the head
- *   'head'     the newest handed-over MTR: what writes and transactions need
+ * The read mode determines a statement's read point when SQLite takes its SHARED lock:
+ * - 'durable' reads at VDL, or at the head if this client has seen or written something newer.
+ * - 'head' reads at the newest submitted MTR, as writes and transactions require.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../src/base/errors.ts';
@@ -57,12 +56,12 @@ export interface HandleEnvironment extends ConnectionFrame {
   readonly readonlyReason: string | null;
   readonly changesets: ChangesetApplier;
   readonly changeCounts: ChangeCounts;
-  /** Of the volume, for those who say nothing else. */
+  /** Returns the volume's default, for clients that have not set `PRAGMA foreign_keys`. */
   enforcesForeignKeys(): boolean;
   readonly maxReadAheadPages: number;
 }
 
-/** Handles are lent only to clients of the same kind. */
+/** The properties that a client and a handle must share for the handle to be lent to it. */
 export interface HandleKind {
   readonly readonly: boolean;
   readonly role: SqlRole;
@@ -70,17 +69,18 @@ export interface HandleKind {
 
 /** The client connection that a handle is lent to. */
 export interface HandleUser {
-  /** Another thread's, whose read this is; null: it takes one of its own. */
+  /** The read point of an offloaded read, or null if the handle chooses its own. */
   readonly givenReadPoint: Lsn | null;
   holdsWriterLock(): boolean;
-  /** Asked now and then while SQLite runs: why the statement is to stop, null to go on. */
+  /** Returns the reason to stop the statement, or null to continue. It is polled while SQLite runs. */
   stopReason(): SqlFailure | null;
-  /** Its statement goes on, and keeps the thread: others may be looked after. */
+  /** Called periodically while a statement occupies the thread, so that other clients can be served. */
   duringStep(): void;
 }
 
 /**
- * PRAGMAs act, and are answered, while they are prepared; and what changes the schema is seldom run twice.
+ * Returns true if statements of this kind are worth caching. PRAGMAs take effect and are answered at prepare
+ * time, and schema changes are rarely run twice.
  */
 function isWorthKeeping(kind: StatementKind): boolean {
   return kind !== 'pragma' && kind !== 'schema';
@@ -89,7 +89,7 @@ function isWorthKeeping(kind: StatementKind): boolean {
 export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly id: number;
   readonly readonly: boolean;
-  /** Of all who ever have it: what it has prepared was judged by that. */
+  /** The role of every client of this handle, because its cached statements were authorized for it. */
   readonly role: SqlRole;
   readonly file: VolumeFile;
   readonly settings: PragmaSettings;
@@ -99,29 +99,29 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly #statements = new PreparedStatements();
   readonly #foreignKeys: ForeignKeys;
   readonly #dumpedTables: DumpedTables;
-  /** Writes a dump's entry for a virtual table. */
+  /** The current statement, if it writes a dump's entry for a virtual table. */
   #dumpedEntry: PreparedStatement | null = null;
-  /** What the statements that SQLite does not know stand for. */
+  /** Maps each placeholder statement to its ALTER COLUMN, which SQLite cannot parse. */
   readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
   #db: Pointer = 0;
   #user: HandleUser | null = null;
   #readMode: 'durable' | 'head' = 'durable';
   #seenLsn: Lsn = NO_LSN;
   #lastCommit: Lsn = NO_LSN;
-  /** By the client. */
+  /** The number of redo records that the current client has written. */
   #writtenRecords = 0;
   #leavesTrace = false;
-  /** Of the PRAGMA that is being prepared, or was last. */
+  /** The engine's answer to the PRAGMA that was prepared most recently. */
   #pragmaAnswer: PragmaAnswer | null = null;
   #isForeignKeysSet = false;
-  /** What is being prepared, or run, reads `STATEMENTS_TABLE`. */
+  /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
   #showsStatements = false;
   #isStepping = false;
-  /** What runs is no client's: nothing of it is judged. */
+  /** True while the engine runs its own SQL, which bypasses authorization. */
   #isOurs = true;
   #isVacuuming = false;
   #isRollingBack = false;
-  /** The client does, in the statement that is run. */
+  /** True if the client's current statement uses a PRAGMA. */
   #asksPragma = false;
 
   private constructor(env: HandleEnvironment, id: number, { readonly, role }: HandleKind) {
@@ -140,7 +140,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#dumpedTables = new DumpedTables(env.lib, this);
   }
 
-  /** `id` names the handle to the authorizer and progress callbacks, so it must be registered before. */
+  /** Opens a handle. `register` runs first, because SQLite's callbacks look up the handle by `id`. */
   static open(
     env: HandleEnvironment,
     id: number,
@@ -159,8 +159,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /**
-   * `memory`: of the user's last handle; null for a new user. Nothing of anybody else's is to be seen from
-   * here on.
+   * Lends the handle to `user` and hides all state of earlier clients. `memory` is the state from the user's
+   * previous handle, or null for a new user.
    */
   lendTo(user: HandleUser, memory: ClientMemory | null): void {
     const { lib, changeCounts } = this.#env;
@@ -175,17 +175,17 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     changeCounts.set(this.#db, memory?.changes ?? NO_CHANGES);
   }
 
-  /** Before each program: the volume's settings may have changed. */
+  /** Applies the volume's settings, which may have changed. Call it before each batch. */
   followSettings(): void {
     if (this.isAutocommit) this.#foreignKeys.follow(this.#db);
   }
 
-  /** Nothing but its memory ties it to its user. */
+  /** True if the handle has no client state other than `memory`, so another client can use it. */
   get isClean(): boolean {
     return this.isAutocommit && !this.#leavesTrace && this.file.lock === LOCK.none;
   }
 
-  /** Its user has, or has set, what is not on every connection. */
+  /** True if the client has temporary objects or settings that a new connection would lack. */
   get hasState(): boolean {
     const { busyTimeoutMs, maxBusyTimeoutMs } = this.settings;
     return this.#leavesTrace || this.#foreignKeys.own !== null || busyTimeoutMs !== maxBusyTimeoutMs;
@@ -202,7 +202,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     };
   }
 
-  /** The connection itself. */
+  /** The underlying `sqlite3*` pointer. */
   get database(): Pointer {
     return this.#db;
   }
@@ -215,34 +215,37 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return this.file.lock >= LOCK.reserved;
   }
 
-  /** What its client reads here is not what it would read elsewhere at the same read point. */
+  /** True if another handle at the same read point could return different results to this client. */
   get hasOwnView(): boolean {
     return this.isWriting || this.#leavesTrace || this.#showsStatements;
   }
 
-  /** What another handle needs to read what this one reads. In a transaction it stays so. */
+  /**
+   * Returns what another handle needs to read the same snapshot. In a transaction, this fixes the snapshot.
+   */
   shareReadPoint(): { readonly readPoint: Lsn; readonly schema: SchemaVersion } {
-    // Takes SQLite's lock, and with it the transaction's read point, without a look at the schema.
+    // This takes SQLite's lock, and so the transaction's read point, without loading the schema.
     if (!this.isAutocommit && this.file.lock === LOCK.none) this.queryNumber('PRAGMA schema_version');
     const readPoint = this.file.lock === LOCK.none ? this.nextReadPoint() : this.file.readPoint;
     return { readPoint, schema: this.#schema.here };
   }
 
-  /** Highest CPL that this client has written or seen. */
+  /** The highest CPL that this client has written or seen. */
   get seenLsn(): Lsn {
     return this.#seenLsn;
   }
 
   /**
-   * What an answer tells is durable once this is: it is no newer than the read points that it was taken at, nor
-   * than any page it can come from. PRAGMAs tell more than pages do: data_version, that others have committed.
+   * The LSN that must be durable before results are released. A result is no newer than its read points, nor
+   * than the newest page that it can come from. PRAGMAs can reveal more than pages do: data_version shows
+   * that other clients have committed.
    */
   get shownLsn(): Lsn {
     const { newestVersion } = this.file;
     return this.#asksPragma || newestVersion >= this.#seenLsn ? this.#seenLsn : toLsn(newestVersion);
   }
 
-  /** CPL of the newest MTR made here. */
+  /** The CPL of the newest MTR made on this handle. */
   get lastCommit(): Lsn {
     return this.#lastCommit;
   }
@@ -267,7 +270,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#isVacuuming = on;
   }
 
-  /** The one statement in `sql`, a kept one when it was run before. Give it back with `finish`. */
+  /** Prepares the single statement in `sql`, or takes it from the cache. Release it with `finish`. */
   prepare(sql: string): PreparedStatement {
     this.#followSchema();
     const kept = this.#statements.take(sql);
@@ -278,7 +281,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return statement;
   }
 
-  /** One that was run before may still tell the columns that it had then. */
+  /** Prepares without the cache, because a cached statement may still report outdated columns. */
   prepareAnew(sql: string): PreparedStatement {
     this.#followSchema();
     const { lib } = this.#env;
@@ -301,7 +304,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return answering ?? statement;
   }
 
-  /** What it says depends on its read point alone. Throws as `prepare` does. */
+  /** Returns true if the result of `sql` depends only on the read point. Throws like `prepare`. */
   isPlainQuery(sql: string): boolean {
     const statement = this.prepare(sql);
     const isPlain = statement.isQuery && !this.hasOwnView;
@@ -320,8 +323,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /**
-   * Runs `each` over the statements of a script, in order. The text stays in SQLite's memory meanwhile; the
-   * statements are not cached. A generator, because `each` may have to wait.
+   * Runs `each` on the statements of a script, in order, without caching them. The text stays in SQLite's
+   * memory throughout. This is a generator because `each` may have to wait.
    */
   *script<Wait, Wake>(
     sql: string,
@@ -349,7 +352,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
   }
 
-  /** True: a row is there. False: done. */
+  /** Steps the statement. Returns true if a row is available, or false when it is done. */
   step(statement: PreparedStatement): boolean {
     this.#reasons.clear();
     const columnChange = this.#columnChanges.get(statement);
@@ -363,16 +366,15 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (rc === ROW) return true;
     if (rc !== DONE) throw this.#error();
     if (statement === this.#dumpedEntry) this.#dumpedTables.entryIsWritten();
-    // There are many ways to say that a table, view or trigger is temporary; this is what they have in
-    // common.
+    // SQL has many ways to create a temporary table, view or trigger, but all of them show up here.
     if (statement.kind === 'schema' && !this.#leavesTrace)
       this.#leavesTrace = this.queryNumber('SELECT count(*) FROM sqlite_temp_schema') > 0;
     return false;
   }
 
   /**
-   * Ends a statement that writes between two of its rows, and takes back what it wrote: in a transaction, all
-   * of that.
+   * Aborts a writing statement between two rows and undoes its writes. Inside a transaction, this rolls back
+   * the whole transaction.
    */
   abort(statement: PreparedStatement): void {
     const { c } = this.#env.lib;
@@ -381,7 +383,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     assert(code === CODE_INTERRUPT || code === CODE_NO_MEMORY, 'an interrupted statement went on');
   }
 
-  /** In the open transaction. */
+  /** Applies a changeset in the open transaction. */
   applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
     this.#reasons.clear();
     const applied = this.#env.changesets.apply(this.#db, changeset, policy);
@@ -389,14 +391,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return { conflicts: applied.conflicts, conflictCount: applied.conflictCount };
   }
 
-  /** Statements of our own, without results. */
+  /** Executes the engine's own statements and discards their results. */
   execute(sql: string): void {
     this.#reasons.clear();
     const rc = this.#env.lib.withString(sql, (at) => this.#env.lib.c.sqlite3_exec(this.#db, at, 0, 0, 0));
     if (rc !== 0) throw this.#error();
   }
 
-  /** All rows, of our own asking. */
+  /** Runs one of the engine's own queries and returns all rows. */
   queryRows(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
     const statement = this.prepareAnew(sql);
     const rows: SqlValue[][] = [];
@@ -419,7 +421,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     try {
       this.#asOurs(() => alterColumn(lib, this, change));
     } finally {
-      // SQLite counts no rows of a change to the schema.
+      // In SQLite, a schema change does not affect the change counts.
       changeCounts.set(this.#db, changes);
     }
   }
@@ -434,7 +436,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
   }
 
-  /** Ends whatever is open. Cannot fail: SQLite's rollback never does for good. */
+  /** Resets running statements and rolls back. It cannot fail, since SQLite's rollback always completes. */
   rollback(): void {
     this.#isRollingBack = true;
     try {
@@ -445,7 +447,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     }
   }
 
-  /** Back from its user. False: it carries traces and has to be closed. */
+  /** Takes the handle back from its user. Returns false if it retains client state and must be closed. */
   reset(): boolean {
     this.rollback();
     this.#user = null;
@@ -459,21 +461,21 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.file.unlockTo(LOCK.none);
   }
 
-  // What SQLite asks while it works.
+  // SQLite calls the following methods while it works.
 
-  /** Progress handler: non-zero stops the statement. */
+  /** The progress handler. A non-zero result stops the statement. */
   onProgress(): number {
     const reason = this.#isRollingBack ? null : (this.#user?.stopReason() ?? null);
     if (reason !== null) {
       this.#reasons.stop = reason;
       return 1;
     }
-    // Elsewhere SQLite may be using memory that others' statements use as well.
+    // Outside a step, SQLite may be using memory that other connections' statements also use.
     if (this.#isStepping) this.#user?.duringStep();
     return 0;
   }
 
-  /** Authorizer: non-zero refuses to prepare. */
+  /** The authorizer. A non-zero result makes the prepare fail. */
   onAuthorize(action: number, first: Pointer, second: Pointer): number {
     if (action === READ) return this.#onRead(first);
     if (this.#isOurs || !isJudged(action, this.role)) return 0;
@@ -493,7 +495,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (!this.#env.lib.isText(table, STATEMENTS_TABLE)) return 0;
     this.#showsStatements = true;
     if (!this.#isStepping) return 0;
-    // SQLite prepares it anew in the middle of its run, too late to take away what is not for this client.
+    // SQLite is re-preparing the statement during a step, too late to evict other clients' statements.
     this.#reasons.denial = {
       reason: `the schema has changed, and the statement now reads ${STATEMENTS_TABLE}: send it again`,
     };
@@ -531,7 +533,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   pragma(name: string, argument: string | null): PragmaAnswer | null {
     if (this.#isOurs) return null;
-    // Programs say it when they close. It may find that tables want an ANALYZE, which is not everybody's.
+    // Applications send this on close. It may run ANALYZE, which requires the schema role.
     if (name === 'optimize' && this.role !== 'schema') return { kind: 'value', column: '', value: null };
     this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
     this.#pragmaAnswer =
@@ -549,7 +551,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#isOurs = false;
   }
 
-  /** `at`: a NUL-terminated string of `length` bytes. */
+  /** Prepares the first statement at `at`, a NUL-terminated string of `length` bytes. */
   #prepareAt(
     at: Pointer,
     length: number,
@@ -559,8 +561,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#pragmaAnswer = null;
     this.#showsStatements = false;
     const { lib } = this.#env;
-    // With its NUL: otherwise SQLite copies all that is left of a script for each statement, and holds its
-    // limit against that.
+    // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
+    // length limit to all of it.
     const prepare = (): number =>
       lib.c.sqlite3_prepare_v3(this.#db, at, length + 1, PREPARE_PERSISTENT, lib.out, lib.out + 4);
     let isEntry = false;
@@ -578,7 +580,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       }
       isEntry = this.#dumpedTables.beginEntry(text);
       if (!isEntry) throw refusal;
-      // What was asked meanwhile may have used the same memory.
+      // The queries in `beginEntry` may have overwritten the scratch memory.
       lib.heap.write(text, at, length, 'utf8');
       lib.heap[at + length] = 0;
       if (prepare() !== 0) {
@@ -600,7 +602,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     return { statement, tail };
   }
 
-  /** `text` stands at `at`, and may go on after the statement. */
+  /** Prepares a placeholder for an ALTER COLUMN. `text` is stored at `at` and may hold more statements. */
   #standInFor(
     change: ColumnChange,
     text: string,
@@ -613,13 +615,13 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     );
     assert(statement !== null, 'nothing to stand in for a statement');
     this.#columnChanges.set(statement, change);
-    // That may have used the same memory.
+    // Preparing the placeholder may have overwritten the scratch memory.
     lib.heap.write(text, at, length, 'utf8');
     lib.heap[at + length] = 0;
     return { statement, tail: at + Buffer.byteLength(text.slice(0, change.end)) };
   }
 
-  /** Of the PRAGMA that was just prepared; null: SQLite has answered it, or will. */
+  /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */
   #prepareAnswer(sql: string): PreparedStatement | null {
     const answer = DATA_VERSION.test(sql) ? this.#dataVersion() : this.#pragmaAnswer;
     if (answer?.kind !== 'value') return null;
@@ -628,8 +630,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /**
-   * Changes when others have committed, not with the client's own commits. SQLite counts for the connection,
-   * whoever has had it; what changes from one LSN to the next is the same everywhere.
+   * Returns a data_version that changes with other clients' commits but not with this client's. SQLite's own
+   * counter belongs to the handle, whichever client uses it, whereas LSNs are the same on every handle.
    */
   #dataVersion(): PragmaAnswer {
     const readPoint = this.file.lock === LOCK.none ? this.nextReadPoint() : this.file.readPoint;
@@ -637,15 +639,15 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /**
-   * Has SQLite forget a schema that is not that of the next statement's read point (schema-versions.ts), or
-   * not all of it.
+   * Makes SQLite drop its cached schema if that is incomplete or differs from the schema at the next
+   * statement's read point (schema-versions.ts).
    */
   #followSchema(): void {
     const isReading = this.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.nextReadPoint());
     if (!this.#dumpedTables.takeNews() && !isStale) return;
     this.#statements.forgetAll();
-    // Takes no lock, in a transaction neither: its read point is still its own to choose.
+    // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#asOurs(() => this.execute('PRAGMA writable_schema=RESET'));
     this.#schema.forgotten(isReading);
   }

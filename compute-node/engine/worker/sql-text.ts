@@ -1,13 +1,13 @@
-/** What a statement is, as far as its first words tell. */
+/** Classifies statements by their first words. */
 import { firstWords } from '../sql-words.ts';
 
-/** It reads and no more, but for a WITH that ends in a write: SQLite tells that apart. */
+/** Returns true if `sql` looks like a read. A WITH may still end in a write, which SQLite detects later. */
 export function looksLikeRead(sql: string): boolean {
   const [first] = firstWords(sql, 1);
   return first === 'SELECT' || first === 'VALUES' || first === 'WITH';
 }
 
-/** An UPDATE or a DELETE, which reads each row that it changes. */
+/** Returns true for an UPDATE or a DELETE, which reads each row that it changes. */
 export function changesExistingRows(sql: string): boolean {
   const [first] = firstWords(sql, 1);
   return first === 'UPDATE' || first === 'DELETE';
@@ -16,12 +16,12 @@ export function changesExistingRows(sql: string): boolean {
 const TRANSACTION_WORDS =
   /^[\s;]*(?:BEGIN(?:\s+DEFERRED)?(?:\s+TRANSACTION)?(?:\s+READONLY)?|(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?)[\s;]*$/i;
 
-/** Begins or ends a transaction, and reads nothing by itself. */
+/** Returns true if `sql` only begins or ends a transaction, without reading anything. */
 export function isTransactionWord(sql: string): boolean {
   return TRANSACTION_WORDS.test(sql);
 }
 
-/** What a statement does to the transaction it runs in, and what is counted for it. */
+/** A statement's category, which determines its effect on the transaction and what is counted for it. */
 export type StatementKind =
   | 'begin'
   | 'begin-readonly'
@@ -30,7 +30,7 @@ export type StatementKind =
   | 'dml'
   | 'pragma'
   | 'vacuum'
-  /** Changes the schema, or finds that it need not: which, may change from one time to the next. */
+  /** The statement may change the schema. Whether it does can differ from one run to the next. */
   | 'schema'
   | 'other';
 
@@ -38,7 +38,7 @@ export function kindOf(sql: string): StatementKind {
   const [first, second, third] = firstWords(sql, 3);
   switch (first) {
     case 'BEGIN':
-      // libSQL's clients say it so; SQLite takes the word for the transaction's name.
+      // libSQL's clients send this form. SQLite parses READONLY as the transaction's name.
       return second === 'READONLY' || (second === 'TRANSACTION' && third === 'READONLY')
         ? 'begin-readonly'
         : 'begin';

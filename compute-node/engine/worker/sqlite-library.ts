@@ -1,9 +1,9 @@
 /**
- * The WebAssembly build of SQLite as this engine uses it: the exported C functions, called without the
- * package's conversion layers (which cost more than the calls), and memory access for strings and blobs.
+ * Wraps the WebAssembly build of SQLite. It calls the exported C functions directly, because the package's
+ * conversion layers cost more than the calls, and it provides memory access for strings and blobs.
  *
- * Pointers are numbers, 64-bit integers bigints, text UTF-8. Memory may grow in any call: `heap` is looked up
- * again each time.
+ * Pointers are numbers, 64-bit integers are bigints, and text is UTF-8. Any call may grow the memory, so
+ * `heap` must be read again after each one.
  */
 import init, { type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
 import { assert } from '../../../src/base/assert.ts';
@@ -14,7 +14,7 @@ import { compileSqlite, loaderOptions, type SqliteModule } from '../sqlite-modul
 
 export type Pointer = number;
 
-/** The C functions, with C's arguments. See sqlite.org/c3ref. */
+/** The exported C functions, with their C signatures. See sqlite.org/c3ref. */
 export interface SqliteExports {
   sqlite3_open_v2(name: Pointer, out: Pointer, flags: number, vfs: Pointer): number;
   sqlite3_close_v2(db: Pointer): number;
@@ -67,7 +67,7 @@ export interface SqliteExports {
   sqlite3_vfs_find(name: Pointer): Pointer;
   sqlite3_vfs_register(vfs: Pointer, isDefault: number): number;
   sqlite3_status(op: number, current: Pointer, highest: Pointer, reset: number): number;
-  /** The C library's, which SQLite does not count as its memory. */
+  /** The C library's allocator, whose memory SQLite does not count as its own. */
   malloc(bytes: number): Pointer;
   _emscripten_stack_restore(top: Pointer): void;
   sqlite3_malloc(bytes: number): Pointer;
@@ -123,7 +123,7 @@ export interface SqliteExports {
   ): number;
 }
 
-/** Small strings and values are written here instead of being allocated. */
+/** The size of a scratch buffer that holds small strings and values, to avoid allocations. */
 const SCRATCH_BYTES = 64 * 1024;
 /**
  * The package's own C stack is too small for what SQLite's limits allow, such as long chains of triggers or
@@ -133,16 +133,16 @@ const STACK_BYTES = 4 * MIB;
 const STACK_ALIGNMENT = 16;
 const TRANSIENT: Pointer = -1;
 const STATUS_MEMORY_USED = 0;
-/** WebAssembly ends at 2 GiB. */
+/** SQLite's heap limit, which stays below the 2 GiB maximum of its WebAssembly memory. */
 export const MAX_HEAP_BYTES = 1.75 * GIB;
 
 export class SqliteLibrary {
   readonly sqlite3: Sqlite3Static;
   readonly c: SqliteExports;
-  /** Null: the instance is outside the budget of the process. */
+  /** The thread's share of the process's memory budget, or null if this instance is not counted. */
   readonly share: MemoryShare | null;
   readonly scratch: Pointer;
-  /** Two pointers for results of calls. */
+  /** Space for the output parameters of C calls. */
   readonly out: Pointer;
   readonly #memory: { readonly buffer: ArrayBuffer };
   readonly #freeFunction: Pointer;
@@ -165,7 +165,7 @@ export class SqliteLibrary {
     this.#freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
   }
 
-  /** `module`: compiled by another thread. */
+  /** Creates a SQLite instance. `module` is an already compiled module, or null to compile one. */
   static async load(
     module: SqliteModule | null = null,
     share: MemoryShare | null = null,
@@ -181,7 +181,7 @@ export class SqliteLibrary {
     return this.pointer(this.out);
   }
 
-  /** Describes a failed allocation by the limit that it has reached. */
+  /** Returns the error for a failed allocation, which names the limit that was reached. */
   outOfMemory(): TidemarkError {
     const budgetBytes = this.share?.limitBytes ?? Number.POSITIVE_INFINITY;
     const ofThread =
@@ -196,7 +196,7 @@ export class SqliteLibrary {
     });
   }
 
-  /** All of WebAssembly's memory. Do not keep it over a call. */
+  /** The whole WebAssembly memory. Do not keep the buffer across a call into SQLite. */
   get heap(): Buffer {
     if (this.#heap.buffer !== this.#memory.buffer) this.#heap = Buffer.from(this.#memory.buffer);
     return this.#heap;
@@ -217,7 +217,7 @@ export class SqliteLibrary {
     return pointer;
   }
 
-  /** A NUL-terminated string; null for a null pointer. */
+  /** Decodes a NUL-terminated string, or returns null for a null pointer. */
   string(at: Pointer): string | null {
     if (at === 0) return null;
     const { heap } = this;
@@ -228,7 +228,7 @@ export class SqliteLibrary {
     return length === 0 ? '' : this.heap.toString('utf8', at, at + length);
   }
 
-  /** The NUL-terminated string there is `text`, which is ASCII. */
+  /** Returns true if the NUL-terminated string at `at` equals `text`, which must be ASCII. */
   isText(at: Pointer, text: string): boolean {
     const { heap } = this;
     for (let i = 0; i < text.length; i += 1) if (heap[at + i] !== text.charCodeAt(i)) return false;
@@ -239,7 +239,7 @@ export class SqliteLibrary {
     return this.view.getUint32(at, true);
   }
 
-  /** In memory of SQLite's own, for it to free. */
+  /** Copies `text` into memory from sqlite3_malloc, which SQLite or the caller must free. */
   ownedString(text: string): Pointer {
     const length = Buffer.byteLength(text);
     const at = this.allocate(length + 1);
@@ -248,7 +248,7 @@ export class SqliteLibrary {
     return at;
   }
 
-  /** Runs `use` with `text` as a NUL-terminated string that is gone afterwards. */
+  /** Runs `use` with `text` as a NUL-terminated string that is valid only during the call. */
   withString<T>(text: string, use: (at: Pointer, length: number) => T): T {
     // A UTF-16 code unit takes at most three bytes.
     if (text.length * 3 < SCRATCH_BYTES) {
@@ -292,14 +292,14 @@ export class SqliteLibrary {
   }
 
   /**
-   * A JavaScript function as a C function pointer. Never given back: made a few times per volume
-   * (engine-workers.ts).
+   * Turns a JavaScript function into a C function pointer. Pointers are never freed, but only a few are
+   * created per volume (engine-workers.ts).
    */
   callback(signature: string, fn: (...args: never[]) => number): Pointer {
     return this.sqlite3.wasm.installFunction(signature, fn) as unknown as Pointer;
   }
 
-  /** `SQLITE_CONSTRAINT_UNIQUE`, `SQLITE_BUSY`. */
+  /** Returns the name of a result code, such as `SQLITE_CONSTRAINT_UNIQUE` or `SQLITE_BUSY`. */
   codeName(code: number): string {
     let name = this.#codeNames.get(code);
     if (name === undefined) {

@@ -1,6 +1,6 @@
 /**
- * One prepared statement: binding, stepping, reading rows. Errors are thrown as SqlFailure by the handle that
- * made it.
+ * Wraps one prepared statement to bind arguments and read rows. The handle that prepared it steps it and
+ * throws its errors as SqlFailure.
  */
 import { MIB, sizeText } from '../../../src/base/limits.ts';
 import type { Column, SqlValue, Statement } from '../api.ts';
@@ -14,7 +14,9 @@ const TYPE_INTEGER = 1;
 const TYPE_FLOAT = 2;
 const TYPE_TEXT = 3;
 const TYPE_BLOB = 4;
-/** Undocumented, so rows-read.test.ts holds it: SQLite counts every cursor step outside a full scan here. */
+/**
+ * SQLite counts each cursor step outside a full scan here. That is undocumented; rows-read.test.ts checks it.
+ */
 const STATUS_OTHER_STEP = 0;
 const STATUS_FULLSCAN_STEP = 1;
 const STATUS_SORT = 2;
@@ -31,16 +33,18 @@ export class PreparedStatement {
   readonly kind: StatementKind;
   readonly isReadonly: boolean;
   readonly isExplain: boolean;
-  /** By index − 1; null for nameless ones. */
+  /** The parameter names by index − 1, with null for unnamed parameters. */
   readonly parameters: readonly (string | null)[];
-  /** It has columns, and changes nothing: what it says depends on its read point alone. */
+  /**
+   * True if the statement returns columns and changes nothing, so its result depends only on its read point.
+   */
   readonly isQuery: boolean;
-  /** In its handle's cache: not to be finalized after use. */
+  /** True while the statement is in its handle's cache, so it must not be finalized after use. */
   isKept = false;
   readonly #lib: SqliteLibrary;
   #columns: readonly Column[] | null = null;
   #columnsPreparedAt = 0;
-  /** Of the texts and blobs in the row that is being read. */
+  /** The total size of the texts and blobs read so far from the current row. */
   #rowBytes = 0;
   #hasExactText = false;
 
@@ -58,7 +62,7 @@ export class PreparedStatement {
     );
   }
 
-  /** Of the current preparation: SQLite prepares anew when the schema has changed. */
+  /** Returns the current result columns, which can change when SQLite re-prepares after a schema change. */
   columns(): readonly Column[] {
     const { c } = this.#lib;
     const preparedAt = c.sqlite3_stmt_status(this.pointer, STATUS_REPREPARE, 0);
@@ -73,8 +77,8 @@ export class PreparedStatement {
   }
 
   /**
-   * A named parameter takes its named argument, else the positional one at its index (as libSQL's server has
-   * it).
+   * Binds the arguments. As in libSQL's server, a named parameter takes its named argument, or else the
+   * positional argument at its index.
    */
   bind({
     args,
@@ -105,20 +109,20 @@ export class PreparedStatement {
   }
 
   /**
-   * The rows that this execution has read: the steps of its cursors through tables and indexes. SQLite does not
-   * count lookups of single rows, but each row that was `returned` or `changed` has been read.
+   * Returns the rows that this execution has read, counted as cursor steps through tables and indexes. SQLite
+   * does not count single-row lookups, but each row that was `returned` or `changed` has been read.
    */
   rowsRead(returned: number, changed: number): number {
     const count = (counter: number): number =>
       this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 0) >>> 0;
-    // The pass over a sorted result is no second read.
+    // The pass over a sorted result does not count as a second read.
     const sorted = count(STATUS_SORT) > 0 ? Math.max(0, returned - 1) : 0;
     const steps = count(STATUS_FULLSCAN_STEP) + Math.max(0, count(STATUS_OTHER_STEP) - sorted);
     // A scan reaches its first row without a step.
     return Math.max(steps === 0 ? 0 : steps + 1, returned, changed);
   }
 
-  /** Ends the execution. The outcome was reported by step already. */
+  /** Ends the execution. The result code is ignored, because `step` has already reported any error. */
   reset(): void {
     this.#lib.c.sqlite3_reset(this.pointer);
     for (const counter of ROW_COUNTERS) this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 1);
@@ -197,7 +201,7 @@ export class PreparedStatement {
       }
       case TYPE_BLOB: {
         const at = c.sqlite3_column_blob(this.pointer, index);
-        // An empty blob has no address either. One that could not be allocated has become NULL.
+        // An empty blob also has a null pointer, but only a failed allocation changes the type to NULL.
         if (at === 0 && c.sqlite3_column_type(this.pointer, index) !== TYPE_BLOB) throw noMemory(lib);
         const length = c.sqlite3_column_bytes(this.pointer, index);
         this.#countBytes(length);

@@ -1,4 +1,4 @@
-/** What a CREATE TABLE statement says of where rows and indexes lie, and of one of its columns. */
+/** Derives from a CREATE TABLE statement the layout of rows and indexes, and the properties of one column. */
 import type { SqlValue } from '../api.ts';
 import { quoted } from '../sql-names.ts';
 import { tokensOf } from '../sql-tokens.ts';
@@ -7,39 +7,39 @@ import type { SqliteLibrary } from './sqlite-library.ts';
 
 const DBCONFIG_DQS_DDL = 1014;
 
-/** How SQLite converts values that are stored in a column. INTEGER and NUMERIC do it alike. */
+/** How SQLite converts values that are stored in a column. INTEGER and NUMERIC convert identically. */
 export type Affinity = 'text' | 'numeric' | 'real' | 'none';
 
 export interface TableLayout {
   readonly hasRowid: boolean;
   readonly isStrict: boolean;
   readonly generatedColumns: readonly string[];
-  /** A column that is not generated; outside the primary key, if there is such a column. */
+  /** The name of a column that is not generated, preferably one outside the primary key. */
   readonly ordinaryColumn: string;
   readonly columns: string;
   readonly primaryKey: string;
   readonly unique: string;
   readonly generated: string;
-  /** AUTOINCREMENT. */
+  /** True if the table uses AUTOINCREMENT. */
   readonly counts: boolean;
   readonly affinity: Affinity;
   readonly isNotNull: boolean;
   readonly isGenerated: boolean;
   /** The column's DEFAULT, for use in a statement. */
   readonly defaultExpression: string;
-  /** Of the column: its type, its collation and what computes it. */
+  /** The column's type, collation and generating SQL, which together determine how its values compare. */
   readonly comparison: string;
-  /** The column is part of the key of a table WITHOUT ROWID. */
+  /** True if the column is part of the primary key of a WITHOUT ROWID table. */
   readonly sortsRows: boolean;
-  /** The column may have been added when rows were there: those lack it, and are read with its DEFAULT. */
+  /** True if the column may have been added later. Older rows then lack it and read as its DEFAULT. */
   readonly mayBeLacking: boolean;
-  /** What they are read with; null: NULL. */
+  /** The type and DEFAULT that such rows are read with, or null if there is no DEFAULT. */
   readonly initial: string | null;
-  /** The column with its type, collation and DEFAULT, without constraints. */
+  /** The column's declaration with its type, collation and DEFAULT, but without constraints. */
   readonly bareDeclaration: string;
 }
 
-/** Makes the table in an empty database; throws what SQLite says against it. */
+/** Creates the table in an empty database and inspects column `index`. Throws if SQLite rejects `sql`. */
 export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: number): TableLayout {
   const trial = PlainDatabase.open(lib, ':memory:');
   try {
@@ -91,7 +91,7 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
     const collation = text(`SELECT coll FROM pragma_index_xinfo('tidemark: trial') WHERE seqno = 0`);
     return {
       ...layout,
-      // What is computed may have changed in a way that only its text shows.
+      // Only the SQL text shows whether a generated column's expression has changed.
       comparison: [type, collation, hidden === 0n ? '' : sql].join('\t'),
       bareDeclaration: `${quoted(String(name))} ${String(type)} COLLATE ${quoted(collation)} DEFAULT ${asDefault(String(initial))}`,
     };
@@ -101,8 +101,8 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
 }
 
 /**
- * SQLite tells the text without the brackets that all but a single word needs, and that a bare word must not
- * have.
+ * Formats a DEFAULT for a declaration. SQLite reports it without parentheses, which a bare word must not have
+ * and anything longer needs.
  */
 function asDefault(expression: string): string {
   return tokensOf(expression).length === 2 ? expression : `(${expression}\n)`;

@@ -1,23 +1,23 @@
 /**
- * SQLite keeps whatever bytes it is given as text. Those that are not UTF-8 have no string that would lead
- * back to them.
+ * Decodes stored text. SQLite stores any bytes as text, but bytes that are not UTF-8 cannot round-trip
+ * through a string.
  */
 import { isUtf8 } from 'node:buffer';
 
-/** What decoders put in the place of what they cannot read. */
+/** The character that decoders substitute for invalid input. */
 export const REPLACEMENT = '\ufffd';
 
 /**
- * Halves of surrogate pairs, as if they were characters; and two that are a pair, which other programs
- * write for one.
+ * HALF matches a surrogate encoded as if it were a character. PAIR matches an encoded surrogate pair, which
+ * some programs write for one character.
  */
 const HALF = /\xed[\xa0-\xbf][\x80-\xbf]/g;
 const PAIR = /\xed[\xa0-\xaf][\x80-\xbf]\xed[\xb0-\xbf]/;
 const REPLACEMENT_BYTES = '\xef\xbf\xbd';
 
 /**
- * Null: the bytes are not UTF-8. Half of a pair, which is what remains of an emoji that was cut in two, is
- * read as the replacement character: there is nothing else it could be read as, and volumes have such text.
+ * Decodes `bytes`, or returns null if they are not UTF-8. A lone surrogate, as left by a truncated emoji,
+ * becomes the replacement character: it has no other reading, and existing volumes contain such text.
  */
 export function textOf(bytes: Uint8Array): string | null {
   if (isUtf8(bytes)) return Buffer.from(bytes).toString('utf8');

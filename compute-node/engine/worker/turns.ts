@@ -1,21 +1,21 @@
 /**
- * A program's time on its thread: when it lets others run, waits for something, and how long its statement
- * may take. Waiting is charged to nobody's statement.
+ * Manages a batch's time slices: when it yields, how it waits, and how long its statement may run. Waiting
+ * for an event does not count towards the statement timeout.
  */
 import type { EngineLimits } from '../api.ts';
 import type { Connection } from './connection.ts';
 import { ReadClock, type ReadClockEnvironment } from './read-clock.ts';
 import { FREE, TURN, type Wait, type Wake, type Work } from './scheduler.ts';
 
-/** How long a program keeps the thread while others wait. */
+/** How long a batch may keep the thread before it yields to others. */
 const SLICE_MS = 4;
 export interface TurnsEnvironment extends ReadClockEnvironment {
   readonly limits: EngineLimits;
-  /** This runs in the middle of another program's statement. */
+  /** Returns true while tasks are running in the middle of another batch's statement. */
   isNested(): boolean;
 }
 
-/** A wait that has to be answered. */
+/** A coroutine that waits, and returns whether it was woken or timed out. */
 export type Waiting = Generator<Wait, Wake, Wake>;
 
 export class Turns {
@@ -30,7 +30,7 @@ export class Turns {
     this.#slice = new ReadClock(env);
   }
 
-  /** The program has its first turn. */
+  /** Starts the batch's first time slice. */
   begin(): void {
     this.#goOn();
   }
@@ -39,13 +39,13 @@ export class Turns {
     return this.#env.nowMs() - this.#sliceStartMs > SLICE_MS;
   }
 
-  /** Between two statements: what the next one may do, it looks at itself. */
+  /** Yields between statements. It may resume nested, so the next statement must check what it may do. */
   *letOthersRun(): Work {
     yield TURN;
     this.#goOn();
   }
 
-  /** In the middle of a statement. */
+  /** Yields in the middle of a statement, and resumes only outside other batches' statements. */
   *yieldTurn(): Work {
     const others = new ReadClock(this.#env);
     yield TURN;
@@ -54,14 +54,14 @@ export class Turns {
     this.#connection.patience?.leaveOut(others);
   }
 
-  /** SQLite is not in the middle of another program's statement any more. */
+  /** Waits until SQLite is no longer in the middle of another batch's statement. */
   *untilFree(): Work {
     if (!this.#env.isNested()) return;
     while (this.#env.isNested()) yield FREE;
     this.#goOn();
   }
 
-  /** Throws when the program is to stop. */
+  /** Waits for an event or the deadline. Throws if the batch must stop. */
   *wait(deadlineMs: number | null): Waiting {
     const connection = this.#connection;
     const startMs = this.#env.nowMs();
@@ -75,18 +75,18 @@ export class Turns {
     return wake;
   }
 
-  /** Whatever becomes of the program meanwhile is for others to tell. */
+  /** Waits for an event or the deadline without checking for a stop, which is left to the caller. */
   *waitInAnyCase(deadlineMs: number | null): Work {
     yield { kind: 'event', deadlineMs };
     this.#goOn();
   }
 
-  /** Of a statement. `isPatient`: it ends with OUTLASTED when it takes long. */
+  /** Starts a statement's timers. With `isPatient`, the statement throws OUTLASTED if it takes too long. */
   startClock(isPatient: boolean): void {
     const { statementTimeoutMs } = this.#env.limits;
     this.#connection.statementDeadlineMs =
       statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs;
-    // Together with what its program did just before.
+    // The limit includes what the batch has already used of this time slice.
     this.#connection.patience = isPatient ? this.#slice : null;
   }
 

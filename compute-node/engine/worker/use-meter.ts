@@ -1,11 +1,11 @@
-/** What one statement, or script, takes of its thread beside the processor. */
+/** Measures the page reads and waits of one statement or script. */
 import type { ThreadUse } from '../statement-use.ts';
 
-/** Of one connection, ever growing. */
+/** The cumulative page counters of one connection. */
 export interface PagesTaken {
   pages: number;
   fetched: number;
-  /** In which the thread slept until pages came. */
+  /** The time that the thread was blocked waiting for pages. */
   waitedMs: number;
 }
 
@@ -35,7 +35,7 @@ export class UseMeter {
     };
   }
 
-  /** Most statements find all they need, and wait for nobody: of them nothing need be told. */
+  /** True if there is nothing to report: like most, the statement needed no pages and did not wait. */
   get isNothing(): boolean {
     return this.#taken.pages === this.#pages && this.lockMs === 0 && this.unwritableMs === 0;
   }

@@ -1,8 +1,8 @@
 /**
- * A database whose text is UTF-16, written anew with UTF-8. This SQLite reads no UTF-16: it takes every text
- * for bytes, those of the schema too. So the old file is given a schema that it can read, with its tables at
- * the places where they are. Their rows are read through that, each text decoded, and go into tables that the
- * old schema makes in the new file. Indexes are made there anew, as text sorts otherwise.
+ * Rewrites a UTF-16 database as UTF-8. This SQLite build has no UTF-16 support and treats all text as bytes,
+ * including the schema's. So the old file gets a substitute schema that points at its tables' root pages.
+ * Rows are read through that schema, their text is decoded, and they are inserted into tables that the
+ * original schema creates in the new file. Indexes are rebuilt, because UTF-8 text sorts differently.
  */
 import type { SqlValue } from '../api.ts';
 import { quoted } from '../sql-names.ts';
@@ -20,10 +20,10 @@ const UTF16_BIG_ENDIAN = 3;
 const DETERMINISTIC = 0x800;
 const TRANSIENT: Pointer = -1;
 const TEXT = 3;
-/** No row has it: it stands for a column that was added after the row was written. */
+/** A sentinel that no row contains. It marks a column that was added after the row was written. */
 const NOT_STORED = "x'7469646d61726b3a206e6f742073746f726564'";
 const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
-/** Samples of indexes, in the old encoding; ANALYZE takes new ones. */
+/** This table's index samples are in the old encoding, so they are not copied. ANALYZE recreates them. */
 const SAMPLES = 'sqlite_stat4';
 
 export type Utf16 = 'little-endian' | 'big-endian';
@@ -37,7 +37,8 @@ interface Entry {
 }
 
 /**
- * null: it is UTF-8, or empty. Otherwise the file says that it is from now on, as SQLite opens it only so.
+ * Returns the file's UTF-16 byte order, or null if it is UTF-8 or empty. Relabels a UTF-16 file as UTF-8,
+ * because SQLite would not open it otherwise.
  */
 export function takeForUtf8(file: PlainFile): Utf16 | null {
   const header = new Uint8Array(HEADER_BYTES);
@@ -54,15 +55,15 @@ export function takeForUtf8(file: PlainFile): Utf16 | null {
 
 export class Utf16Rebuild {
   readonly #lib: SqliteLibrary;
-  /** The new file, and the old one as `old`. */
+  /** The connection to the new file, with the old file attached as `old`. */
   readonly #db: PlainDatabase;
   readonly #standIns: StandIns;
   readonly #utf16: Utf16;
   readonly #notes: string[] = [];
-  /** Texts with halves of surrogate pairs in them, which UTF-8 has no form for. */
+  /** The number of texts with lone surrogates, which UTF-8 cannot represent. */
   #brokenTexts = 0;
 
-  /** `old` is attached, and its schema is not looked at yet. */
+  /** Expects `old` to be attached, with its schema not yet loaded. */
   constructor(lib: SqliteLibrary, db: PlainDatabase, standIns: StandIns, utf16: Utf16) {
     this.#lib = lib;
     this.#db = db;
@@ -76,7 +77,7 @@ export class Utf16Rebuild {
     );
   }
 
-  /** Returns what is to be told of it, in sentences. */
+  /** Rebuilds the database and returns notes for the user. */
   run(): readonly string[] {
     const db = this.#db;
     db.execute('PRAGMA ignore_check_constraints=ON; PRAGMA journal_mode=OFF');
@@ -90,7 +91,7 @@ export class Utf16Rebuild {
     for (const { name, sql } of tables) if (name !== 'sqlite_sequence') this.#make(sql ?? '');
     this.#giveSchema(tables);
     db.execute('BEGIN');
-    // Filled by what the others are filled with.
+    // Copy sqlite_sequence last, because filling the other tables writes to it.
     const isLast = ({ name }: Entry): boolean => name === 'sqlite_sequence';
     for (const table of [...tables.filter((table) => !isLast(table)), ...tables.filter(isLast)])
       this.#copy(table);
@@ -114,7 +115,8 @@ export class Utf16Rebuild {
   }
 
   /**
-   * One that sorts as nobody here can is not made. Of a UNIQUE one, `standIns` has then been asked too much.
+   * Creates an index, and drops it again if it needs a missing function or collation. A UNIQUE index cannot
+   * be omitted, so it leaves `standIns.asked` raised, which makes the caller refuse the file.
    */
   #index({ name, table }: Entry, sql: string): void {
     const before = this.#standIns.asked;
@@ -139,7 +141,7 @@ export class Utf16Rebuild {
     }));
   }
 
-  /** Tables as SQLite finds their rows, with columns c0, c1, … in the order in which rows have them. */
+  /** Gives the old file a substitute schema, with columns c0, c1, … in the order that rows store them. */
   #giveSchema(tables: readonly Entry[]): void {
     const db = this.#db;
     db.execute('DELETE FROM old.sqlite_schema');
@@ -160,7 +162,9 @@ export class Utf16Rebuild {
     db.execute('PRAGMA writable_schema=RESET; PRAGMA writable_schema=ON');
   }
 
-  /** `keyColumns`: how many of those stored are the key of a table WITHOUT ROWID, 0 for others. */
+  /**
+   * Returns the stored columns in order, and how many form the key of a WITHOUT ROWID table (otherwise 0).
+   */
   #layoutOf(table: string): { readonly stored: readonly string[]; readonly keyColumns: number } {
     const db = this.#db;
     const isWithoutRowid =
@@ -191,7 +195,7 @@ export class Utf16Rebuild {
     ]);
     const keyIndexes = db.query("SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk'", [name]).length;
     const keys = columns.filter(([, , place]) => place !== 0n).map(([key]) => String(key));
-    // An INTEGER PRIMARY KEY is the one key that needs no index.
+    // An INTEGER PRIMARY KEY is the only primary key without an index.
     const rowidColumn = keyColumns === 0 && keys.length === 1 && keyIndexes === 0 ? keys[0] : undefined;
     const into: string[] = [];
     const values: string[] = [];

@@ -1,10 +1,9 @@
 /**
- * The VFS: SQLite's file calls, passed on to volume files and to temporary files in memory. One per
- * WebAssembly instance.
+ * The VFS, which routes SQLite's file calls to volume files and to temporary files in memory. Each
+ * WebAssembly instance has one.
  *
- * Nothing may be thrown through SQLite's C frames: what is a TidemarkError becomes a result code, and is kept
- * for the connection's error message; anything else is a bug, reported through `onBug`, after which the
- * engine is over.
+ * No exception may pass through SQLite's C frames. A TidemarkError becomes a result code and is kept for the
+ * connection's error message. Anything else is a bug, which is reported through `onBug` and ends the engine.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -31,30 +30,30 @@ const OPEN_MAIN_JOURNAL = 0x800;
 const OPEN_WAL = 0x80000;
 const FCNTL_PRAGMA = 14;
 const FCNTL_COMMIT_PHASETWO = 22;
-/** Writing a byte never touches its neighbours: the journal need not cover whole sectors. */
+/** Declares that a write never damages adjacent bytes, so the journal need not cover whole sectors. */
 const IOCAP_POWERSAFE_OVERWRITE = 0x1000;
 
-/** What the connection that has the file open adds to it. */
+/** What the VFS needs from the connection that has a volume file open. */
 export interface VfsClient {
   readonly file: VolumeFile;
-  /** The reason behind the code that SQLite is about to report. */
+  /** Records the cause of the error code that SQLite is about to report. */
   noteFailure(error: TidemarkError): void;
-  /** null: SQLite decides. */
+  /** Answers a PRAGMA, or returns null to let SQLite handle it. */
   pragma(name: string, argument: string | null): PragmaAnswer | null;
 }
 
-/** A file that is no volume: temporary ones, and a database that is looked at before it is imported. */
+/** A file that is not a volume: a temporary file, or a database that is being checked for import. */
 export interface PlainFile {
   readonly sizeBytes: number;
-  /** False when the file ends before; the rest is zeros. */
+  /** Fills `into`. If the file ends first, pads it with zeros and returns false. */
   read(into: Uint8Array, offset: number): boolean;
   write(bytes: Uint8Array, offset: number): void;
   truncate(sizeBytes: number): void;
 }
 
 /**
- * What SQLite left beside a database file, and needs to read it: a transaction that was cut off, or commits
- * that are not in the file yet.
+ * The files beside a database that SQLite needs to read it: the journal of an interrupted transaction, and a
+ * write-ahead log with commits that are not in the database file yet.
  */
 export interface Companions {
   readonly journal: PlainFile | null;
@@ -64,19 +63,19 @@ export interface Companions {
 const ALONE: Companions = { journal: null, wal: null };
 
 export interface Vfs {
-  /** The next main database that is opened is this one. */
+  /** Makes the next open of a main database use this client's volume file. */
   expect(client: VfsClient): void;
-  /** `companions`: until the next one is expected. */
+  /** Makes the next open of a main database use `file`. `companions` apply until the next call. */
   expectPlain(file: PlainFile, companions?: Companions): void;
 }
 
-// The C structures, as compiled for 32-bit WebAssembly (sqlite3.h: sqlite3_vfs, sqlite3_io_methods).
+// These are the C structs' sizes in 32-bit WebAssembly (sqlite3.h: sqlite3_vfs, sqlite3_io_methods).
 const VFS_BYTES = 88;
 const IO_METHODS_BYTES = 76;
 const FILE_BYTES = 4;
 const MAX_PATH_BYTES = 512;
 
-/** Method → offset of its pointer and signature. */
+/** Maps each method to the offset of its function pointer and to its signature. */
 type Layout<Names extends string> = Readonly<Record<Names, readonly [number, string]>>;
 
 const IO_LAYOUT = {
@@ -102,7 +101,7 @@ const VFS_LAYOUT = {
   xGetLastError: [68, 'i(pip)'],
 } as const satisfies Layout<string>;
 
-/** xRandomness, xSleep, xCurrentTime, xCurrentTimeInt64: the system's. */
+/** The offsets of xRandomness, xSleep, xCurrentTime and xCurrentTimeInt64, copied from the default VFS. */
 const SYSTEM_METHODS_AT = [56, 60, 64, 72] as const;
 
 type Method = (...args: never[]) => number;
@@ -133,7 +132,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   const isCompanion = (name: Pointer, kind: keyof Companions): boolean =>
     beside[kind] !== null && lib.string(name)?.endsWith(`-${kind}`) === true;
 
-  /** Runs one file call; what goes wrong becomes `code`. */
+  /** Runs one file call and converts any exception into a result code, by default `code`. */
   const guarded = (file: Pointer, code: number, run: () => number): number => {
     try {
       return run();
@@ -169,7 +168,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
     xRead: (file: Pointer, into: Pointer, length: number, offset: bigint): number =>
       guarded(file, IOERR_READ, () => {
         const client = volumes.get(file);
-        // The heap may not grow meanwhile: nothing in here calls into SQLite.
+        // The view stays valid: nothing here calls into SQLite, so the heap cannot grow.
         const target = lib.bytes(into, length);
         const complete = (client?.file ?? plainFile(file)).read(target, Number(offset));
         return complete ? OK : IOERR_SHORT_READ;
@@ -185,7 +184,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
         (volumes.get(file)?.file ?? plainFile(file)).truncate(Number(size));
         return OK;
       }),
-    // Durability is the commit's business, not the file's: the MTR's quorum.
+    // There is nothing to sync, because durability comes from the MTR's write quorum.
     xSync: (): number => OK,
     xFileSize: (file: Pointer, out: Pointer): number =>
       guarded(file, IOERR_READ, () => {
@@ -245,7 +244,7 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
       return OK;
     },
     xAccess: (_vfs: Pointer, name: Pointer, _flags: number, out: Pointer): number => {
-      // No journal and no write-ahead log ever lies beside a volume.
+      // A volume never has a journal or write-ahead log file.
       const isThere = isCompanion(name, 'journal') || isCompanion(name, 'wal');
       lib.view.setInt32(out, isThere ? 1 : 0, true);
       return OK;

@@ -1,23 +1,22 @@
 /**
- * The volume as one SQLite connection sees it: a database file at a read point, with the connection's own
- * uncommitted pages over it.
+ * Presents the volume to one SQLite connection as a database file at a read point, overlaid with the
+ * connection's own uncommitted pages.
  *
  * SQLite's pager (journal_mode=MEMORY) drives it through the VFS:
  *
- *     xLock(SHARED)    takes the read point: VDL, or the newest handed-over MTR
- *     xLock(RESERVED)  needs the volume's writer lock and the newest read point
+ *     xLock(SHARED)    takes the read point: VDL, or the newest submitted MTR
+ *     xLock(RESERVED)  requires the volume's writer lock and the newest read point
  *     xWrite           puts the page into the overlay; nothing leaves the connection
- *     FCNTL 22         COMMIT_PHASETWO: the overlay becomes one MTR. The only way out of the overlay
- *     xUnlock          below RESERVED: what is left of the overlay is forgotten (a rollback, undiffed)
+ *     FCNTL 22         (COMMIT_PHASETWO) turns the overlay into one MTR; nothing else publishes writes
+ *     xUnlock          below RESERVED, discards what is left of the overlay (a rollback, without a diff)
  *
  * Invariants
- * 1. What a connection reads is one read point's state from xLock(SHARED) to xUnlock(NONE), but for its own
- *    writes.
- * 2. Only the holder of the writer lock writes, from the newest state: every MTR's base is the MTR before it.
- * 3. Commit cannot fail: every limit is checked in xWrite, and pages whose base is not at hand become images.
- * 4. The database's size at a read point is what its page 1 says (bytes 28–31). Pages beyond are short reads.
- * 5. Page 1's change counter is no data: change-counter.ts.
- * 6. The lock byte's page (262145) has no records: SQLite never uses it, and it reads as zeros.
+ * 1. From xLock(SHARED) to xUnlock(NONE), a connection reads one read point's state plus its own writes.
+ * 2. Only the owner of the writer lock writes, from the newest state, so each MTR builds on the previous one.
+ * 3. Commit cannot fail: every limit is checked in xWrite, and pages whose base is not cached become images.
+ * 4. Page 1 (bytes 28–31) gives the database's size at a read point. Reads beyond it are short reads.
+ * 5. Changes to page 1's change counter are not logged as data; see change-counter.ts.
+ * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -33,29 +32,29 @@ import { ChangeCounter, changeCounterOf, keepStoredCounter } from './change-coun
 
 export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
 
-/** What all files of one volume share. */
+/** The state that all of a thread's files on one volume share. */
 export interface VolumeView {
   readonly cache: PageCache;
   readonly source: Pick<PageSource, 'read'>;
-  /** CPL of the newest handed-over MTR. */
+  /** Returns the CPL of the newest submitted MTR. */
   head(): Lsn;
   vdl(): Lsn;
-  /** Takes a finished MTR; returns its CPL, the new head. The frames belong to the view afterwards. */
+  /** Submits a finished MTR and returns its CPL, the new head. Takes ownership of the frames. */
   handOver(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn;
-  /** By that MTR, the newest. */
+  /** Records that the newest MTR, at `cpl`, changed the schema. */
   schemaChanged(cpl: Lsn): void;
-  /** The connection took or left a read point. */
+  /** These two record that a connection has taken or released a read point. */
   readPointTaken(file: VolumeFile): void;
   readPointLeft(file: VolumeFile): void;
 }
 
-/** What the connection's side decides. */
+/** The callbacks of the connection that owns the file. */
 export interface VolumeFileOwner {
-  /** Which read point the next xLock(SHARED) takes. */
+  /** Returns the read point for the next xLock(SHARED). */
   nextReadPoint(): Lsn;
   holdsWriterLock(): boolean;
   isInterrupted(): boolean;
-  /** The transaction became an MTR with this CPL and so many records. */
+  /** Reports that the transaction became an MTR with this CPL and number of records. */
   committed(cpl: Lsn, records: number): void;
 }
 
@@ -70,19 +69,19 @@ export class VolumeFile implements Reader {
   #lock: number = LOCK.none;
   readonly #changeCounter: ChangeCounter;
   #readPoint: Lsn;
-  /** At the read point; null: not read yet. */
+  /** The database's size at the read point, or null if it has not been read yet. */
   #baseSizePages: number | null = null;
-  /** Of page 1 at the read point, once its size is known: SQLite looks at it before each statement. */
+  /** The header at the read point, valid once the size is known. SQLite reads it before each statement. */
   readonly #header = new Uint8Array(HEADER_BYTES);
-  /** While writing: the file's size as SQLite has made it. */
+  /** The file's size including the transaction's uncommitted writes, or null if there are none. */
   #ownSizePages: number | null = null;
-  /** A write was refused: the transaction can only be rolled back. */
+  /** True after a write was refused. The transaction can then only be rolled back. */
   #isDoomed = false;
   knownSizePages = 0;
   readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
   /**
-   * No page that this connection has ever been given, or has committed, is newer: whatever SQLite still has of
-   * them, in its page cache or as the schema, is durable once this is. So it never goes back.
+   * The highest LSN of any page that this connection has ever read or committed. Everything in SQLite's page
+   * cache or cached schema is durable once this LSN is, so it never decreases.
    */
   #newestVersion = 0;
 
@@ -103,12 +102,12 @@ export class VolumeFile implements Reader {
     return this.#lock;
   }
 
-  /** Of the open transaction, or of the last one. */
+  /** The read point of the open transaction, or else of the last one. */
   get readPoint(): Lsn {
     return this.#readPoint;
   }
 
-  /** Nobody has changed anything since the read point was taken. */
+  /** True if nothing has been committed after the read point. */
   get isNewest(): boolean {
     return this.#readPoint === this.#view.head();
   }
@@ -145,10 +144,10 @@ export class VolumeFile implements Reader {
     this.#lock = Math.min(this.#lock, level);
   }
 
-  /** Fills `into` from byte `offset` on. Returns false when the file ends before; the rest is zeros. */
+  /** Fills `into` from byte `offset` on. If the file ends first, pads it with zeros and returns false. */
   read(into: Uint8Array, offset: number): boolean {
     if (this.#lock === LOCK.none) {
-      // SQLite looks at the header of a file it opens before it locks it.
+      // When SQLite opens a file, it reads the header before it takes a lock.
       this.#takeReadPoint();
     }
     const sizeBytes = this.sizePages() * PAGE_SIZE_BYTES;
@@ -175,7 +174,7 @@ export class VolumeFile implements Reader {
     return true;
   }
 
-  /** Throws TOO_LARGE at the transaction's limit. */
+  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's size limit. */
   write(bytes: Uint8Array, offset: number): void {
     assert(this.#lock >= LOCK.reserved, 'a write without the writer lock');
     assert(
@@ -199,7 +198,7 @@ export class VolumeFile implements Reader {
     }
   }
 
-  /** As SQLite's xFileSize has it. */
+  /** Returns the file's size in pages, as xFileSize reports it. */
   sizePages(): number {
     if (this.#ownSizePages !== null) return this.#ownSizePages;
     if (this.#baseSizePages === null) {
@@ -211,7 +210,7 @@ export class VolumeFile implements Reader {
     return this.#baseSizePages;
   }
 
-  /** FCNTL_COMMIT_PHASETWO. */
+  /** Submits the overlay's changes as one MTR. The VFS calls this for FCNTL_COMMIT_PHASETWO. */
   commit(): void {
     if (this.#overlay.size === 0) return;
     assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit without the writer lock');
@@ -225,7 +224,7 @@ export class VolumeFile implements Reader {
     this.#header.set(first.subarray(0, HEADER_BYTES));
     const writtenCounter = this.#overlay.has(1) ? changeCounterOf(first) : 0;
     const before = this.#view.cache.peek(1, this.#readPoint);
-    // Not at hand any more: a schema that is read once too often harms nobody.
+    // If the old page 1 was evicted, assume a change: an extra schema reload is harmless.
     const changesSchema = before === null || u32(before, SCHEMA_COOKIE_AT) !== u32(first, SCHEMA_COOKIE_AT);
 
     const changes: PageChange[] = [];
@@ -233,8 +232,8 @@ export class VolumeFile implements Reader {
     for (const page of [...this.#overlay.keys()].sort((a, b) => a - b)) {
       const frame = this.#overlay.get(page) as Uint8Array;
       const known = page <= baseSize ? this.#view.cache.peek(page, this.#readPoint) : null;
-      // A page below the end may never have been written (SQLite leaves out free pages): storage has nothing
-      // for a delta to stand on.
+      // A page within the file may never have been written, because SQLite skips free pages. Storage then has
+      // no base for a delta.
       const base = known === ZERO_PAGE ? null : known;
       if (page === 1 && base !== null) keepStoredCounter(frame, base);
       const change = page <= newSize ? diffPage(toPageNumber(page), base, frame) : null;
@@ -249,7 +248,7 @@ export class VolumeFile implements Reader {
     this.#ownSizePages = null;
     if (changes.length > 0) this.#readPoint = this.#view.handOver(changes, frames);
     this.#changeCounter.committed(this.#readPoint, writtenCounter);
-    // Also where nothing has changed: what was written was there already, and is as durable as that.
+    // Do this even if nothing changed: the written data already existed and is durable only with this LSN.
     this.noteVersion(this.#readPoint);
     if (changes.length === 0) return;
     if (changesSchema) this.#view.schemaChanged(this.#readPoint);
@@ -279,7 +278,7 @@ export class VolumeFile implements Reader {
       own.set(bytes);
       return;
     }
-    // SQLite writes the old pages back while it rolls back: those are what the base holds anyway.
+    // SQLite writes the old pages back during a rollback. They equal the base, so ignore them.
     if (this.#isDoomed) return;
     if (this.#overlay.size >= this.#maxOverlayPages) {
       this.#isDoomed = true;

@@ -1,8 +1,8 @@
 /**
- * The volume as one SQL thread has it: its pages, its newest state, and who reads at which point. All SQLite
- * connections of the thread see the volume through this.
+ * One SQL thread's view of the volume: its pages, its newest state, and the read points in use. All SQLite
+ * connections of the thread access the volume through it.
  *
- * `head` is the CPL of the last MTR that was handed over; the main thread gives exactly that LSN to it.
+ * `head` is the CPL of the last submitted MTR. The main thread assigns exactly that LSN to the MTR.
  */
 import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
@@ -21,16 +21,16 @@ export interface VolumeStateOptions {
   readonly pageCacheBytes: number;
   readonly pages: SharedPages | undefined;
   readonly role: ThreadRole;
-  /** By another compute node: the newest is what VDL covers. */
+  /** True if another compute node writes to the volume. The head is then VDL. */
   readonly isWrittenElsewhere: boolean;
-  /** The changes up to `cpl`, one MTR. */
+  /** Receives the changes of each MTR, which ends at `cpl`. */
   readonly onHandOver: (cpl: Lsn, changes: readonly PageChange[]) => void;
 }
 
 export class VolumeState implements VolumeView {
   readonly cache: PageCache;
   readonly source: PageSource;
-  /** Of statements that other threads run. */
+  /** The reads that are running in reader threads. */
   readonly offloads = new Set<Offload>();
   readonly toldSchemas = new ToldSchemaVersions();
   readonly schemas: SchemaHistory;
@@ -56,7 +56,7 @@ export class VolumeState implements VolumeView {
     this.schemas = role === 'writer' ? own : this.toldSchemas;
   }
 
-  /** As last seen; 0: not yet. */
+  /** The database's page count as last seen, or 0 before the first read. */
   get databasePages(): number {
     return this.#databasePages;
   }
@@ -68,7 +68,7 @@ export class VolumeState implements VolumeView {
     return lowest;
   }
 
-  /** A connection has a read point. */
+  /** True if any connection holds a read point. */
   get isBeingRead(): boolean {
     return this.#readers.size > 0;
   }
@@ -104,7 +104,7 @@ export class VolumeState implements VolumeView {
     if (file.knownSizePages > 0) this.#databasePages = file.knownSizePages;
   }
 
-  /** Now and then: VDL may have moved. */
+  /** Updates the cache and the schema history to the current VDL. Call it periodically. */
   advance(): void {
     const vdl = this.#host.vdl();
     this.cache.advance(vdl, (from, through) => this.#isSeen(from, through));
@@ -115,14 +115,14 @@ export class VolumeState implements VolumeView {
     if (this.cache.isWaiting) this.#host.wantNews();
   }
 
-  /** Up to `headLsn` others have written, and all of that is durable. */
+  /** Resets the state after writes up to `headLsn` bypassed this thread. They must all be durable. */
   replaced(headLsn: Lsn): void {
     this.#head = headLsn;
     this.#schemas.changed(headLsn);
     this.cache.clear(headLsn);
   }
 
-  /** Somebody reads at a point in between. */
+  /** Returns true if a read point in [from, through] is in use. */
   #isSeen(from: number, through: number): boolean {
     const isBetween = ({ readPoint }: { readonly readPoint: Lsn }): boolean =>
       readPoint >= from && readPoint <= through;

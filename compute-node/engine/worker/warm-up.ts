@@ -1,6 +1,6 @@
 /**
- * What a spare thread does before it is known for which volume (engine-workers.ts): runs SQLite once over, on
- * a database in memory, so that its functions are compiled when the first client waits for its first row.
+ * Warms up a spare thread before it has a volume (engine-workers.ts). It runs typical statements on an
+ * in-memory database, so that SQLite's functions are already compiled when the first client arrives.
  */
 import type { SqliteLibrary } from './sqlite-library.ts';
 

@@ -1,6 +1,6 @@
 /**
- * What a statement that may write waits for before SQLite begins with it: a volume that takes writes, and the
- * writer lock. SQLite's own locks never wait.
+ * Obtains what a statement that may write needs before SQLite starts it: a writable volume and the writer
+ * lock. SQLite's own locks never wait.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
@@ -19,9 +19,9 @@ export interface WriteEnvironment {
   readonly limits: EngineLimits;
   readonly writerLock: WriterLock<Connection>;
   nowMs(): number;
-  /** False: registers the caller's task to be woken when it may have changed. */
+  /** Returns whether writes may start. If not, the caller's task is woken when that may have changed. */
   isWritable(): boolean;
-  /** Why not, as far as it is known. */
+  /** Returns the reason why the volume is not writable, if it is known. */
   obstacle(): WriteObstacle | null;
 }
 
@@ -38,25 +38,25 @@ export class WritePermission {
     this.#meter = meter;
   }
 
-  /** Throws when it is not to be had. */
+  /** Waits until the statement may write. Throws if it is not allowed to, or on a timeout. */
   *obtain(handle: SqlHandle, statement: PreparedStatement): Work {
     const connection = this.#connection;
     if (connection.isReadonlyTransaction) {
       throw failure('SQLITE_READONLY', 'attempt to write in a read-only transaction');
     }
-    // SQLite refuses by itself, without any lock.
+    // SQLite refuses the write itself, without taking a lock.
     if (connection.readonly) return;
     this.#refuseLargeVacuum(handle, statement);
     if (connection.holdsWriterLock()) return;
     refuseStale(handle);
     yield* this.#awaitWritable();
     yield* this.#awaitWriterLock(handle);
-    // The volume may have stopped to take writes while this one stood in line; the line stands still then.
+    // The volume may have become unwritable during the wait for the lock. The whole lock queue then waits.
     yield* this.#awaitWritable();
     refuseStale(handle);
   }
 
-  /** VACUUM rewrites everything in one transaction, and only finds out at the end that it is too large. */
+  /** Refuses an oversized VACUUM early. It rewrites everything in one transaction and would fail late. */
   #refuseLargeVacuum(handle: SqlHandle, statement: PreparedStatement): void {
     if (statement.kind !== 'vacuum') return;
     const bytes = handle.file.knownSizePages * PAGE_SIZE_BYTES;
@@ -110,7 +110,7 @@ export class WritePermission {
   }
 }
 
-/** SQLite would refuse too, at xLock; this spares the wait and the lock. */
+/** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
 function refuseStale({ file }: SqlHandle): void {
   if (file.lock < LOCK.shared || file.isNewest) return;
   throw failure(

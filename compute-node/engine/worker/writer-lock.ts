@@ -1,6 +1,6 @@
 /**
- * The volume's writer lock: one holder, first come first served. SQLite's own file locks never wait; whoever
- * would wait does it here.
+ * The volume's writer lock, a mutex with a FIFO queue. SQLite's own file locks never block, so connections
+ * wait here instead.
  */
 
 export class WriterLock<Owner> {
@@ -10,7 +10,7 @@ export class WriterLock<Owner> {
   #sinceMs = 0;
   #isWanted = false;
 
-  /** `granted` is called for one that had to wait. */
+  /** `granted` is called when a queued owner receives the lock. */
   constructor(granted: (owner: Owner) => void) {
     this.#granted = granted;
   }
@@ -23,17 +23,17 @@ export class WriterLock<Owner> {
     return this.#sinceMs;
   }
 
-  /** Somebody else has asked for it since its owner has it. Those who do not wait ask again. */
+  /** True if another owner has requested the lock during this hold, even one that gave up to retry later. */
   get isWanted(): boolean {
     return this.#isWanted;
   }
 
-  /** So many stand in line for it. */
+  /** The number of owners in the queue. */
   get inLine(): number {
     return this.#queue.length;
   }
 
-  /** True: it is yours. False: you are in the queue, and will be told. */
+  /** Returns true if `owner` has the lock. Otherwise queues it, and calls `granted` later. */
   acquire(owner: Owner, nowMs: number): boolean {
     if (this.#owner === owner) return true;
     if (this.#owner === null) {
@@ -46,7 +46,7 @@ export class WriterLock<Owner> {
     return false;
   }
 
-  /** Gives the lock on, or leaves the queue. Nothing to do is fine. */
+  /** Passes the lock to the next in the queue, or removes `owner` from the queue. Otherwise does nothing. */
   release(owner: Owner, nowMs: number): void {
     if (this.#owner !== owner) {
       const at = this.#queue.indexOf(owner);
