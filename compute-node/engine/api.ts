@@ -1,7 +1,7 @@
 /**
- * The SQL engine as the session layer sees it: connections that run programs of statements. SQLite runs in a
- * worker thread behind this; the protocol (Hrana or another) is in front of the session layer. Nothing here
- * knows either.
+ * The SQL engine's interface to the session layer: connections that run batches of statements ("programs" in
+ * identifiers). SQLite runs in a worker thread below this interface, and the client protocol (Hrana or
+ * another) sits above the session layer. These types depend on neither.
  */
 import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { Role } from '../../src/access/roles.ts';
@@ -15,16 +15,19 @@ export type SqlValue = null | bigint | number | string | Uint8Array;
 
 export interface Statement {
   readonly sql: string;
-  /** Positional arguments, 1-based parameters in order. */
+  /** The positional arguments, bound in order to parameters 1, 2, and so on. */
   readonly args: readonly SqlValue[];
-  /** Named arguments; a name may carry its prefix (:, @, $) or not. */
+  /** The named arguments. The prefix of a name (:, @, $) is optional. */
   readonly namedArgs: readonly { readonly name: string; readonly value: SqlValue }[];
   readonly wantRows: boolean;
-  /** Text in its arguments and rows may be any bytes (exact-text.ts). Absent: other text than UTF-8 is refused. */
+  /**
+   * If true, text in arguments and rows may hold any bytes (exact-text.ts). By default, text that is not
+   * UTF-8 is refused.
+   */
   readonly hasExactText?: boolean;
 }
 
-/** Conditions over the outcomes of earlier steps of the same program (Hrana's batch conditions). */
+/** A condition on the outcomes of earlier steps of the same batch (Hrana's batch conditions). */
 export type Condition =
   | { readonly kind: 'ok'; readonly step: number }
   | { readonly kind: 'error'; readonly step: number }
@@ -40,23 +43,23 @@ export interface Step {
 
 export interface Column {
   readonly name: string;
-  /** Declared type of the column it comes from, null for expressions. */
+  /** The declared type of the source column, or null for an expression. */
   readonly declaredType: string | null;
 }
 
 export interface SqlError {
-  /** SQLite's base name, e.g. SQLITE_CONSTRAINT, or one of ours (ErrorCode) where SQLite has none. */
+  /** SQLite's primary code name, e.g. SQLITE_CONSTRAINT, or an ErrorCode if SQLite has none that fits. */
   readonly code: string;
-  /** Extended name where it says more, e.g. SQLITE_CONSTRAINT_UNIQUE. */
+  /** The extended code name if it is more specific, e.g. SQLITE_CONSTRAINT_UNIQUE. */
   readonly extendedCode: string | null;
   readonly message: string;
   /** Byte offset of the offending token in the SQL (sqlite3_error_offset), null when unknown. */
   readonly offset: number | null;
-  /** What the reader can do about it, where the error is one of ours. */
+  /** What the user can do about the error. Only Tidemark's own errors have this. */
   readonly nextStep?: string | undefined;
 }
 
-/** The program's output, in order. `rows` chunks are bounded in bytes, so that a large result streams. */
+/** One event of a batch's ordered output. `rows` chunks have a byte limit, so a large result streams. */
 export type ProgramEvent =
   | { readonly kind: 'step-begin'; readonly step: number; readonly columns: readonly Column[] }
   | { readonly kind: 'rows'; readonly rows: readonly (readonly SqlValue[])[] }
@@ -68,23 +71,23 @@ export type ProgramEvent =
       readonly rowsRead: number;
       readonly rowsWritten: number;
       readonly durationMs: number;
-      /** CPL of what the step has committed. Absent: it has committed nothing. */
+      /** The CPL of the step's commit. Absent if the step committed nothing. */
       readonly commitLsn?: Lsn;
-      /** Absent: it has taken nothing but time. */
+      /** The step's page reads and waits. Absent if it had none. */
       readonly use?: ThreadUse;
     }
   | {
       readonly kind: 'step-error';
       readonly step: number;
       readonly error: SqlError;
-      /** Absent: SQLite did not come to run it. */
+      /** The step's page reads and waits. Absent if SQLite never started the statement. */
       readonly use?: ThreadUse;
     }
   | { readonly kind: 'step-skipped'; readonly step: number };
 
 export type StepEnd = Extract<ProgramEvent, { kind: 'step-end' }>;
 
-/** The end of a step that had nothing to do. */
+/** The end event of a step that had nothing to do. */
 export const NOTHING_DONE: StepEnd = {
   kind: 'step-end',
   step: 0,
@@ -95,27 +98,27 @@ export const NOTHING_DONE: StepEnd = {
   durationMs: 0,
 };
 
-/**
- * What the released output depends on. Output is released only when all of it holds (the engine facade sees
- * to it).
- */
+/** The state that a batch's output depends on. The engine releases output only once that state is durable. */
 export interface ProgramResult {
-  /** Highest CPL written or seen: VDL covers it by the time the result is given out. */
+  /** The highest CPL written or seen. VDL covers it by the time the result is returned. */
   readonly lsn: Lsn;
   readonly isAutocommit: boolean;
 }
 
 export interface RunOptions {
   /**
-   * Gives out each chunk once it may be shown. May return a promise: the engine waits for it (backpressure
-   * from the client).
+   * Receives each event once the client may see it. If it returns a promise, the engine waits for it
+   * (backpressure).
    */
   readonly onEvent: (event: ProgramEvent) => void | Promise<void>;
   readonly signal?: AbortSignal;
-  /** `strong`: linearizable. `session`: at least `minLsn`. `snapshot`: whatever is durable here. */
+  /** `strong` is linearizable, `session` sees at least `minLsn`, `snapshot` sees what is durable here. */
   readonly consistency: 'strong' | 'session' | 'snapshot';
   readonly minLsn?: Lsn;
-  /** Eases `strong` at a follower: it may go by what it has asked the holder so long ago. */
+  /**
+   * Relaxes `strong` on a read replica, which may use an LSN that it requested from the primary this long
+   * ago.
+   */
   readonly maxStalenessMs?: number;
   /**
    * Called before the batch runs on a replacement for the client's SQLite connection. May throw to refuse
@@ -137,82 +140,84 @@ export interface StatementDescription {
 }
 
 /**
- * One client's connection: own transaction state, temp tables, last_insert_rowid. Calls on one connection run
- * one after another.
+ * One client's connection, with its own transaction state, temporary tables and last_insert_rowid. Calls on
+ * one connection run sequentially.
  */
 export interface EngineConnection {
   /**
-   * Resolves after the last event was given out. Rejects only for what is not a step's error (DEPOSED,
-   * OUTCOME_UNKNOWN, INTERRUPTED, closed).
+   * Runs a batch and resolves after its last event was delivered. Step errors arrive as events; it rejects
+   * only for other failures (DEPOSED, OUTCOME_UNKNOWN, INTERRUPTED, a closed connection).
    */
   run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult>;
   /**
-   * Runs a script of several statements, stopping at the first error (which it rejects with, as a
-   * SqlFailure). Rows are discarded.
+   * Runs a script of several statements and discards their rows. Stops at the first error and rejects with it
+   * as a SqlFailure.
    */
   runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult>;
   describe(sql: string): Promise<StatementDescription>;
   /**
-   * Last known: true outside a transaction. A transaction that was rolled back without the client asking, or
-   * that ended with its engine, counts as open until the client ends it.
+   * True outside a transaction, as last reported. A transaction that the engine rolled back on its own, or
+   * that ended with the engine, counts as open until the client ends it.
    */
   readonly isAutocommit: boolean;
-  /** Its engine has ended: nothing can be run on it any more. */
+  /** True once the engine has ended, after which the connection can run nothing. */
   readonly hasEnded: boolean;
-  /** Something of its user's would be missed on another connection: temporary tables, settings. */
+  /** True if the connection has session state that another would lack: temporary tables or settings. */
   readonly hasState: boolean;
   /** True while an open transaction holds the volume's writer lock. */
   readonly holdsWriterLock: boolean;
-  /** … and others want it, or wanted it since. */
+  /** True if the connection holds the writer lock and another has requested it in the meantime. */
   readonly holdsUpWriters: boolean;
-  /** Outside of a transaction: another user has it from now on, to whom nothing is left of the one before. */
+  /** Resets the connection for a new client, leaving nothing of the last. Call it outside a transaction. */
   renew(): void;
   /** Stops the running statement; it ends with SQLITE_INTERRUPT. */
   interrupt(): void;
-  /** Rolls back an open transaction and gives the connection back. Idempotent. */
+  /** Rolls back any open transaction and releases the connection. Idempotent. */
   close(): Promise<void>;
 }
 
 /**
- * What becomes of changes that meet rows changed otherwise meanwhile. `theirs`: the changeset's word counts
- * where that can be; `ours`: the database's. With `abort` nothing is replaced either: whoever asked sees the
+ * How to resolve a change to a row that has been modified in the meantime. `theirs` applies the changeset's
+ * version where possible, and `ours` keeps the database's. `abort` also replaces nothing: the caller sees the
  * conflicts and rolls back.
  */
 export type ConflictPolicy = 'abort' | 'ours' | 'theirs';
 
 export interface ChangesetConflict {
   /**
-   * changed: the row has other values than the change starts from; gone: there is no such row; exists: there
-   * is one already; constraint: another rule of the schema stands against it; foreign-key: references would
-   * be left without their row.
+   * - changed: the row's values differ from the change's old values.
+   * - gone: the row does not exist.
+   * - exists: the row to insert already exists.
+   * - constraint: the change violates another constraint.
+   * - foreign-key: the change would leave dangling references.
    */
   readonly kind: 'changed' | 'gone' | 'exists' | 'constraint' | 'foreign-key';
   readonly table: string | null;
   readonly operation: 'insert' | 'update' | 'delete' | null;
   readonly key: readonly SqlValue[];
-  /** The row as it is; null where it is not there, or not known. */
+  /** The current row, or null if it does not exist or is unknown. */
   readonly ours: readonly SqlValue[] | null;
-  /** As the change would have it; null: deleted. */
+  /** The row as the change would leave it, or null for a delete. */
   readonly theirs: readonly SqlValue[] | null;
 }
 
 export interface ChangesetOutcome {
-  /** The first thousand. */
+  /** The first 1,000 conflicts. */
   readonly conflicts: readonly ChangesetConflict[];
   readonly conflictCount: number;
 }
 
-/** A connection that takes changesets, too. */
+/** A connection that can also apply changesets. */
 export interface MergeConnection extends EngineConnection {
   /**
    * Applies a changeset of SQLite's session extension in the open write transaction, which stays open.
-   * Conflicts are told, not thrown. Rejects with a SqlFailure when it cannot be applied at all: nothing of it
-   * is then.
+   * Conflicts are returned, not thrown. If the changeset cannot be applied at all, rejects with a SqlFailure
+   * and applies none of it.
    */
   applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): Promise<ChangesetOutcome>;
 }
 
-/** A step's failure where there is no event stream to put it in (runScript, describe). */
+/** A statement's error, thrown by calls that have no event stream (runScript, describe). */
 export class SqlFailure extends Error {
   override readonly name = 'SqlFailure';
   readonly error: SqlError;
@@ -227,51 +232,51 @@ export interface TransferProgress {
   readonly totalBytes: number | null;
 }
 
-/** A database file that is to become a volume's. */
+/** A database file to import into a volume. */
 export interface ImportFile {
   readonly path: string;
-  /** Of a scratch file; absent: it is read as it lies there. */
+  /** The key of a scratch file. Absent for an ordinary file, which is read as is. */
   readonly scratch?: ScratchKey | null;
-  /** As whoever sent it knows it: for what they are told. */
+  /** The name that the user knows the file by, for use in messages. */
   readonly name: string;
-  /** Virtual tables whose modules are not here are left out; else the file is refused. */
+  /** If true, virtual tables with unavailable modules are omitted. Otherwise such a file is refused. */
   readonly isPartial?: boolean;
 }
 
-/** Pages of the database to be imported, in our format. */
+/** The pages of a database to import, already in Tidemark's page format. */
 export interface ImportSource {
   readonly pages: number;
-  /** What will not work here, in sentences. */
+  /** Warnings for the user about what will not work after the import. */
   readonly notes: readonly string[];
   read(firstPage: number, count: number): Promise<Uint8Array>;
   close(): Promise<void>;
 }
 
-/** As far as SQL knows roles: those above may do in it what `schema` may. */
+/** The roles that matter to SQL. Any higher role has the same SQL permissions as `schema`. */
 export type SqlRole = 'read' | 'write' | 'schema';
 
 export interface ConnectOptions {
   /** Every write is refused with SQLITE_READONLY. */
   readonly readonly: boolean;
-  /** What its client may do; the rest is refused with SQLITE_AUTH. Absent: everything. */
+  /** The client's role. Statements beyond it fail with SQLITE_AUTH. If absent, everything is allowed. */
   readonly role?: Role;
 }
 
-/** One open volume's engine. */
+/** The SQL engine of one open volume. */
 export interface Engine {
   readonly running: RunningPrograms;
   connect(options: ConnectOptions): Promise<EngineConnection>;
   connectToMerge(): Promise<MergeConnection>;
   /**
-   * Or not: for all who do not say otherwise by `PRAGMA foreign_keys`, outside of the transactions that are
-   * open.
+   * Turns foreign key enforcement on or off for connections that have not set `PRAGMA foreign_keys`. Open
+   * transactions are not affected.
    */
   enforceForeignKeys(on: boolean): void;
-  /** The whole database at the current read point, as a SQLite file's bytes in order. */
+  /** Streams the whole database at the current read point as the bytes of a SQLite file. */
   exportDatabase(onProgress?: (progress: TransferProgress) => void): AsyncIterable<Uint8Array>;
   /**
-   * Fills an empty volume with a database, which its caller closes. It appears at once, at the end, or not at
-   * all. Throws NOT_EMPTY.
+   * Imports a database into an empty volume atomically: it appears at the end or not at all. The caller
+   * closes `source`. Throws NOT_EMPTY if the volume is not empty.
    */
   importDatabase(
     source: ImportSource,
@@ -283,26 +288,26 @@ export interface Engine {
    */
   erasePages(pages: readonly number[]): Promise<boolean>;
   status(): EngineStatus;
-  /** Nobody would miss it: nothing runs, no transaction is open, no connection has a state. */
+  /** True if nothing is running, no transaction is open and no connection has session state. */
   readonly isAtRest: boolean;
   /**
-   * Before it is closed: what comes now waits, and is told the reason, while open transactions come to their
-   * end. Resolves when they have, or after `timeoutMs`.
+   * Prepares for `close`: open transactions may finish, while new batches wait and then fail with the reason
+   * for closing. Resolves when the transactions have ended, or after `timeoutMs`.
    */
   drain(timeoutMs: number): Promise<void>;
   /**
-   * With a reason, everybody who still uses it is told that: what was handed over hardens first (bounded),
-   * nothing new begins. Its thread may still be ending.
+   * Closes the engine; its thread may exit later. With a `reason`, nothing new starts, submitted commits get
+   * a bounded time to become durable, and remaining clients then fail with that reason.
    */
   close(reason?: TidemarkError): Promise<void>;
 }
 
 export interface EngineStatus {
   readonly connections: number;
-  /** Exports and imports under way. */
+  /** The number of exports and imports in progress. */
   readonly transfers: number;
   readonly openTransactions: number;
-  /** Threads for long reads. */
+  /** The number of threads that run long reads. */
   readonly readerThreads: number;
   readonly pageCache: {
     readonly pages: number;
@@ -319,18 +324,19 @@ export interface EngineStatus {
 export interface EngineLimits {
   readonly pageCacheBytes: number;
   /**
-   * Dirty pages one transaction may hold before it is refused (TOO_LARGE → SQLITE_FULL with a clear message).
+   * The limit on one transaction's dirty pages. Exceeding it raises TOO_LARGE, which the client sees as
+   * SQLITE_FULL with a clear message.
    */
   readonly maxTransactionBytes: number;
-  /** For SQLite in all threads of the process (memory-budget.ts). The engine opened last sets it. */
+  /** SQLite's memory limit across all threads (memory-budget.ts). The engine opened last sets it. */
   readonly sqlMemoryBytes: number;
-  /** Longest a statement may run, 0: no limit. */
+  /** The longest that a statement may run, or 0 for no limit. */
   readonly statementTimeoutMs: number;
   /** How long a writer waits for the volume's writer lock before SQLITE_BUSY. */
   readonly busyTimeoutMs: number;
-  /** How long a writer waits for a volume that takes no writes before NO_QUORUM. */
+  /** How long a writer waits for an unwritable volume before NO_QUORUM. */
   readonly writableTimeoutMs: number;
-  /** Longest a transaction may stay open in all. */
+  /** The longest total time that a transaction may stay open. */
   readonly transactionTimeoutMs: number;
   readonly maxRowBytes: number;
   readonly maxSqlBytes: number;

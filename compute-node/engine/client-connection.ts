@@ -1,6 +1,6 @@
 /**
- * EngineConnection on the main thread: programs go to the worker in order, and their outcome comes back
- * through ProgramRun.
+ * Implements EngineConnection on the main thread. It sends batches to the worker in order and receives their
+ * results through ProgramRun.
  */
 import { assert } from '../../src/base/assert.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -26,22 +26,22 @@ import type { ProgramSource, ToWorker } from './worker-messages.ts';
 export interface ConnectionLink {
   readonly volume: VolumeLog;
   readonly running: RunningPrograms;
-  /** Absent: nobody measures. */
+  /** Receives statement metrics. If absent, none are collected. */
   readonly meter?: StatementMeter;
   send(message: ToWorker): void;
-  /** Ids of programs: 32-bit, unique among those under way. */
+  /** Returns a 32-bit batch id that is unique among the running batches. */
   nextRun(): number;
-  /** `run`: one program, or EVERY_RUN. */
+  /** Interrupts the batch with id `run`, or all of the connection's batches for EVERY_RUN. */
   interrupt(slot: number, run: number): void;
-  /** By others than its owner. */
+  /** Returns true if a connection other than the lock's owner has requested the writer lock. */
   isWriterLockWanted(): boolean;
-  /** Why nothing can be run any more. */
+  /** Returns the reason why the engine accepts no more batches, or null while it does. */
   ended(): TidemarkError | null;
-  /** Resolves once `ended` says why; null: nothing is coming to its end. */
+  /** Returns a promise that resolves once `ended` has a reason, or null if the engine is not draining. */
   draining(): Promise<void> | null;
-  /** Nor will the worker be heard any more. */
+  /** Returns true once the engine has ended completely and ignores the worker's messages. */
   isOver(): boolean;
-  /** The worker has let the connection go. */
+  /** Reports that the worker has released the connection. */
   closed(connection: ClientConnection): void;
 }
 
@@ -51,15 +51,15 @@ export class ClientConnection implements MergeConnection {
   readonly id: number;
   readonly slot: number;
   readonly #link: ConnectionLink;
-  /** In the order in which they were sent; the first one is running. */
+  /** The unfinished batches in the order sent. The first one is running. */
   readonly #runs = new Map<number, ProgramRun>();
-  /** Of those. */
+  /** The ids in `#runs` that were cancelled. */
   readonly #cancelled = new Set<number>();
-  /** Calls wait for the one before to be sent. */
+  /** The tail of a promise chain that makes each call wait until the previous one was sent. */
   #sending: Promise<unknown> = Promise.resolve();
   #waits = 0;
   #isAutocommit = true;
-  /** The worker has rolled the transaction back, and refuses statements until the client ends it. */
+  /** True if the worker rolled the transaction back and refuses statements until the client ends it. */
   #isLost = false;
   #holdsWriterLock = false;
   #hasState = false;
@@ -84,7 +84,7 @@ export class ClientConnection implements MergeConnection {
     return this.#hasState;
   }
 
-  /** Nothing runs on it, and nothing is open. */
+  /** True if no batch is running and no transaction is open. */
   get isAtRest(): boolean {
     return this.#runs.size === 0 && this.#isAutocommit;
   }
@@ -137,20 +137,20 @@ export class ClientConnection implements MergeConnection {
     this.#closing ??= new Promise<void>((resolve) => {
       this.#closed = resolve;
       this.#link.interrupt(this.slot, EVERY_RUN);
-      // While the engine is leaving, the worker still commits what it has begun, and says so.
+      // While the engine shuts down, the worker still finishes and reports the commits it has started.
       if (this.#link.isOver()) this.onDisconnected();
       else this.#link.send({ kind: 'disconnect', connection: this.id });
     });
     return this.#closing;
   }
 
-  // From the worker.
+  // The engine calls the following methods for messages from the worker.
 
   onCommitted(run: number, redoBytes = 0): void {
     this.#runs.get(run)?.committed(redoBytes);
   }
 
-  /** `credit`: for output that is not of the thread where the program runs. */
+  /** Accepts a batch's output. `credit` is given if the output comes from a reader thread. */
   onOutput(message: OutputMessage, confirm: () => Promise<void>, credit?: (bytes: number) => void): void {
     this.#runs.get(message.run)?.accept(message, confirm, credit);
   }
@@ -162,15 +162,15 @@ export class ClientConnection implements MergeConnection {
   }
 
   onDisconnected(): void {
-    // Mostly nobody is left to be told; an error costs as much as a select.
+    // Usually no batch is left to fail, and creating an error costs as much as running a SELECT.
     if (this.#runs.size > 0) this.end(new TidemarkError('INTERRUPTED', 'the connection was closed'));
     else this.#isOver();
     this.#link.closed(this);
   }
 
   /**
-   * The engine, or this connection, is over. A transaction that was open stays known as one, so that nobody
-   * goes on with it elsewhere.
+   * Fails all batches because the engine or this connection has ended. An open transaction is still reported
+   * as open, so that it cannot be continued on another connection.
    */
   end(reason: TidemarkError): void {
     for (const run of this.#runs.values()) run.abandon(reason);
@@ -179,7 +179,7 @@ export class ClientConnection implements MergeConnection {
 
   #isOver(): void {
     this.#holdsWriterLock = false;
-    // The worker will not say any more that it has let this connection go.
+    // No `disconnected` message will follow, so resolve a pending `close` here.
     this.#closed?.();
   }
 
@@ -239,7 +239,7 @@ export class ClientConnection implements MergeConnection {
     }
   }
 
-  /** A program that waits before it is sent holds up those that are called after it. */
+  /** Runs `wait` in call order, so that a batch that waits before it is sent also delays later batches. */
   async #inOrder(wait: () => Promise<void>): Promise<void> {
     this.#waits += 1;
     const turn = this.#sending.then(wait);
@@ -253,7 +253,7 @@ export class ClientConnection implements MergeConnection {
 
   async #awaitToken(minLsn: Lsn): Promise<void> {
     const { volume } = this.#link;
-    // One that nobody here has given out may be of a newer writer.
+    // An LSN beyond this node's head may come from a newer writer.
     if (minLsn > volume.headLsn) await volume.confirmReadable();
     if (minLsn > volume.headLsn) {
       throw new TidemarkError('BAD_REQUEST', `LSN ${minLsn} was never given out by volume '${volume.name}'`, {
@@ -270,7 +270,7 @@ export class ClientConnection implements MergeConnection {
     this.#link.send({ kind: 'cancel', connection: this.id, run });
   }
 
-  /** One at a time can be told: the next one once that has ended. */
+  /** Interrupts the first cancelled batch. The interrupt slot holds one id, so the others follow in turn. */
   #interruptFirst(): void {
     if (this.#closing !== null || this.#cancelled.size === 0) return;
     for (const run of this.#runs.keys()) {

@@ -1,20 +1,20 @@
-/** What a client's connection remembers between statements, whichever SQLite handle and thread it has. */
+/** The state that a client's connection keeps between statements, across SQLite handles and threads. */
 import type { Lsn } from '../../src/log/lsn.ts';
 
-/** Rows: what changes() and total_changes() say. */
+/** The row counts that changes() and total_changes() return. */
 export interface Changes {
   readonly last: bigint;
   readonly total: bigint;
 }
 
 export interface ClientMemory {
-  /** Highest CPL that it has written or seen. */
+  /** The highest CPL that the client has written or seen. */
   readonly seenLsn: Lsn;
   readonly lastInsertRowid: bigint;
   readonly changes: Changes;
-  /** Of its own MTRs. */
+  /** The number of redo records in the client's own MTRs. */
   readonly writtenRecords: number;
   readonly busyTimeoutMs: number;
-  /** null: as the volume has it. */
+  /** The client's `PRAGMA foreign_keys`, or null to use the volume's setting. */
   readonly foreignKeys: boolean | null;
 }

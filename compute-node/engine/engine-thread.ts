@@ -1,6 +1,6 @@
 /**
- * One SQL thread of an open volume, as the main thread has it: its messages, and the pages that it asks for.
- * What is sent goes out once per turn of the event loop; what comes is handled in order.
+ * The main thread's side of one SQL thread of an open volume: it exchanges messages and serves page requests.
+ * Outgoing messages are posted once per event loop iteration; incoming ones are handled in order.
  */
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import { isGuest } from '../../src/adapters/guest.ts';
@@ -16,9 +16,9 @@ export interface EngineThreadOptions {
   readonly worker: Worker;
   readonly shared: SharedState;
   readonly setup: Omit<WorkerSetup, 'shared' | 'pagePort'>;
-  /** All that came at once. */
+  /** Receives the messages that the thread posted together. */
   readonly onMessages: (messages: readonly FromWorker[]) => void;
-  /** Nothing that it has said or will say counts any more. */
+  /** Called when the thread has failed. Its messages can no longer be trusted. */
   readonly onBroken: (reason: TidemarkError) => void;
 }
 
@@ -51,7 +51,7 @@ export class EngineThread {
       exit: () => onBroken(brokenError(new Error('the SQL worker has stopped'))),
     };
     for (const [event, listener] of Object.entries(listeners)) worker.on(event, listener);
-    // To listen is to wait for it.
+    // Adding a listener makes the worker keep the process alive again.
     if (isGuest()) worker.unref();
     this.#stopListening = () => {
       for (const [event, listener] of Object.entries(listeners)) worker.off(event, listener);
@@ -66,8 +66,8 @@ export class EngineThread {
   }
 
   /**
-   * Its volume is closed, or has no use for it. `onFree` gets the worker if nobody uses it; else, and without
-   * `onFree`, it is ended.
+   * Detaches the thread because its volume is closed or no longer needs it. Passes the worker to `onFree` for
+   * reuse, or terminates it if `onFree` is null.
    */
   end(onFree: ((worker: Worker) => void) | null): void {
     if (this.#isOver) return;
@@ -89,7 +89,7 @@ export class EngineThread {
     this.#flushHandle = null;
     const messages = this.#outbox;
     this.#outbox = [];
-    // What was acknowledged before these programs were called must be visible to them.
+    // These batches must see every commit that was acknowledged before they were called.
     this.shared.vdl = this.#volume.vdl;
     postMessages(this.#worker, messages);
   }
@@ -103,7 +103,7 @@ export class EngineThread {
         failure = brokenBy(message);
       }
     }
-    // What it said before counts.
+    // Messages posted before the failure are still valid.
     this.#onMessages(messages);
     if (failure !== null) this.#onBroken(failure);
   }

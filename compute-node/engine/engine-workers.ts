@@ -1,9 +1,9 @@
 /**
- * Threads for SQL engines. To start one and load SQLite into it takes a fifth of a second of processor time,
- * and an engine is opened while a client waits for its first row: so one is kept ready, with SQLite loaded
- * and run in, before it is known for which volume. Not more than one: each holds SQLite's memory
- * (about 30 MiB). Where several are opened in a row, a thread is taken before its volume is, and gets ready
- * meanwhile; and one whose volume was closed is the next spare.
+ * Provides worker threads for SQL engines. Starting a thread and loading SQLite takes 0.2 s of CPU time, and
+ * an engine is opened while a client waits for its first row. So one spare thread is kept ready, with SQLite
+ * loaded and warmed up. There is only one, because each holds about 30 MiB. When several volumes are opened
+ * in a row, each thread is taken first and starts up while its volume opens. The thread of a closed volume
+ * becomes the next spare.
  */
 import { isGuest } from '../../src/adapters/guest.ts';
 import { MessageChannel, type Worker } from 'node:worker_threads';
@@ -14,19 +14,19 @@ import { avoidWasmInliningBug } from './v8-flags.ts';
 import type { EngineStart, FromWorker, Loaded, ToWorker } from './worker-messages.ts';
 
 /**
- * After an opening: the next spare is not to compete with the first statements, and where volumes come and go
- * one will be left over.
+ * The delay between opening an engine and starting the next spare. It keeps the startup from competing with
+ * the first statements, and a volume that closes meanwhile provides a spare anyway.
  */
 const PREPARE_DELAY_MS = 300;
 /**
- * Volumes that a thread serves one after another. Of each a little stays: the functions that SQLite calls
- * back (compute-node/engine/worker).
+ * How many volumes a thread serves before it is terminated. Each volume leaves a little memory behind: the
+ * callbacks registered with SQLite (compute-node/engine/worker).
  */
 const MAX_VOLUMES = 32;
-/** Threads for long reads, of all volumes together; but each volume can have one, whatever others do. */
+/** The limit on reader threads across all volumes. A volume can always get its first one. */
 const MAX_READERS = 16;
 
-/** As the first thread has compiled it. */
+/** The SQLite module, as compiled by the first thread. */
 let sqlite: SqliteModule | null = null;
 
 export function startEngineWorker(workerUrl: URL, isSpare = false, onLoaded = () => {}): Worker {
@@ -45,9 +45,9 @@ export class EngineWorkers {
   readonly #workerUrl: URL;
   readonly #prepareDelayMs: number;
   #spare: Worker | null = null;
-  /** Resolves when the spare one has SQLite, or has ended. */
+  /** Resolves when the spare thread has loaded SQLite or has exited. */
   #spareLoaded: Promise<void> = Promise.resolve();
-  /** All that run, taken ones too, with how many volumes they have had. */
+  /** All live threads, including those in use, with the number of volumes that each has served. */
   readonly #running = new Map<Worker, number>();
   readonly #readers = new Set<Worker>();
   #timer: NodeJS.Timeout | null = null;
@@ -58,19 +58,19 @@ export class EngineWorkers {
     this.#prepareDelayMs = prepareDelayMs;
   }
 
-  /** One is ready, or becoming so. */
+  /** True if a spare thread is ready or starting. */
   get hasSpare(): boolean {
     return this.#spare !== null;
   }
 
-  /** There is one that can have an engine at once, if it is taken next. */
+  /** Resolves once the next `take` can return a thread that is ready for an engine. */
   async whenReady(): Promise<void> {
     if (this.#isClosed) return;
     this.#prepare();
     await this.#spareLoaded;
   }
 
-  /** The spare one, else a new one. The next spare is made soon after; after `opening`, where that is given. */
+  /** Returns the spare thread or a new one. Schedules the next spare, after `opening` if that is given. */
   take(opening?: Promise<unknown>): Worker {
     const worker = this.#spare ?? this.#start(false);
     this.#spare = null;
@@ -81,7 +81,7 @@ export class EngineWorkers {
     return worker;
   }
 
-  /** One for long reads; null: there are as many as there may be. `isFirst`: its volume has none. */
+  /** Returns a reader thread, or null at the limit. `isFirst` means that the volume has none yet. */
   takeReader(isFirst: boolean): Worker | null {
     if (!isFirst && this.#readers.size >= MAX_READERS) return null;
     const worker = this.take();
@@ -89,13 +89,13 @@ export class EngineWorkers {
     return worker;
   }
 
-  /** No engine was opened on it. */
+  /** Takes back a thread that has no engine, and makes it the spare. */
   giveBack(worker: Worker): void {
     if (this.#isClosed || !this.#running.has(worker)) {
       void worker.terminate();
       return;
     }
-    // The one that is there may be getting ready still.
+    // Prefer this thread, because the current spare may still be starting.
     void this.#spare?.terminate();
     worker.unref();
     this.#spare = worker;
@@ -103,7 +103,8 @@ export class EngineWorkers {
   }
 
   /**
-   * Its engine was closed while nobody used it: once it has let go of that volume it is ready for another.
+   * Takes back the thread of an engine that was closed while idle. The thread can be reused once it has
+   * released that volume.
    */
   retire(worker: Worker): void {
     const volumes = (this.#running.get(worker) ?? 0) + 1;
@@ -123,7 +124,7 @@ export class EngineWorkers {
     postMessages<ToWorker>(worker, [{ kind: 'retire' }]);
   }
 
-  /** Resolves when the threads of closed engines have ended as well. */
+  /** Terminates all threads, including those of closed engines, and resolves when they have exited. */
   async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#timer !== null) clearTimeout(this.#timer);
@@ -145,7 +146,7 @@ export class EngineWorkers {
       this.#readers.delete(worker);
       if (this.#spare === worker) this.#spare = null;
     });
-    // What breaks one without an engine will break an engine's own, too, which then says so.
+    // An error that breaks a spare thread will also break an engine's thread, which reports it.
     worker.on('error', () => {});
     return worker;
   }

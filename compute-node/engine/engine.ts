@@ -1,13 +1,12 @@
 /**
- * The SQL engine of one open volume, on the main thread: the threads with SQLite in them, the connections in
- * front of them, the volume behind.
+ * The main thread's part of one open volume's SQL engine. It connects client connections, the threads that
+ * run SQLite, and the volume's log.
  *
- * All programs run in the writer's thread; reads that take long there go on in another (reader-pool.ts). What
- * the writer's thread says is handled in order: an MTR is with the volume before any output that depends on
- * it is looked at.
+ * All batches run in the writer thread; long reads move to a reader thread (reader-pool.ts). Messages from
+ * the writer thread are handled in order, so an MTR reaches the volume before any output that depends on it.
  *
- * When the writer's term is over, or anything breaks in any of the threads, the engine is over: its state may
- * be ahead of the truth. All programs under way end with the reason; the owner opens the volume anew.
+ * The engine ends when the writer's epoch ends or any thread fails, because its state may then be ahead of
+ * the durable state. All running batches fail with the reason, and the owner reopens the volume.
  */
 import type { Worker } from 'node:worker_threads';
 import type { Role } from '../../src/access/roles.ts';
@@ -44,32 +43,33 @@ export interface OpenEngineOptions {
   readonly volume: VolumeLog;
   /** The built worker/main.js. */
   readonly workerUrl: URL;
-  /** The writer's thread, of EngineWorkers; absent: one is started. */
+  /** The writer thread, from EngineWorkers. If absent, a new one is started. */
   readonly worker?: Worker;
-  /** Threads for long reads, null: there are enough; absent: as many as are asked for. */
+  /** Returns a reader thread, or null at the limit. If absent, threads are started without a limit. */
   readonly takeReader?: (isFirst: boolean) => Worker | null;
-  /** Gets the writer's thread if nobody used it at its end; absent: it is ended like any other. */
+  /** Receives the writer thread if the engine is closed while idle. If absent, the thread is terminated. */
   readonly onWorkerFree?: (worker: Worker) => void;
   readonly limits: EngineLimits;
-  /** Why nothing can be written through this engine: told to who tries. Absent: it can. */
+  /** Makes the engine read-only, and is the error message for attempted writes. */
   readonly readonlyReason?: string;
-  /** Another compute node writes to the volume: what it changes. Absent: nobody else does. */
+  /** The changes made by another compute node that writes to the volume. Absent if there is none. */
   readonly others?: OthersChanges;
-  /** For all who do not say otherwise by `PRAGMA foreign_keys`. Absent: yes. */
+  /** The default for connections that have not set `PRAGMA foreign_keys`. True if absent. */
   readonly enforcesForeignKeys?: boolean;
-  /** Told of every statement that was run. Absent: nobody measures. */
+  /** Receives metrics for every statement. If absent, none are collected. */
   readonly meter?: StatementMeter;
   /**
-   * The engine broke, or the writer's term is over: throw it away. Called at most once, not after `close`.
+   * Called when the engine has failed or the writer's epoch has ended, so the engine must be discarded. It is
+   * called at most once, and never after `close`.
    */
   readonly onEnded?: (reason: TidemarkError) => void;
 }
 
-/** How often the lowest read point is told to the volume. */
+/** How often the lowest read point is reported to the volume. */
 const REPORT_INTERVAL_MS = 500;
 /** How long closing waits for the connections. */
 const CLOSE_TIMEOUT_MS = 2_000;
-/** Between two looks for transactions that are open still. */
+/** How often `drain` polls for open transactions. */
 const DRAIN_LOOK_MS = 2;
 const MAX_RUN = 0x7fff_ffff;
 const NO_RUN = 0;
@@ -92,11 +92,11 @@ class VolumeEngine implements Engine {
   readonly #import: VolumeImport;
   readonly #connections = new Map<number, ClientConnection>();
   readonly #freeSlots: number[] = [];
-  /** With the read point of each. */
+  /** The exports in progress, each with its read point. */
   readonly #exports = new Set<{ readonly at: Lsn }>();
   readonly #leave: (() => void)[] = [];
   readonly #link: ConnectionLink;
-  /** Callers of `erasePages` that wait, in order. */
+  /** The pending `erasePages` calls, in order. */
   readonly #erasing: ((isDone: boolean) => void)[] = [];
   #enforcesForeignKeys: boolean;
   #lastConnection = 0;
@@ -104,7 +104,7 @@ class VolumeEngine implements Engine {
   #lastRun = 0;
   #lastReported = -1;
   #ended: TidemarkError | null = null;
-  /** Why nothing begins any more, while what was begun comes to its end. */
+  /** The reason for a shutdown in progress, during which nothing new starts but started work may finish. */
   #leaving: TidemarkError | null = null;
   #closing: Promise<void> | null = null;
   #draining: { readonly over: Promise<void>; readonly end: () => void } | null = null;
@@ -127,7 +127,7 @@ class VolumeEngine implements Engine {
       this.#onReady = resolve;
       this.#onBroken = reject;
     });
-    // One that broke before it was needed has said so to nobody.
+    // A spare thread may have failed unnoticed before it was needed.
     const ownWorker = worker === undefined || hasExited(worker) ? startEngineWorker(workerUrl) : worker;
     this.#writer = this.#startThread('writer', ownWorker, shared, (messages) => this.#receive(messages));
     this.#readers = new ReaderPool({
@@ -135,7 +135,7 @@ class VolumeEngine implements Engine {
       start: (onMessages) => {
         const { takeReader = () => startEngineWorker(workerUrl) } = options;
         const taken = takeReader(this.#readers.threads.length === 0);
-        // Whoever waits for a read has the writer's thread, too.
+        // The writer thread already keeps the process alive while a client waits for a read.
         taken?.unref();
         return taken === null ? null : this.#startThread('reader', taken, shared.beside(), onMessages);
       },
@@ -316,7 +316,7 @@ class VolumeEngine implements Engine {
     this.#end(reason);
   }
 
-  /** And told to those who wait for it. */
+  /** Waits until all submitted MTRs are durable and their clients have been notified. */
   async #handedOverIsDurable(): Promise<void> {
     await this.#volume.whenDurable(this.#volume.headLsn).catch(() => undefined);
     await new Promise((resolve) => setImmediate(resolve));
@@ -424,13 +424,13 @@ class VolumeEngine implements Engine {
         return;
       case 'fetch':
       case 'failed':
-        // Between the thread and its EngineThread.
+        // EngineThread handles these itself.
         return;
       case 'read-ended':
-        // Readers say that.
+        // Only reader threads send this.
         return;
       case 'retired':
-        // Said once this engine has let go of the thread.
+        // The thread sends this only after the engine has released it.
         return;
       default:
         message satisfies never;
@@ -462,7 +462,7 @@ class VolumeEngine implements Engine {
     this.#send({ kind: 'news' });
   }
 
-  /** The volume keeps history from the lowest read point that anyone here still reads at. */
+  /** Reports the lowest read point in use, so that the volume keeps history from there on. */
   #report(): void {
     this.#intake.updateWritable();
     const vdl = this.#volume.vdl;
@@ -472,7 +472,7 @@ class VolumeEngine implements Engine {
       this.#lastReported = lowest;
       this.#volume.reportReadPoint(toLsn(lowest));
     } else if (inWorker < vdl) {
-      // An idle worker's word is as old as its last work: have it looked at again.
+      // An idle worker does not update its read point, so wake it up.
       this.#tellNews();
     }
   }
@@ -497,14 +497,14 @@ class VolumeEngine implements Engine {
     this.#import.abandon(reason);
     for (const resolve of this.#erasing.splice(0)) resolve(false);
     this.#onBroken(reason);
-    // Together: one that ends may hold a lock of the shared pages.
+    // End all threads together, because a terminated thread may hold a lock on the shared pages.
     this.#readers.close();
     this.#writer.end(isUnused ? (this.#options.onWorkerFree ?? null) : null);
     if (this.#closing === null) this.#options.onEnded?.(reason);
   }
 }
 
-/** Or has had its time. */
+/** Waits for `closing`, but at most CLOSE_TIMEOUT_MS. */
 async function untilClosed(closing: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<void>((resolve) => {

@@ -1,14 +1,15 @@
 /**
- * Strings that stand for any bytes. SQLite stores whatever it is given as text, and a diff, a merge and
- * restore-rows must keep those bytes. A byte that is not part of a UTF-8 character becomes the lone surrogate
- * U+DC00 + byte, which no UTF-8 text decodes to (as Python's `surrogateescape` does). Clients never see such a string.
+ * Represents arbitrary bytes as strings. SQLite stores any bytes that it is given as text, and diff, merge
+ * and restore-rows must preserve them. A byte that is not part of a UTF-8 character becomes the lone
+ * surrogate U+DC00 + byte, which no UTF-8 text decodes to (like Python's `surrogateescape`). Clients never
+ * see such a string.
  */
 import { isUtf8 } from 'node:buffer';
 
 const ESCAPE_BASE = 0xdc00;
 /** With the `u` flag, the second half of a surrogate pair does not match. */
 const ESCAPE = /([\udc80-\udcff])/u;
-/** In Latin-1: a lead byte with as many continuation bytes as it announces, or any other byte above ASCII. */
+/** Matches, in Latin-1, a lead byte with all its continuation bytes, or any other non-ASCII byte. */
 const SEQUENCE = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
 
 export function decodeExactText(bytes: Uint8Array): string {

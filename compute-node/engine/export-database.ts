@@ -1,6 +1,6 @@
 /**
- * A volume's database as the bytes of a SQLite file, in order, at one read point. Straight from storage, past
- * the SQL worker; several requests are under way at once.
+ * Streams a volume's database at one read point as the bytes of a SQLite file. Pages come directly from
+ * storage, bypassing the SQL worker, with several requests in flight.
  */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
@@ -13,8 +13,8 @@ const PAGES_PER_READ = 64;
 const READS_UNDER_WAY = 4;
 
 /**
- * An empty database is an empty file, as SQLite has it. The lock byte's page, never written, comes out as
- * zeros.
+ * Yields the file in chunks. An empty database is an empty file, as in SQLite. The lock-byte page is never
+ * written and is exported as zeros.
  */
 export async function* exportPages(
   volume: VolumeLog,
@@ -33,7 +33,7 @@ export async function* exportPages(
     const wanted = Array.from({ length: count }, (_, i) => toPageNumber(asked + i + 1));
     asked += count;
     const read = volume.readPages(at, wanted);
-    // Reported when its turn comes; meanwhile nobody listens.
+    // Avoid an unhandled rejection. The error is thrown when the read is awaited.
     read.catch(() => {});
     reads.push(read);
   };

@@ -1,10 +1,10 @@
 /**
- * Fills an empty volume from a database file. The pages go to the volume as images, in MTRs of bounded size,
- * from the last page to the first: page 1 comes in the very last MTR, and only it makes the others part of
- * the database. So the database appears at once, at the end, or not at all.
+ * Imports a database file into an empty volume. Pages are submitted as images, in MTRs of bounded size, from
+ * the last page to the first. Page 1 is in the final MTR, and only page 1 makes the others part of the
+ * database, so the import is atomic.
  *
- * The worker holds the writer lock meanwhile, so no other MTR comes in between. Its cache knows nothing of
- * these pages; that is why all of it is durable before the worker goes on.
+ * The worker holds the writer lock throughout, so no other MTR is interleaved. The pages bypass the worker's
+ * cache, so they must all be durable before the worker continues.
  */
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -25,11 +25,13 @@ import { CHANGE_COUNTER_AT, LOCK_BYTE_PAGE, putU32, u32, VALID_FOR_AT } from './
 import { avoidWasmInliningBug } from './v8-flags.ts';
 import type { CheckResult, CheckSetup } from './worker-messages.ts';
 
-/** Of one MTR, 1 MiB: what the streams to the storage nodes take without others waiting long. */
+/**
+ * The size of one MTR: 1 MiB, which the streams to storage nodes carry without delaying other writes much.
+ */
 const PAGES_PER_MTR = 256;
-/** Handed over and not durable yet. */
+/** The limit on pages that are submitted but not yet durable. */
 const MAX_PAGES_UNDER_WAY = 4_096;
-/** SQLite's quick check reads all of the file; larger ones are checked by their header only. */
+/** SQLite's quick check reads the whole file, so it is skipped for files larger than this. */
 const MAX_CHECKED_BYTES = 256 * MIB;
 const WRITABLE_TIMEOUT_MS = 30_000;
 
@@ -41,8 +43,8 @@ const AT = {
 };
 
 /**
- * What the present page 1 says: the new one must differ, because SQLite tells by it that what it knows of the
- * schema is stale.
+ * Fields of the volume's current page 1. The imported page must differ in them, because that is how SQLite
+ * detects that its cached schema is stale.
  */
 export interface PresentHeader {
   readonly schemaCookie: number;
@@ -55,7 +57,7 @@ const EMPTY: ImportSource = {
   close: async () => {},
 };
 
-/** Checks the file, and converts it where it must be. Neither the file nor any volume is changed. */
+/** Checks the file and converts a copy if necessary. Changes neither the file nor any volume. */
 export async function openImport(file: ImportFile, workerUrl: URL): Promise<ImportSource> {
   const { scratch = null } = file;
   const shape = await inspectSqliteFile(file.path, file.name, scratch);
@@ -88,7 +90,7 @@ export async function openImport(file: ImportFile, workerUrl: URL): Promise<Impo
   }
 }
 
-/** `key`: of a scratch file. */
+/** Opens a file for reading pages. `key` decrypts a scratch file and is null for an ordinary one. */
 export async function openPages(
   path: string,
   key: Uint8Array | null,
@@ -109,7 +111,7 @@ export async function openPages(
   };
 }
 
-/** Hands all pages to the volume. Returns the last CPL; nothing is visible before it. */
+/** Submits all pages to the volume. Returns the last CPL, before which none of the import is visible. */
 export async function handOverPages(
   volume: VolumeLog,
   source: ImportSource,
@@ -122,8 +124,8 @@ export async function handOverPages(
   let cpl = volume.headLsn;
   let end = source.pages;
   while (end > 0) {
-    // Before the next MTR, not after the last one: once page 1 is handed over, a failure no longer means that
-    // nothing appears.
+    // Wait before the next MTR rather than after the previous one: once page 1 is submitted, a failure no
+    // longer guarantees that nothing was imported.
     while (pagesUnderWay > MAX_PAGES_UNDER_WAY) {
       const oldest = underWay.shift() as { readonly cpl: Lsn; readonly pages: number };
       await volume.whenDurable(oldest.cpl);
@@ -152,7 +154,7 @@ async function submit(volume: VolumeLog, changes: readonly PageChange[]): Promis
       return volume.submit({ changes }).cpl;
     } catch (error) {
       if (!isTidemarkError(error, 'OVERLOADED')) throw error;
-      // Others may have filled it up since; take the line again.
+      // Other writes may have filled the volume's queue in the meantime, so wait and retry.
       await volume.whenDurable(volume.headLsn);
     }
   }
@@ -169,7 +171,7 @@ function imagesOf(bytes: Uint8Array, firstPage: number): PageChange[] {
   return changes;
 }
 
-/** Rollback-journal format, its size, and a schema cookie that no connection has seen before. */
+/** Patches page 1: rollback-journal format, the page count, and a schema cookie new to all connections. */
 export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHeader): void {
   page1[AT.writeVersion] = 1;
   page1[AT.readVersion] = 1;

@@ -13,12 +13,12 @@ import { Worker, type WorkerOptions } from 'node:worker_threads';
 import { KIB, MIB } from '../../src/base/limits.ts';
 
 export const UNCOUNTED_BYTES = 32 * MIB;
-/** More threads than a machine has memory for. */
+/** The number of cells, which exceeds the threads that a machine has memory for. */
 const MAX_THREADS = 16_384;
 const LIMIT_CELL = 0;
 const NO_LIMIT_KIB = 0x7fff_ffff;
 
-/** What a thread is given of the budget. The cells hold KiB. */
+/** A thread's access to the budget: all cells, which count KiB, and the index of its own. */
 export interface BudgetSlot {
   readonly cells: Int32Array;
   readonly own: number;
@@ -69,23 +69,23 @@ export class MemoryShare {
     return Atomics.load(this.#slot.cells, LIMIT_CELL) * KIB;
   }
 
-  /** All threads together have taken more than half of the budget. */
+  /** True if all threads together use more than half of the budget. */
   get isScarce(): boolean {
     return countedBytes(this.#slot.cells) > this.limitBytes / 2;
   }
 
-  /** False: the budget does not allow a heap of this size. */
+  /** Reserves memory for a heap of this size. Returns false if the budget does not allow it. */
   growHeapTo(bytes: number): boolean {
     // A replacement heap starts small while the old one is still there.
     return bytes <= this.#heapBytes || this.#tryToSet(bytes, this.#fileBytes);
   }
 
-  /** The old heap has been freed. */
+  /** Records the size of the replacement heap, after the old heap has been freed. */
   heapReplaced(bytes: number): void {
     this.#set(bytes, this.#fileBytes);
   }
 
-  /** False: the budget does not allow so many more bytes of temporary files. */
+  /** Reserves additional bytes for temporary files. Returns false if the budget does not allow it. */
   growFiles(bytes: number): boolean {
     return this.#tryToSet(this.#heapBytes, this.#fileBytes + bytes);
   }

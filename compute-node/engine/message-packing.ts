@@ -1,7 +1,7 @@
 /**
- * What the main thread and the SQL worker post to each other: all messages of a turn as one byte string. A
- * thread's port copies objects property by property, names included; for the dozens that a transaction is
- * made of, that costs several times what packing them does.
+ * Packs the messages that the main thread and a SQL worker post in one event loop iteration into one byte
+ * string. A MessagePort clones objects property by property, names included. For the dozens of objects in a
+ * transaction, that costs several times as much as packing them.
  */
 import type { Transferable } from 'node:worker_threads';
 import { isNativeAccelerationEnabled, Packr, RESET_BUFFER_MODE } from 'msgpackr';
@@ -13,18 +13,17 @@ import type { FromWorker, ProgramSource, ToWorker } from './worker-messages.ts';
 type Message = ToWorker | FromWorker;
 
 /**
- * A turn's messages, packed; or as they are, where packing would mean copying megabytes thrice, or would
- * change a value: msgpackr replaces lone surrogates (exact-text.ts), drops the sign of a negative zero
- * and, where it has no native part, the byte
- * order mark that a longer text begins with (TextDecoder does).
+ * The messages of one post. They stay unpacked if packing would copy megabytes three times or change a value:
+ * msgpackr replaces lone surrogates (exact-text.ts) and drops the sign of negative zero. Without its native
+ * addon it also drops a leading byte order mark from longer strings, because TextDecoder does.
  */
 export type Posted<M extends Message> = Uint8Array | readonly M[];
 
 const packr = new Packr({
-  // Whoever is given a byte string may keep it, or look at its whole buffer.
+  // The receiver of a byte string may keep it or access its whole underlying buffer.
   copyBuffers: true,
   structures: MESSAGE_SHAPES.map((shape) => shape.split(' ')),
-  // No room for more: the other thread would not learn of them.
+  // Allow no further shared structures, because the other thread would not learn of them.
   maxSharedStructures: MESSAGE_SHAPES.length,
 });
 const MAX_PACKED_BYTES = 262_144;
@@ -40,7 +39,7 @@ export function postMessages<M extends Message>(
     );
     return;
   }
-  // An exact copy: a port would take all of the buffer that a view belongs to.
+  // Copy to an exact size, because a port would clone the view's entire underlying buffer.
   port.postMessage(new Uint8Array(packr.pack(messages, RESET_BUFFER_MODE)));
 }
 

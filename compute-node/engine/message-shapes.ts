@@ -1,13 +1,13 @@
 /**
- * The objects that every statement sends between threads, as their fields in order. Both sides know them, so no
- * message has to spell them out. Any other object brings the names of its fields along: slower, and as right.
+ * The shapes (ordered field names) of the objects that every statement sends between threads. Both sides know
+ * them, so messages omit the names. Any other object carries its field names, which is correct but slower.
  */
 const STEP_END = 'kind step affectedRows lastInsertRowid rowsRead rowsWritten durationMs';
 
 export const MESSAGE_SHAPES: readonly string[] = [
   'kind',
   'kind connection',
-  // Programs.
+  // Batches.
   'kind connection run source',
   'kind steps',
   'statement condition',
@@ -16,7 +16,7 @@ export const MESSAGE_SHAPES: readonly string[] = [
   'kind step',
   'kind cond',
   'kind conds',
-  // What comes of them.
+  // Their results.
   'kind connection run cpl changes inLine',
   'kind connection run events lsn seenLsn needsConfirmation bytes hasUnpackableValue done',
   'kind step columns',

@@ -1,10 +1,9 @@
 /**
- * Takes the worker's MTRs to the volume, in order, and tells the worker when to stop writing.
+ * Submits the worker's MTRs to the volume in order, and signals the worker when to stop writing.
  *
- * 1. The volume gives each MTR the CPL that the worker counted on; anything else is a bug.
- * 2. An MTR that the volume is too full for waits here, and all after it; the worker starts no write
- *    meanwhile.
- * 3. Any other refusal is final: the worker's state is ahead of the truth, and the engine is over.
+ * 1. The volume assigns each MTR the CPL that the worker predicted; anything else is a bug.
+ * 2. If the volume is overloaded, the MTR and all later ones queue here, and the worker starts no write.
+ * 3. Any other refusal is fatal: the worker is then ahead of the log, so the engine ends.
  */
 import { assert } from '../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -50,7 +49,7 @@ export class MtrIntake {
     this.#onRefused = handlers.onRefused;
   }
 
-  /** Nothing waits here. */
+  /** True if no MTR is queued. */
   get isEmpty(): boolean {
     return this.#waiting.length === 0;
   }
@@ -60,7 +59,7 @@ export class MtrIntake {
     if (this.#waiting.length === 1) this.#submitWaiting();
   }
 
-  /** After anything that may have changed it. */
+  /** Updates the worker's `writable` flag. Call it after anything that may have changed writability. */
   updateWritable(): void {
     if (this.#isClosed) return;
     const isWritable = this.#volume.writable && this.isEmpty;
@@ -79,7 +78,7 @@ export class MtrIntake {
     this.#onObstacle(obstacle);
   }
 
-  /** Until nothing waits here any more. Rejects NO_QUORUM or DISK_FULL after `timeoutMs`. */
+  /** Waits until no MTR is queued. Rejects with NO_QUORUM or DISK_FULL after `timeoutMs`. */
   async drain(timeoutMs: number): Promise<void> {
     while (!this.#isClosed && !this.isEmpty) {
       await this.#volume.whenWritable(timeoutMs);
@@ -117,7 +116,7 @@ export class MtrIntake {
         await this.#volume.whenWritable(RENEW_MS);
       } catch (error) {
         if (isTidemarkError(error, 'NO_QUORUM') || isTidemarkError(error, 'DISK_FULL')) continue;
-        // Deposed or closed: whoever listens for that ends this engine.
+        // The volume is deposed or closed. The listener for that event ends this engine.
         break;
       }
       this.#submitWaiting();

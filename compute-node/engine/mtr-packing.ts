@@ -1,6 +1,6 @@
 /**
- * MTRs on their way from the SQL worker to the main thread: many changes in one buffer that is transferred,
- * not copied. Never leaves the process, so it carries no version and no checksum.
+ * Packs an MTR's changes into one buffer, which the SQL worker can transfer to the main thread without
+ * copying. The format never leaves the process, so it has no version and no checksum.
  *
  *     change: page (u32) · kind (u8: 0 delta, 1 image) · body length (u32) · body
  */
@@ -25,7 +25,7 @@ export function packChanges(changes: readonly PageChange[]): Uint8Array<ArrayBuf
   return packed;
 }
 
-/** The bodies are views into `packed`, which nobody writes to any more. */
+/** Returns changes whose bodies are views into `packed`, which must not be modified afterwards. */
 export function unpackChanges(packed: Uint8Array): PageChange[] {
   const view = new DataView(packed.buffer, packed.byteOffset, packed.byteLength);
   const changes: PageChange[] = [];

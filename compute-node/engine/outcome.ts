@@ -1,11 +1,11 @@
 /**
- * When a program that has committed ends without its outcome, its client must hear OUTCOME_UNKNOWN, whatever
- * the cause: an MTR that was handed over may become durable even when this writer is deposed, for the next
- * one recovers what it finds.
+ * If a batch has committed but fails before its result is delivered, the client must get OUTCOME_UNKNOWN,
+ * whatever the cause. A submitted MTR may become durable even if this writer is deposed, because the next
+ * writer recovers the records that it finds.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 
-/** What is told instead of `cause`. */
+/** Returns the OUTCOME_UNKNOWN error to report in place of `cause`. */
 export function outcomeUnknown(cause: unknown): unknown {
   if (isTidemarkError(cause, 'OUTCOME_UNKNOWN')) return cause;
   const why = cause instanceof Error ? cause.message : String(cause);
@@ -15,7 +15,7 @@ export function outcomeUnknown(cause: unknown): unknown {
   });
 }
 
-/** Nobody wants it any more. */
+/** Returns the error for a batch that its caller has aborted. */
 export function interrupted(): TidemarkError {
   return new TidemarkError('INTERRUPTED', 'the program was interrupted');
 }

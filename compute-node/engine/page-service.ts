@@ -1,6 +1,6 @@
 /**
- * Answers the SQL worker's page requests out of the volume. The answer goes through its own port, so that a
- * sleeping worker can take it.
+ * Serves a SQL worker's page requests from the volume. Responses use a separate port, so that a worker that
+ * is blocked inside a statement can receive them.
  */
 import type { MessagePort } from 'node:worker_threads';
 import { isTidemarkError } from '../../src/base/errors.ts';

@@ -1,13 +1,10 @@
-/**
- * Pages of a database file that are to be read as others than the file has: what was changed in it without
- * writing to it.
- */
+/** Replacement pages for a database file. They hold changes that were made without writing to the file. */
 export interface Patches {
-  /** By where they begin; all of one size, one behind the other. */
+  /** The pages by file offset. All have the same size and are aligned to it. */
   readonly byOffset: ReadonlyMap<number, Uint8Array>;
 }
 
-/** Puts them over `into`, which was read from `offset` on. */
+/** Overlays the patches on `into`, which holds the file's bytes from `offset` on. */
 export function applyPatches({ byOffset }: Patches, into: Uint8Array, offset: number): void {
   const first = byOffset.values().next();
   if (first.done === true) return;

@@ -1,15 +1,15 @@
 /**
- * One program under way, seen from the main thread: its output comes in pieces and is given out piece by
- * piece, each once all of this holds:
+ * Tracks one running batch on the main thread. Its output arrives in pieces, and each piece is released to
+ * the client once all of these hold:
  *
- * 1. VDL covers the highest CPL that the piece depends on;
- * 2. for a strong program: what no MTR of its own covers was confirmed, after it had been computed, to come
- *    from the volume's writer;
- * 3. the client has taken the pieces before.
+ * 1. VDL covers the highest CPL that the piece depends on.
+ * 2. For a strong batch, output that none of its own MTRs covers was confirmed, after it was computed, to
+ *    come from the volume's current writer.
+ * 3. The client has consumed the earlier pieces.
  *
- * A program that has committed and whose outcome cannot be given out ends with OUTCOME_UNKNOWN, not with the
- * cause (outcome.ts). Once a program has failed nothing of it is given out any more, and nobody waits for a
- * client or a quorum on its behalf: it ends as soon as the worker has stopped it.
+ * A batch that has committed but cannot deliver its result fails with OUTCOME_UNKNOWN instead of the cause
+ * (outcome.ts). A failed batch releases no more output and no longer waits for the client or a quorum: it
+ * ends as soon as the worker has stopped it.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../src/log/lsn.ts';
@@ -36,20 +36,20 @@ export interface ProgramRunOptions {
   readonly volume: VolumeLog;
   readonly isStrong: boolean;
   readonly onEvent: ((event: ProgramEvent) => void | Promise<void>) | null;
-  /** `bytes` were given out. */
+  /** Reports, for flow control, that `bytes` of output were delivered. */
   readonly credit: (bytes: number) => void;
-  /** Nobody wants the rest. */
+  /** Cancels the rest of the batch. */
   readonly cancel: () => void;
-  /** Absent: nobody measures it. */
+  /** Collects the batch's metrics. If absent, none are collected. */
   readonly use?: ProgramUse;
-  /** The worker is done with it, whether or not the outcome can be given out. */
+  /** Called when the worker has finished the batch, whether or not the result can be delivered. */
   readonly onDone: (done: ProgramDone) => void;
 }
 
 export class ProgramRun {
   readonly finished: Promise<FinishedRun>;
   readonly #options: ProgramRunOptions;
-  /** The first is being given out. */
+  /** The queued output. The first piece is being released. */
   readonly #pieces: Piece[] = [];
   #resolve!: (result: FinishedRun) => void;
   #reject!: (error: unknown) => void;
@@ -67,32 +67,32 @@ export class ProgramRun {
     });
   }
 
-  /** What keeps the output that is there from being given out. */
+  /** What the queued output is waiting for, or null if there is none. */
   get waitsFor(): 'client' | 'quorum' | null {
     if (this.#pieces.length === 0) return null;
     return this.#isBeingTaken ? 'client' : 'quorum';
   }
 
-  /** An MTR of its own goes to the volume: whatever happens now, it may become durable. */
+  /** Records that the batch is submitting an MTR, which may become durable whatever happens next. */
   committed(redoBytes = 0): void {
     this.#hasCommitted = true;
     this.#options.use?.committed(redoBytes);
   }
 
-  /** `confirm` is shared by all that came in one message: it starts after all of that was computed. */
+  /** Queues output. Pieces posted together share `confirm`, which starts after all of them were computed. */
   accept(message: OutputMessage, confirm: () => Promise<void>, credit = this.#options.credit): void {
     if (this.#failure !== null) {
       this.#settle(message, credit);
       return;
     }
     const confirmation = this.#options.isStrong && message.needsConfirmation ? confirm() : null;
-    // Handled when its turn comes, which may be after it has failed.
+    // Avoid an unhandled rejection: the confirmation may fail before this piece is released.
     confirmation?.catch(() => {});
     this.#pieces.push({ message, confirmation, credit });
     if (!this.#isGiving) void this.#give();
   }
 
-  /** Ends as failed once the worker has stopped it; what was not given out is dropped. */
+  /** Drops undelivered output, and fails the batch once the worker has stopped it. */
   fail(error: unknown): void {
     if (this.#failure !== null) return;
     this.#failure = { error };
@@ -100,7 +100,7 @@ export class ProgramRun {
     for (const { message, credit } of this.#pieces.splice(0)) this.#settle(message, credit);
   }
 
-  /** Ends now: the worker will not say anything more about it. */
+  /** Fails the batch immediately, because the worker will send nothing more for it. */
   abandon(error: TidemarkError): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -119,7 +119,7 @@ export class ProgramRun {
       } catch (error) {
         this.fail(error);
       }
-      // All there was is settled, this piece too.
+      // `fail` has already settled every piece, including this one.
       if (this.#failure !== null) break;
       this.#pieces.shift();
       this.#settle(piece.message, piece.credit);
@@ -127,7 +127,7 @@ export class ProgramRun {
     this.#isGiving = false;
   }
 
-  /** Given out or dropped. */
+  /** Finishes a piece that was delivered or dropped. */
   #settle({ bytes, lsn, seenLsn = lsn, done }: OutputMessage, credit: Piece['credit']): void {
     if (done === null) credit(bytes);
     else this.#end(seenLsn, done);
@@ -137,7 +137,8 @@ export class ProgramRun {
     const { volume, onEvent, use } = this.#options;
     const sinceMs = use?.nowMs() ?? 0;
     if (message.lsn > volume.vdl) {
-      // Who has the writer lock goes on when this is answered, and all who wait for the lock with him.
+      // Skip the group-commit delay if the client may hold the writer lock: it continues only after this
+      // response, and so do the lock's waiters.
       const isPatient = message.done?.holdsWriterLock === false;
       await volume.whenDurable(message.lsn, isPatient);
     }
@@ -158,8 +159,8 @@ export class ProgramRun {
   }
 
   /**
-   * The client is told an LSN that it can come back with: durable, never lower than the one before, and one at
-   * which a commit ended. What it saw is the same there as at what it has seen.
+   * Ends the batch. The client gets an LSN for later session reads: it is durable, never lower than the
+   * previous one, and a commit boundary. The data that the client saw is the same there as at `seenLsn`.
    */
   #end(seenLsn: Lsn, done: ProgramDone): void {
     if (this.#isOver) return;

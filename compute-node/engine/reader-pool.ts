@@ -1,11 +1,10 @@
 /**
- * Runs reads that take long, each in a thread of its own, so that nobody waits behind it: not the clients of
- * the writer's thread, which gave it away, nor other long reads.
+ * Runs each long read in its own thread, so that it delays neither the writer thread's clients nor other long
+ * reads.
  *
- * Threads are started when they are needed, and go when nothing has run in them for a while. Some
- * are usual; further ones come only for a read that has waited for a moment, since most take no
- * longer than that. Where there are no more to be had, a read waits, and is refused in the end: behind reads
- * without an end it would wait for ever.
+ * Threads start on demand and exit after an idle period. Up to USUAL_THREADS start without delay. Further
+ * ones start only for a read that has waited briefly, because most reads finish within that time. If no
+ * thread is available, a read waits and is eventually refused, since the reads ahead of it may never end.
  */
 import { availableParallelism } from 'node:os';
 import { isTidemarkError } from '../../src/base/errors.ts';
@@ -18,18 +17,18 @@ import { type FromWorker, MAX_UNGIVEN_BYTES, type OffloadedRead, type ReadEnded 
 /** A thread costs some 40 MiB. */
 const USUAL_THREADS = Math.min(4, Math.max(2, availableParallelism()));
 const FURTHER_THREAD_AFTER_MS = 500;
-/** Between two attempts to get a further one. */
+/** The interval between attempts to get an additional thread. */
 const RETRY_MS = 100;
 const REFUSED_AFTER_MS = 30_000;
 const IDLE_MS = 10_000;
 
 export interface ReaderPoolOptions {
   readonly volume: VolumeLog;
-  /** null: this process has as many as it may have. */
+  /** Starts a reader thread, or returns null if the process is at its limit. */
   readonly start: (onMessages: (messages: readonly FromWorker[]) => void) => EngineThread | null;
-  /** Its client does not want it any more, which may have been said before it came here. */
+  /** Returns true if the client has cancelled the read, possibly before it reached the pool. */
   readonly isInterrupted: (read: OffloadedRead) => boolean;
-  /** For the read's client. `credit` tells that so many bytes were given out. */
+  /** Forwards output to the read's client. `credit` reports how many bytes were delivered. */
   readonly onOutput: (message: OutputMessage, credit: (bytes: number) => void) => void;
 }
 
@@ -41,23 +40,23 @@ interface Job {
   readonly read: OffloadedRead;
   readonly sinceMs: number;
   readonly onEnd: (ended: Ended) => void;
-  /** Of its output: with the client, or on its way there. */
+  /** The bytes of the read's output that the client has not consumed yet. */
   ungivenBytes: number;
   timer: NodeJS.Timeout | null;
 }
 
-/** What a program's reads have said and its client has not taken yet. */
+/** The output of a batch's reads that its client has not consumed yet. */
 interface Untaken {
   readonly connection: number;
   bytes: number;
-  /** Lets the program go on. */
+  /** Resumes the batch. */
   goOn: (() => void) | null;
 }
 
 interface Reader {
   readonly thread: EngineThread;
   isStarting: boolean;
-  /** By connection. More than one only where no further thread is to be had. */
+  /** The running reads by connection. There are several only if no additional thread was available. */
   readonly jobs: Map<number, Job>;
   idleTimer: NodeJS.Timeout | null;
 }
@@ -65,11 +64,11 @@ interface Reader {
 export class ReaderPool {
   readonly #options: ReaderPoolOptions;
   readonly #readers = new Set<Reader>();
-  /** For storage to have what they read. */
+  /** Reads that wait for their read point to become durable. */
   readonly #early = new Set<Job>();
-  /** For a thread. Those that are not known to take long go first, else it is first come first served. */
+  /** Reads that wait for a thread. Those not known to be long go first; otherwise the order is FIFO. */
   readonly #waiting: Job[] = [];
-  /** By program. */
+  /** Unconsumed output by batch id. */
   readonly #untaken = new Map<number, Untaken>();
 
   constructor(options: ReaderPoolOptions) {
@@ -80,7 +79,7 @@ export class ReaderPool {
     return [...this.#readers].map(({ thread }) => thread);
   }
 
-  /** `onEnd`: nothing more comes of it. */
+  /** Runs or queues a read, and calls `onEnd` after its last output. */
   async run(read: OffloadedRead, onEnd: (ended: Ended) => void): Promise<void> {
     const { volume } = this.#options;
     const job: Job = { read, sinceMs: performance.now(), onEnd, ungivenBytes: 0, timer: null };
@@ -88,7 +87,7 @@ export class ReaderPool {
       this.#answer(job, INTERRUPTED);
       return;
     }
-    // Above VDL its pages are with the writer's thread alone; and nothing of it could be shown before.
+    // Pages above VDL exist only in the writer thread, and the result could not be released earlier anyway.
     if (read.readPoint > volume.vdl) {
       this.#early.add(job);
       const error = await volume.whenDurable(read.readPoint).then(() => null, asSqlError);
@@ -108,7 +107,7 @@ export class ReaderPool {
     job.timer = setTimeout(() => this.#getFurtherReader(job), FURTHER_THREAD_AFTER_MS);
   }
 
-  /** The client does not want it any more; null: whatever it is. */
+  /** Cancels the read of batch `run`, or any read of the connection if `run` is null. */
   cancel(connection: number, run: number | null): void {
     const isMeant = ({ read }: Job): boolean =>
       read.connection === connection && (run === null || read.run === run);
@@ -123,7 +122,7 @@ export class ReaderPool {
     }
   }
 
-  /** The writer's thread has time for what came only for want of it, and has not begun. */
+  /** Returns to the writer thread the queued reads that were offloaded only because it was busy. */
   giveBack(): void {
     for (const job of [...this.#early, ...this.#waiting]) if (!job.read.isLong) this.#return(job);
   }
@@ -142,7 +141,7 @@ export class ReaderPool {
 
   #freeReader(maxThreads: number): Reader | null {
     for (const reader of this.#readers) if (reader.jobs.size === 0) return reader;
-    // One after the other: most of those in line need no thread of their own once there is one.
+    // Start one thread at a time: once it is ready, most queued reads need no thread of their own.
     const isStarting = [...this.#readers].some((reader) => reader.isStarting);
     if (isStarting || this.#readers.size >= maxThreads) return null;
     const thread = this.#options.start((messages) => this.#receive(reader, messages));
@@ -152,7 +151,7 @@ export class ReaderPool {
     return reader;
   }
 
-  /** All that it runs waits for slow clients. */
+  /** Returns a thread whose reads are all blocked on slow clients, or null. */
   #restingReader(): Reader | null {
     for (const reader of this.#readers) {
       const jobs = [...reader.jobs.values()];
@@ -212,7 +211,7 @@ export class ReaderPool {
     }
   }
 
-  /** A program of many reads waits for its client between them, as it would within one. */
+  /** Ends a read. A batch of many reads waits for its client between reads, as it would within one. */
   #end({ read, onEnd }: Job, ended: Ended): void {
     const untaken = this.#untaken.get(read.run);
     if (untaken === undefined || untaken.bytes <= MAX_UNGIVEN_BYTES || this.#options.isInterrupted(read)) {
@@ -263,7 +262,7 @@ export class ReaderPool {
     job.onEnd({ outcome: 'returned', tookMs: null });
   }
 
-  /** It never began. */
+  /** Fails a read that has not started. */
   #refuse(job: Job, why: Pick<SqlError, 'code' | 'message' | 'nextStep'>): void {
     this.#leaveLine(job);
     this.#answer(job, why);

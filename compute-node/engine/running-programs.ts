@@ -1,34 +1,34 @@
 /**
- * What an engine's clients have under way: listed for operators, and ended by them. An id names one program
- * beyond doubt, whichever compute node or life of one it ran in: ids are never used again.
+ * Tracks an engine's running batches, so that operators can list and kill them. Ids are never reused, so an
+ * id identifies one batch across all compute nodes and their incarnations.
  */
 import { randomInt } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ProgramSource } from './worker-messages.ts';
 
-/** Nobody reads more of a statement in a list. */
+/** Listings truncate SQL text to this length. */
 const MAX_SHOWN_CHARACTERS = 1_024;
-/** Easily told from each other, read aloud and typed. */
+/** Characters that are easy to distinguish, read aloud and type. */
 const ID_LETTERS = '23456789abcdefghjkmnpqrstuvwxyz';
-/** Of this process: 31^8 of them. */
+/** The random id of this process's incarnation, one of 31^8. */
 const LIFE = Array.from({ length: 8 }, () => ID_LETTERS[randomInt(ID_LETTERS.length)]).join('');
 let lastNumber = 0;
 
 export interface RunningStatement {
   readonly id: string;
-  /** NAME, or NAME@WHEN. */
+  /** The volume, as NAME or NAME@WHEN. */
   readonly volume: string;
   readonly ageMs: number;
-  /** `client`: to take results. `quorum`: of storage nodes. Null: it computes, or that is not known. */
+  /** `client` while results are unconsumed, `quorum` while storage nodes lag, null if running or unknown. */
   readonly waitsFor: 'client' | 'quorum' | null;
-  /** As it was sent, shortened; of a batch one after another. Values of parameters are not shown. */
+  /** The SQL as sent, truncated, with a batch's statements joined. Parameter values are not shown. */
   readonly sql: string;
 }
 
-/** A program as operators see it, wherever it runs. */
+/** A batch as operators see it, wherever it runs. */
 export interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
-  /** Settles when nothing of it runs any more. */
+  /** Settles when the batch has stopped completely. */
   readonly finished: Promise<unknown>;
   fail(error: unknown): void;
 }
@@ -45,8 +45,8 @@ interface Program {
 export class RunningPrograms {
   readonly #volume: string;
   /**
-   * A chain, which leaves nothing behind: what a Map gives up with each of these short entries, V8 takes along
-   * until its next full collection.
+   * The head of a linked list. A Map would produce garbage for each of these short-lived entries, which V8
+   * keeps until its next full collection.
    */
   #first: Program | null = null;
   #last: Program | null = null;
@@ -55,7 +55,7 @@ export class RunningPrograms {
     this.#volume = volume;
   }
 
-  /** Returns what `end` is to be called with. */
+  /** Registers a batch and returns the entry to pass to `end`. */
   begin(source: ProgramSource, run: ListedRun): Program {
     lastNumber += 1;
     const previous = this.#last;
@@ -83,12 +83,12 @@ export class RunningPrograms {
     program.next = null;
   }
 
-  /** The oldest first. */
+  /** Returns the running batches, oldest first. */
   list(): readonly RunningStatement[] {
     return [...this.#all()].map((program) => this.#statement(program));
   }
 
-  /** Null: it does not run here. `ended` resolves when nothing of it runs any more. */
+  /** Kills a batch, or returns null if it is not running here. `ended` resolves once it has stopped. */
   kill(id: string): { readonly statement: RunningStatement; readonly ended: Promise<void> } | null {
     const number = numberOf(id);
     const program = [...this.#all()].find((other) => other.number === number);
@@ -119,7 +119,7 @@ export class RunningPrograms {
   }
 }
 
-/** A program of that id began in this process, and may be over. */
+/** Returns true if a batch with this id started in this process, even if it has since ended. */
 export function wasRunningHere(id: string): boolean {
   const number = numberOf(id);
   return number !== null && number >= 1 && number <= lastNumber;

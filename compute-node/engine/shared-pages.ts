@@ -1,54 +1,54 @@
 /**
- * Durable pages of one open volume, in memory that all its SQL threads share: page → versions, each valid
- * over a stretch of LSNs.
+ * The cache of one open volume's durable pages, in memory shared by all its SQL threads. It maps a page to
+ * its versions, each valid over a range of LSNs.
  *
- * A version (lsn, through, data) says: `data` is the page's content at every read point in [lsn, through].
- * `through` is Infinity while nothing newer is known to exist.
+ * A version (lsn, through, data) means that `data` is the page's content at every read point in [lsn,
+ * through]. `through` is Infinity while no newer version is known.
  *
  * Invariants
- * 1. Everything in here is durable: any version may go at any time, for storage gives it back.
- * 2. `through` never covers an LSN at which the page had another content. What is fetched is valid at the LSN
- *    it was asked at; beyond only as the writer's thread knows it, or if no page of its bucket was written
- *    after that: `written` tells, whatever became of the newer version meanwhile.
- * 3. Storage never answers with another version than one held here for the same read point; if it does, that
- *    is corruption.
- * 4. Nobody outside sees memory that another thread may change: pages are copied in and out under a lock.
+ * 1. Every cached version is durable, so it may be evicted at any time and fetched again from storage.
+ * 2. `through` never covers an LSN at which the page had different content. A fetched version is valid at the
+ *    requested LSN. It is valid beyond that only as far as the writer thread knows it to be, or if no page of
+ *    its bucket was written later. `written` records this even if the newer version was evicted.
+ * 3. Storage never returns a version that differs from the cached one for the same read point. If it does,
+ *    that is corruption.
+ * 4. Callers never see memory that another thread may change: pages are copied in and out under a lock.
  *
- * The pages are divided into parts by a hash of their numbers, each with a lock, a hash table and a CLOCK of
- * its own: pages that were read twice outlive a scan, and pages fetched ahead are there when the scan gets to
- * them. A thread that ends inside a lock would stop the others; so the threads of a volume end together.
+ * Pages are partitioned into parts by a hash of their numbers. Each part has its own lock, hash table and
+ * CLOCK eviction, in which pages read twice survive a scan and prefetched pages stay until the scan reaches
+ * them. A thread that dies holding a lock would block the others, so a volume's threads end together.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 
 const MAX_PART_BITS = 6;
-/** Below that parts fill unevenly. */
+/** Parts with fewer slots than this fill unevenly. */
 const MIN_PART_SLOTS = 64;
 const MIN_BUCKET_BITS = 6;
-/** Spreads neighbours over all parts (Knuth's multiplicative hash). */
+/** Spreads adjacent pages over all parts (Knuth's multiplicative hash). */
 const HASH_FACTOR = 0x9e37_79b1;
 
-/** Of a part, each a 32-bit cell. */
+/** The indexes of each part's 32-bit control cells. */
 const LOCK = 0;
 const HAND = 1;
-/** The slot given back last, plus one; the others follow by `next`. */
+/** The most recently freed slot, plus one. The rest of the free list follows through `next`. */
 const FREE = 2;
-/** Slots that were ever used. */
+/** The number of slots that have ever been used. */
 const USED = 3;
 const PART_CELLS = 4;
 
 const UNLOCKED = 0;
 const LOCKED = 1;
-/** … and somebody sleeps until it is free. */
+/** Locked, and another thread may be sleeping on the lock. */
 const CONTENDED = 2;
-/** Looks at a taken lock before going to sleep: it is held for less than a microsecond. */
+/** How often a thread polls a held lock before it sleeps. A lock is held for less than a microsecond. */
 const SPINS = 200;
 
-/** Outlives the next pass of the clock's hand: read again, or fetched ahead and to be read soon. */
+/** The page survives the clock hand's next pass, because it was read again or prefetched. */
 const REFERENCED = 1;
-/** Fetched ahead, not read yet. */
+/** The page was prefetched and has not been read yet. */
 const AHEAD = 2;
-/** Never written: reads as zeros, and its frame is not used. */
+/** The page was never written. It reads as zeros, and its frame is unused. */
 const EMPTY = 4;
 
 const NONE = -1;
@@ -61,7 +61,7 @@ export interface SharedPagesBuffers {
 
 export type Found = 'data' | 'zeros' | 'nothing';
 
-/** Whether somebody still reads at a point in [lsn, through]. */
+/** Returns true if a read point in [lsn, through] is still in use. */
 export type IsSeen = (lsn: number, through: number) => boolean;
 
 interface Geometry {
@@ -75,23 +75,23 @@ export class SharedPages {
   readonly #bucketBits: number;
   readonly #partSlots: number;
   readonly #hashShift: number;
-  /** By part. */
+  /** The control cells of each part. */
   readonly #cells: Int32Array;
-  /** Versions with data. */
+  /** The number of versions that have data. */
   readonly #held: Int32Array;
-  /** By bucket: its first slot, plus one. Versions of one page come newest first. */
+  /** Each bucket's first slot, plus one. The versions of a page are chained newest first. */
   readonly #heads: Int32Array;
-  /** By bucket: the newest LSN that this volume's writer gave to a page in it. */
+  /** For each bucket, the newest LSN that the volume's writer assigned to one of its pages. */
   readonly #written: Float64Array;
-  // By slot.
+  // The following arrays are indexed by slot.
   readonly #lsn: Float64Array;
   readonly #through: Float64Array;
   readonly #page: Int32Array;
-  /** The next slot of the bucket, or of the free ones, plus one. */
+  /** The next slot in the bucket or in the free list, plus one. */
   readonly #next: Int32Array;
   readonly #flags: Int32Array;
   readonly #frames: Uint8Array;
-  /** Of the version that was given last. */
+  /** The LSN of the version that `read` or `peek` last returned. */
   givenLsn = 0;
 
   constructor(buffers: SharedPagesBuffers) {
@@ -125,7 +125,7 @@ export class SharedPages {
     this.#frames = new Uint8Array(buffers.frames);
   }
 
-  /** The system gives the memory as it is used. */
+  /** Creates an empty cache. The operating system commits the memory only as it is used. */
   static create(limitBytes: number): SharedPages {
     const { partBits, bucketBits, partSlots } = geometryOf(Math.floor(limitBytes / PAGE_SIZE_BYTES));
     const parts = 1 << partBits;
@@ -138,12 +138,12 @@ export class SharedPages {
     });
   }
 
-  /** Of versions with data. */
+  /** The total size of the versions that have data. */
   get bytes(): number {
     return Atomics.load(this.#held, 0) * PAGE_SIZE_BYTES;
   }
 
-  /** Copies the page at read point `at` to the beginning of `into`. Zeros are not copied. */
+  /** Copies the page at read point `at` to the start of `into`. For 'zeros', nothing is copied. */
   read(page: number, at: number, into: Uint8Array): Found {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
@@ -151,7 +151,7 @@ export class SharedPages {
     let found: Found = 'nothing';
     if (slot !== NONE) {
       const flags = this.#flags[slot] as number;
-      // A first read is no more than what a scan does to every page.
+      // The first read of a prefetched page is not a reuse: a scan reads every page once.
       this.#flags[slot] = (flags & EMPTY) | ((flags & AHEAD) === 0 ? REFERENCED : 0);
       found = this.#copyOut(slot, into);
     }
@@ -159,7 +159,7 @@ export class SharedPages {
     return found;
   }
 
-  /** Like read, without a trace in the eviction order. */
+  /** Works like `read`, but does not affect the eviction order. */
   peek(page: number, at: number, into: Uint8Array): Found {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
@@ -178,8 +178,8 @@ export class SharedPages {
   }
 
   /**
-   * The writer has changed the page by `lsn`, before anybody can ask storage for that. What is here is valid
-   * no further.
+   * Records that the writer changed the page at `lsn`, which ends the validity of the cached version. It must
+   * be called before any thread can request the new version from storage.
    */
   supersede(page: number, lsn: number): void {
     const bucket = this.#bucketOf(page);
@@ -191,15 +191,15 @@ export class SharedPages {
   }
 
   /**
-   * A version of the writer's is durable. `through`: before the next one. Older ones that nobody sees any
-   * more make room for it.
+   * Caches a version from the writer that has become durable. `through` is the LSN before the next version.
+   * Older versions that no read point sees any more are dropped to make space.
    */
   putWritten(page: number, lsn: number, through: number, data: Uint8Array, isSeen: IsSeen): void {
     const bucket = this.#bucketOf(page);
     const part = this.#lock(bucket);
     this.#dropUnseen(bucket, page, lsn, isSeen);
     const same = this.#find(bucket, page, lsn);
-    // A reader may have fetched it meanwhile.
+    // A reader thread may have fetched this version in the meantime.
     if (same !== NONE && this.#lsn[same] === lsn) {
       this.#through[same] = Math.max(this.#through[same] as number, through);
     } else {
@@ -209,9 +209,9 @@ export class SharedPages {
   }
 
   /**
-   * A version that storage gave for read point `at`; null means never written. `isAhead`: nobody has asked
-   * for it yet. `knownThrough`: how long it is valid, by who writes; null: it is to be judged here. Throws
-   * CORRUPT by invariant 3.
+   * Caches a version that storage returned for read point `at`. `data` is null for a page that was never
+   * written, and `isAhead` marks a prefetched page. `knownThrough` is the end of its validity as the writer
+   * knows it, or null to derive that here. Throws CORRUPT if invariant 3 is violated.
    */
   putFetched(
     page: number,
@@ -244,8 +244,8 @@ export class SharedPages {
   }
 
   /**
-   * Forgets everything. `lsn`: all that was written past this cache is at or below it; what was asked for
-   * before is not valid beyond its own read point.
+   * Empties the cache. All writes that bypassed the cache must be at or below `lsn`. A page that was
+   * requested before that LSN will be valid only up to its own read point.
    */
   clear(lsn: number): void {
     const buckets = 1 << this.#bucketBits;
@@ -263,7 +263,7 @@ export class SharedPages {
     return Math.imul(page, HASH_FACTOR) >>> this.#hashShift;
   }
 
-  /** Returns the part's first cell, for `unlock`. */
+  /** Locks the bucket's part, and returns the part's first cell for `unlock`. */
   #lock(bucket: number): number {
     const part = (bucket >>> this.#bucketBits) * PART_CELLS;
     if (Atomics.compareExchange(this.#cells, part + LOCK, UNLOCKED, LOCKED) !== UNLOCKED) this.#await(part);
@@ -317,7 +317,7 @@ export class SharedPages {
     return NONE;
   }
 
-  /** The version that is valid at `at`. */
+  /** Returns the slot of the version that is valid at `at`, or NONE. */
   #find(bucket: number, page: number, at: number): number {
     let slot = this.#newestOf(bucket, page);
     while (slot !== NONE && (this.#lsn[slot] as number) > at) slot = this.#olderThan(slot);
@@ -388,7 +388,7 @@ export class SharedPages {
     for (;;) {
       const hand = this.#cells[cells + HAND] as number;
       const slot = part * this.#partSlots + hand;
-      // What takes its slot is the newest page: not the next to go.
+      // Advance first, so that the new page in this slot is not the next one evicted.
       this.#cells[cells + HAND] = hand + 1 === this.#partSlots ? 0 : hand + 1;
       const flags = this.#flags[slot] as number;
       if ((flags & REFERENCED) === 0) {

@@ -1,19 +1,17 @@
 /**
- * The few numbers that the main thread and a SQL thread share without messages, so that a thread deep inside
- * a statement sees them: VDL, whether writes may start, interrupts; and the thread's statistics for the main
- * one.
+ * The few numbers that the main thread and a SQL thread share through memory, so that they are visible in the
+ * middle of a statement: VDL, whether writes may start, interrupts, and the SQL thread's statistics.
  *
- * Each cell has one writer, named beside it. LSNs are kept as 64-bit integers, counters too. VDL and the
- * interrupts are the same cells for all threads of a volume: what one thread took from them, the others find
- * there as well.
+ * Each cell has one writer, which its comment names. LSNs and counters are 64-bit integers. All threads of a
+ * volume share the VDL and interrupt cells, so a value that one thread has seen is visible to the others.
  */
 
 const WIDE = {
-  /** worker: lowest live read point (VDL when there is none). */
+  /** The worker sets this to the lowest read point in use, or to VDL if there is none. */
   lowestReadPoint: 0,
-  /** main: bytes of MTRs taken over from the worker so far. */
+  /** The main thread adds up the bytes of the MTRs that it has taken from the worker. */
   mtrBytesTaken: 1,
-  // statistics, all by the worker
+  // The worker writes all of these statistics.
   cachePages: 2,
   cacheBytes: 3,
   cacheHits: 4,
@@ -22,24 +20,24 @@ const WIDE = {
   statements: 7,
   commits: 8,
   openTransactions: 9,
-  /** 0 or 1. */
+  /** The worker sets this to 1 while the writer lock is contended, and to 0 otherwise. */
   writerLockWanted: 10,
 } as const;
 export type WideCell = keyof typeof WIDE;
 
 const FLAG = {
-  /** main: 1 while new write transactions may start. */
+  /** The main thread sets this to 1 while new write transactions may start. */
   writable: 0,
-  /** main: counts answers to page requests; the worker sleeps on it. */
+  /** The main thread counts its responses to page requests here. The worker sleeps on this cell. */
   pageAnswers: 1,
-  /** worker: 1 when it wants a message once VDL or mtrBytesTaken has moved. */
+  /** The worker sets this to 1 to request a message when VDL or mtrBytesTaken changes. */
   wantsNews: 2,
-  /** main: 1 when the engine is over; page waits end at once. */
+  /** The main thread sets this to 1 when the engine has ended, which ends page waits immediately. */
   closed: 3,
 } as const;
 export type FlagCell = keyof typeof FLAG;
 
-/** Instead of a program's number: whatever the connection still runs. */
+/** A wildcard batch id that matches all batches of a connection. */
 export const EVERY_RUN = -1;
 
 const WIDE_CELLS = Object.keys(WIDE).length;
@@ -49,7 +47,7 @@ const VDL_BYTES = 8;
 export interface SharedBuffers {
   readonly wide: SharedArrayBuffer;
   readonly flags: SharedArrayBuffer;
-  /** Of all threads: VDL, then the interrupts. */
+  /** The cells that all threads of the volume share: VDL, then the interrupts. */
   readonly common: SharedArrayBuffer;
 }
 
@@ -68,7 +66,7 @@ export class SharedState {
     this.#interrupts = new Int32Array(buffers.common, VDL_BYTES);
   }
 
-  /** `interruptSlots`: connections that can be told apart by an interrupt. */
+  /** Creates the state. `interruptSlots` is the number of connections that can be interrupted separately. */
   static create(interruptSlots: number): SharedState {
     return SharedState.#with(new SharedArrayBuffer(VDL_BYTES + interruptSlots * 4));
   }
@@ -81,12 +79,12 @@ export class SharedState {
     });
   }
 
-  /** For another thread of the same volume. */
+  /** Creates the state for another thread of the same volume. */
   beside(): SharedState {
     return SharedState.#with(this.buffers.common);
   }
 
-  /** main: the newest. */
+  /** The latest VDL, which the main thread writes. */
   get vdl(): number {
     return Number(Atomics.load(this.#vdl, 0));
   }
@@ -115,20 +113,20 @@ export class SharedState {
     Atomics.store(this.#flags, FLAG[cell], value);
   }
 
-  /** main: one more answer lies in the page port. */
+  /** Wakes the worker. The main thread calls this after it posts a response on the page port. */
   announcePageAnswer(): void {
     Atomics.add(this.#flags, FLAG.pageAnswers, 1);
     Atomics.notify(this.#flags, FLAG.pageAnswers);
   }
 
-  /** worker: sleeps until pageAnswers differs from `seen`, or the timeout. */
+  /** Blocks the worker until pageAnswers differs from `seen` or the timeout expires. */
   waitForPageAnswer(seen: number, timeoutMs: number): void {
     Atomics.wait(this.#flags, FLAG.pageAnswers, seen, timeoutMs);
   }
 
   /**
-   * main: asks that program `run` of the connection in `slot` stop. A program of another number is not
-   * touched.
+   * Requests that batch `run` of the connection in `slot` stop. Other batches are not affected. Only the main
+   * thread calls this.
    */
   interrupt(slot: number, run: number): void {
     Atomics.store(this.#interrupts, this.#cellOf(slot), run);

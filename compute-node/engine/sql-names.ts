@@ -1,4 +1,4 @@
-/** As an identifier in SQL, whatever it holds. */
+/** Quotes any name as a SQL identifier. */
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }

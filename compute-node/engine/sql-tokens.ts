@@ -1,15 +1,15 @@
 /**
- * Cuts SQL into tokens, by SQLite's rules for quotes and comments. Names of volumes may be written bare with
- * hyphens: `my-dev`.
+ * Splits SQL into tokens, following SQLite's rules for quotes and comments. An unquoted word may contain
+ * hyphens, for volume names such as `my-dev`.
  */
 
 export type Token = {
-  /** Where it begins and ends in the text, quotes included. */
+  /** The token's start and end offsets in the text, including its quotes. */
   readonly at: number;
   readonly end: number;
 } & (
   | { readonly kind: 'word'; readonly text: string }
-  /** Within quotes of any kind: never a keyword. */
+  /** A token in any kind of quotes, which is never a keyword. */
   | { readonly kind: 'quoted'; readonly text: string }
   /** `?`, `?3`, `:name`, `@name`, `$name`. */
   | { readonly kind: 'parameter'; readonly text: string }
@@ -19,13 +19,13 @@ export type Token = {
 );
 
 /**
- * A bracket that is never closed is one token with all behind it: looked for again from each of them, the end
- * would be reached n² times.
+ * An unclosed `[` forms one token with the rest of the text. Searching for `]` again from every `[` would
+ * take quadratic time.
  */
 const TOKEN =
   /(?<blank>(?:\s+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))+)|(?<word>[\p{L}\p{N}_]+(?:-[\p{L}\p{N}_]+)*)|(?<quoted>'[^']*(?:''[^']*)*'|"[^"]*(?:""[^"]*)*"|`[^`]*(?:``[^`]*)*`|\[[^\]]*\])|(?<parameter>\?\d*|[:@$][\p{L}\p{N}_]+)|(?<semicolon>;)|(?<other>\[[^\]]*|[\s\S])/uy;
 
-/** `isFirstOnly`: those of the first statement, with its semicolon. */
+/** Tokenizes `sql`. With `isFirstOnly`, it stops after the first statement's semicolon. */
 export function tokensOf(sql: string, isFirstOnly = false): readonly Token[] {
   const tokens: Token[] = [];
   let at = 0;
@@ -48,8 +48,8 @@ export function tokensOf(sql: string, isFirstOnly = false): readonly Token[] {
 }
 
 /**
- * `sql` with a closing semicolon. SQLite stores a comment at the end of a view or an index as part of its text,
- * so a comment that is still open is closed first.
+ * Appends a semicolon to `sql`. SQLite stores a trailing comment as part of a view's or an index's text, so
+ * an unterminated comment is closed first.
  */
 export function withSemicolon(sql: string): string {
   const afterLastToken = sql.slice(tokensOf(sql).at(-2)?.end ?? 0);

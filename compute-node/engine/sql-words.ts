@@ -1,9 +1,9 @@
-/** The little that is looked at in SQL text before SQLite parses it. */
+/** Minimal inspection of SQL text before SQLite parses it. */
 
 const SPACE_OR_COMMENT = /(?:[\s;]+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?(?:\*\/|$))*/y;
 const WORD = /[A-Za-z]+/y;
 
-/** The first `count` words of a statement, upper case; fewer when something else comes between, or its end. */
+/** Returns up to `count` leading words of a statement in upper case, stopping at any other token. */
 export function firstWords(sql: string, count: number): readonly string[] {
   const words: string[] = [];
   let at = 0;
@@ -19,7 +19,7 @@ export function firstWords(sql: string, count: number): readonly string[] {
   return words;
 }
 
-/** Nothing but space, comments and semicolons. */
+/** Returns true if `sql` has only whitespace, comments and semicolons. */
 export function isBlank(sql: string): boolean {
   SPACE_OR_COMMENT.lastIndex = 0;
   SPACE_OR_COMMENT.exec(sql);

@@ -1,6 +1,6 @@
 /**
- * A SQLite database file as an import finds it on disk: is it one, is it whole, and can its pages be taken as
- * they are? Says what to do where it is not.
+ * Inspects a file before an import: whether it is a SQLite database, whether it is complete, and whether its
+ * pages can be used without conversion. Errors say what the user can do.
  */
 import { open } from 'node:fs/promises';
 import { readScratch, type ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
@@ -9,9 +9,9 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { CHANGE_COUNTER_AT, HEADER_BYTES, SQLITE_MAGIC, u16, u32, VALID_FOR_AT } from './sqlite-header.ts';
 
 export interface SqliteFileShape {
-  /** 0: a database without anything, as SQLite has it. */
+  /** The file's size. SQLite treats a file of size 0 as an empty database. */
   readonly sizeBytes: number;
-  /** Pages can be taken one by one. */
+  /** True if the pages can be imported without conversion. */
   readonly isOurFormat: boolean;
 }
 
@@ -24,7 +24,10 @@ const AT = {
 };
 const UTF8 = 1;
 
-/** `name`: what it is called in errors; `scratch`: of a scratch file. Throws NOT_A_DATABASE, CORRUPT, IO_ERROR. */
+/**
+ * Inspects the file's header. `name` is used in errors, and `scratch` is the key of a scratch file. Throws
+ * NOT_A_DATABASE, CORRUPT or IO_ERROR.
+ */
 export async function inspectSqliteFile(
   path: string,
   name: string,
@@ -66,7 +69,7 @@ function shapeOf(name: string, header: Uint8Array, sizeBytes: number): SqliteFil
   }
   const onDisk = Math.floor(sizeBytes / pageSizeBytes);
   const inHeader = u32(header, AT.pages);
-  // Old versions of SQLite did not keep the field up; the change counter tells.
+  // Old SQLite versions did not maintain the page count. The change counter shows whether it is valid.
   const isKept = inHeader > 0 && u32(header, CHANGE_COUNTER_AT) === u32(header, VALID_FOR_AT);
   if (isKept && inHeader > onDisk) {
     throw corrupt(name, `it has ${onDisk} of the ${inHeader} pages that its header gives: it is cut off`);
@@ -85,7 +88,7 @@ function shapeOf(name: string, header: Uint8Array, sizeBytes: number): SqliteFil
   return { sizeBytes, isOurFormat };
 }
 
-/** What such a file is more often than not, from its first bytes. */
+/** Guesses from its first bytes what a file that is not a database contains. */
 function whatElse(head: Uint8Array): string {
   const begins = (...bytes: readonly number[]): boolean => bytes.every((byte, i) => head[i] === byte);
   if (

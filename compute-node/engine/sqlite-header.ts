@@ -3,17 +3,17 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 
 export const SQLITE_MAGIC = 'SQLite format 3\0';
 export const HEADER_BYTES = 100;
-/** The page around the byte at 1 GiB, which SQLite's file locks use: never part of the database. */
+/** The page with the byte at 1 GiB, which SQLite uses for file locks. It never holds database content. */
 export const LOCK_BYTE_PAGE = 0x40000000 / PAGE_SIZE_BYTES + 1;
 
 export const CHANGE_COUNTER_AT = 24;
 const PAGES_AT = 28;
-/** Raised with every change of the schema. */
+/** SQLite increments this field with every schema change. */
 export const SCHEMA_COOKIE_AT = 40;
-/** The change counter for which the number of pages holds. */
+/** This field holds the change counter value for which the page count is valid. */
 export const VALID_FOR_AT = 92;
 
-/** Number of pages as page 1 has it; 0 for a page that was never written (an empty database). */
+/** Returns the page count in page 1, or 0 if that page was never written (an empty database). */
 export function databasePages(page1: Uint8Array): number {
   return u32(page1, PAGES_AT);
 }

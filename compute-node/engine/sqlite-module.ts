@@ -1,15 +1,15 @@
 /**
- * SQLite as WebAssembly, compiled once for all threads of a process: the one that loads it first gives the
- * module on. V8 keeps machine code with the module, so that whatever ran in one thread is quick in the next.
+ * Compiles SQLite's WebAssembly once per process: the first thread to load it shares the module with the
+ * others. V8 keeps machine code with the module, so code that was optimized in one thread is fast in all.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 
 declare const isModule: unique symbol;
-/** Can be given to other threads. */
+/** A compiled module, which can be passed to other threads. */
 export type SqliteModule = object & { readonly [isModule]: true };
 
-/** As far as it is used here; Node.js has it, its type definitions do not. */
+/** The part of the WebAssembly API used here. Node.js provides it, but its type definitions do not. */
 declare const WebAssembly: {
   readonly compile: (bytes: Uint8Array) => Promise<SqliteModule>;
   readonly Instance: new (module: SqliteModule, imports: object) => object;
@@ -27,8 +27,8 @@ interface SqliteImports {
 }
 
 /**
- * What the package's loader takes in place of compiling by itself. `mayGrowTo` is asked before the heap grows;
- * where it refuses, SQLite's allocation fails.
+ * Returns options that make the package's loader use `module` instead of compiling its own. `mayGrowTo` is
+ * called before the heap grows; if it returns false, SQLite's allocation fails.
  */
 export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) => boolean): object {
   return {

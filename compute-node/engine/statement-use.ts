@@ -1,29 +1,29 @@
 /**
- * What statements take and wait for, as it is told to whoever measures them. A program's waits after its last
- * statement, for the quorum and for its client, count for that statement: mostly it is the one that commits.
+ * Collects each statement's resource use and wait times for a StatementMeter. A batch's waits for the quorum
+ * and for its client are attributed to its last statement, which is usually the one that commits.
  */
 import type { Column, ProgramEvent } from './api.ts';
 import type { ProgramDone, ProgramSource } from './worker-messages.ts';
 
-/** By the thread that ran it. */
+/** A statement's resource use, as measured by the thread that ran it. */
 export interface ThreadUse {
-  /** Pages that SQLite did not have itself, and those among them that had to come from storage. */
+  /** The pages that missed SQLite's own cache, and how many of those were fetched from storage. */
   readonly pagesRead: number;
   readonly pagesFetched: number;
   readonly storageMs: number;
-  /** Until other writers were done. */
+  /** The time spent waiting for the writer lock. */
   readonly lockMs: number;
-  /** Until the volume took writes again. */
+  /** The time spent waiting for the volume to accept writes again. */
   readonly unwritableMs: number;
 }
 
 export interface StatementUse {
-  /** As it was sent: with all literals. */
+  /** The SQL as sent, including its literals. */
   readonly sql: string;
-  /** Of its result. */
+  /** The result columns. */
   readonly columns: readonly Column[];
   readonly outcome: 'ok' | 'failed' | 'not-understood';
-  /** From its being sent to the engine until its client had all of it. */
+  /** The time from sending the statement to the engine until the client had the whole result. */
   readonly elapsedMs: number;
   readonly storageMs: number;
   readonly lockMs: number;
@@ -34,12 +34,12 @@ export interface StatementUse {
   readonly rowsWritten: number;
   readonly pagesRead: number;
   readonly pagesFetched: number;
-  /** Of a commit. */
+  /** The size of the redo records, if the statement committed. */
   readonly redoBytes: number;
 }
 
 export interface StatementMeter {
-  /** False: nothing need be measured now. */
+  /** False while measurement can be skipped. */
   readonly isMeasuring: boolean;
   took(use: StatementUse): void;
 }
@@ -54,7 +54,7 @@ interface Step {
 const NO_COLUMNS: readonly Column[] = [];
 const NO_USE: ThreadUse = { pagesRead: 0, pagesFetched: 0, storageMs: 0, lockMs: 0, unwritableMs: 0 };
 
-/** Of one program. */
+/** Collects the metrics of one batch. */
 export class ProgramUse {
   readonly #startMs = this.nowMs();
   readonly #steps: Step[] = [];
@@ -106,7 +106,7 @@ export class ProgramUse {
     }
   }
 
-  /** Its thread is done with it. */
+  /** Records that the worker has finished the batch. */
   end(done: ProgramDone): void {
     this.#done = done;
   }
@@ -115,7 +115,7 @@ export class ProgramUse {
     const done = this.#done;
     const elapsedMs = this.nowMs() - this.#startMs;
     if (source.kind === 'script') {
-      // What stands after the statement that has failed was never looked at.
+      // SQLite never parsed the text after the failed statement.
       const outcome = done === null || done.error !== null ? 'not-understood' : 'ok';
       const step = { columns: NO_COLUMNS, rowsReturned: 0, rowsRead: 0, rowsWritten: 0 };
       this.#tellOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true);
@@ -133,7 +133,7 @@ export class ProgramUse {
       leftMs -= ownMs;
       const { rowsRead, rowsWritten } = end?.kind === 'step-end' ? end : { rowsRead: 0, rowsWritten: 0 };
       const counts = { columns, rowsReturned, rowsRead, rowsWritten };
-      // Without a word of what it used, SQLite did not come to run it.
+      // An error without usage data means that SQLite never started the statement.
       const isKnown = end?.kind !== 'step-error' || end.use !== undefined;
       const outcome = end?.kind === 'step-end' ? 'ok' : isKnown ? 'failed' : 'not-understood';
       this.#tellOne(sql, outcome, takenMs, end?.use ?? NO_USE, counts, isLast);

@@ -1,6 +1,6 @@
 /**
- * Imports a database into an open volume: its pages go to the volume past SQLite, which holds the writer lock
- * over an empty database meanwhile. There is one at a time, from the check of its file on.
+ * Imports a database into an open volume. The pages bypass SQLite, which holds the writer lock on the empty
+ * database in the meantime. Only one import runs at a time.
  */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
@@ -12,7 +12,7 @@ import type { MtrIntake } from './mtr-intake.ts';
 import { outcomeUnknown } from './outcome.ts';
 import type { FromWorker, ToWorker } from './worker-messages.ts';
 
-/** How long it waits for the MTRs before it. */
+/** How long an import waits for earlier MTRs to be submitted. */
 const DRAIN_TIMEOUT_MS = 30_000;
 
 interface Import {
@@ -26,7 +26,7 @@ export interface ImportingEngine {
   readonly intake: MtrIntake;
   send(message: ToWorker): void;
   hasEnded(): boolean;
-  /** It cannot go on. */
+  /** Ends the engine after a fatal error. */
   end(reason: TidemarkError): void;
 }
 
@@ -69,14 +69,14 @@ export class VolumeImport {
     }
   }
 
-  /** From the writer's thread. */
+  /** Handles a message from the writer thread. */
   receive(message: Extract<FromWorker, { readonly kind: 'import-ready' | 'import-ended' }>): void {
     if (message.kind === 'import-ended') this.#underWay?.onEnded();
     else if (message.error === null) this.#underWay?.onReady(message);
     else this.#underWay?.onRefused(new TidemarkError(message.error.code, message.error.message));
   }
 
-  /** The engine is over. */
+  /** Fails the current import because the engine has ended. */
   abandon(reason: TidemarkError): void {
     this.#underWay?.onRefused(reason);
     this.#underWay?.onEnded();
@@ -89,7 +89,7 @@ export class VolumeImport {
     });
   }
 
-  /** SQLite may go on once all that was handed over is durable: the page cache does not hold it. */
+  /** Resumes SQLite once all submitted pages are durable, because the page cache does not hold them. */
   async #end(): Promise<void> {
     const engine = this.#engine;
     while (!engine.hasEnded()) {

@@ -1,8 +1,8 @@
 /**
- * What the main thread and a volume's SQL threads say to each other. Each side collects messages and posts them as
- * one array per turn. Within the process only: both sides are always of the same build.
+ * The messages between the main thread and a volume's SQL threads. Each side collects messages and posts them
+ * as one array per event loop iteration. They stay within the process, so both sides are the same build.
  *
- * Order matters in one place: an MTR is posted before every output that depends on it.
+ * There is one ordering rule: an MTR is posted before any output that depends on it.
  */
 import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
@@ -28,14 +28,14 @@ import type { SharedBuffers } from './shared-state.ts';
 import type { SqliteModule } from './sqlite-module.ts';
 import type { MessagePort } from 'node:worker_threads';
 
-/** Given to the worker at its start: it loads SQLite and waits for its setup. */
+/** The data that a worker starts with. It loads SQLite and then waits for a WorkerSetup. */
 export interface EngineStart {
   readonly kind: 'engine';
-  /** Nobody waits for it yet. */
+  /** True if no engine is waiting for this thread yet. */
   readonly isSpare: boolean;
-  /** null: it compiles SQLite itself. */
+  /** The compiled module, or null if the thread must compile SQLite itself. */
   readonly sqlite: SqliteModule | null;
-  /** Gets a `Loaded` once SQLite is there. */
+  /** Receives a `Loaded` message once SQLite is loaded. */
   readonly loaded: MessagePort;
 }
 
@@ -44,57 +44,57 @@ export interface Loaded {
 }
 
 /**
- * What a thread does for its volume: the writer runs all clients' programs; readers run single reads of
- * theirs that take long.
+ * A thread's role in its volume. The writer runs all clients' batches; a reader runs individual long reads
+ * from those batches.
  */
 export type ThreadRole = 'writer' | 'reader';
 
-/** The first message to it, and again after each `retire`. */
+/** The first message to a worker, which is sent again after each `retire`. */
 export interface WorkerSetup {
   readonly role: ThreadRole;
   readonly shared: SharedBuffers;
   readonly pages: SharedPagesBuffers;
-  /** Page answers arrive here, so that the worker can take them in the middle of a statement. */
+  /** Page responses arrive here, so that the worker can receive them in the middle of a statement. */
   readonly pagePort: MessagePort;
   readonly headLsn: Lsn;
   readonly limits: EngineLimits;
-  /** Shown by PRAGMA database_list. */
+  /** The name that PRAGMA database_list shows. */
   readonly databaseName: string;
-  /** What a write is refused with; null: SQLite's own words. */
+  /** The error message for refused writes, or null to use SQLite's. */
   readonly readonlyReason: string | null;
-  /** By another compute node; this one only reads. */
+  /** True if another compute node writes to the volume and this one only reads. */
   readonly isWrittenElsewhere: boolean;
-  /** For all who do not say otherwise. */
+  /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;
 }
 
 /**
- * Given to a worker that looks at a database file before it is imported, and makes it fit. The file itself
- * stays as it is.
+ * The start data of a worker that checks a database file before an import and converts it if necessary. The
+ * file itself is not modified.
  */
 export interface CheckSetup {
   readonly kind: 'check';
   readonly filePath: string;
-  /** Of a scratch file; null: it is read as it lies there. */
+  /** The key of a scratch file, or null for an ordinary file. */
   readonly scratch: ScratchKey | null;
-  /** The scratch file to write it to, in our format; null: its pages can be taken as they are. */
+  /** The scratch file for the converted database, or null if no conversion is needed. */
   readonly convertTo: { readonly path: string; readonly key: Uint8Array } | null;
-  /** SQLite's quick check reads all of it. */
+  /** If true, SQLite's quick check reads the whole file. */
   readonly isReadWhole: boolean;
-  /** Indexes are held against their tables, too. */
+  /** If true, indexes are also verified against their tables. */
   readonly isThorough?: boolean;
-  /** Virtual tables whose modules are not here are left out. */
+  /** If true, virtual tables with unavailable modules are omitted. */
   readonly isPartial: boolean;
 }
 
-/** Its one answer. */
+/** The check worker's only response. */
 export type CheckResult =
   | {
       readonly kind: 'fits';
       readonly pages: number;
-      /** To be put over them. */
+      /** The changes to overlay on the file's pages. */
       readonly patches: Patches;
-      /** What will not work here, in sentences. */
+      /** Warnings for the user about what will not work after the import. */
       readonly notes: readonly string[];
       /** The notes about rows that break their table's declaration. They also apply to a restore. */
       readonly rowWarnings: readonly string[];
@@ -102,7 +102,7 @@ export type CheckResult =
   | {
       readonly kind: 'refused';
       readonly code: ErrorCode;
-      /** What stands against it, after the file's name. */
+      /** The reason for the refusal, worded to follow the file's name. */
       readonly why: string;
       readonly nextStep: string;
     };
@@ -114,27 +114,27 @@ export type ProgramSource =
   | { readonly kind: 'changeset'; readonly changeset: Uint8Array; readonly policy: ConflictPolicy };
 
 /**
- * A statement that only reads, for another thread to run as its own would: at the same read point, which the
- * first thread holds meanwhile, and with what its client remembers.
+ * A read-only statement that a reader thread runs as the writer thread would have: with the client's
+ * connection state and at the same read point, which the writer thread pins in the meantime.
  */
 export interface OffloadedRead {
   readonly connection: number;
   readonly slot: number;
   readonly run: number;
-  /** Its place in the program. */
+  /** The statement's index in its batch. */
   readonly step: number;
   readonly statement: Statement;
   readonly readPoint: Lsn;
-  /** The schema's version there, by the writer's count. */
+  /** The schema version at the read point, as the writer thread numbers them. */
   readonly schema: number;
   readonly client: ClientMemory;
-  /** Until its transaction's time is up; null: it is in none. */
+  /** The time until the transaction times out, or null outside a transaction. */
   readonly timeLeftMs: number | null;
-  /** It has taken long before; false: its own thread is busy with another statement. */
+  /** True if the read is known to be long; false if it moved only because the writer thread was busy. */
   readonly isLong: boolean;
 }
 
-/** 'refused', 'returned': nothing was run, since no other thread can run it, or its own has time again. */
+/** With 'refused' (a reader cannot run it) and 'returned' (the writer thread takes it back), nothing ran. */
 export type ReadOutcome = 'ok' | 'error' | 'refused' | 'returned';
 
 export interface ReadEnded {
@@ -142,15 +142,15 @@ export interface ReadEnded {
   readonly connection: number;
   readonly run: number;
   readonly outcome: ReadOutcome;
-  /** Of the statement itself; null: it never began. */
+  /** The statement's own run time, or null if it never started. */
   readonly tookMs: number | null;
 }
 
-/** Of a program's output: posted and not given out yet. Past it the program waits for its client. */
+/** The limit on a batch's posted but undelivered output. Above it, the batch waits for its client. */
 export const MAX_UNGIVEN_BYTES = 512 * KIB;
 
 export type ToWorker =
-  /** The connection's SQLite handle is opened at its first program. */
+  /** Creates a connection. Its SQLite handle is opened for its first batch. */
   | {
       readonly kind: 'connect';
       readonly connection: number;
@@ -165,61 +165,63 @@ export type ToWorker =
       readonly source: ProgramSource;
     }
   /**
-   * The program is to stop: not started, it is dropped; running, it is interrupted. It still answers with
-   * `done`.
+   * Cancels a batch: a queued one is dropped, and a running one is interrupted. In both cases the worker
+   * still responds with `done`.
    */
   | { readonly kind: 'cancel'; readonly connection: number; readonly run: number }
-  /** `bytes` of the program's output were given out. */
+  /** Reports that `bytes` of the batch's output were delivered. */
   | { readonly kind: 'credit'; readonly connection: number; readonly run: number; readonly bytes: number }
-  /** To a reader. */
+  /** Starts a read in a reader thread. */
   | { readonly kind: 'read'; readonly read: OffloadedRead }
-  /** To the thread that it came from. */
+  /** Reports the end of an offloaded read to the writer thread. */
   | ReadEnded
-  /** Another user has the connection, which is idle and outside of a transaction. */
+  /** Resets the connection, which is idle and outside a transaction, for a new client. */
   | { readonly kind: 'renew'; readonly connection: number }
-  /** Rolls back and gives the handle back, after a program that is running was stopped. */
+  /** Stops any running batch, rolls back, and releases the handle. */
   | { readonly kind: 'disconnect'; readonly connection: number }
-  /** Something the worker waits for (VDL, room for MTRs, writability) has changed. */
+  /** Something that the worker waits for has changed: VDL, space for MTRs, or writability. */
   | { readonly kind: 'news' }
   /** The volume's settings have changed. */
   | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
-  /** Why the volume takes no writes, while it takes none; null: not known, or over. */
+  /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */
   | { readonly kind: 'obstacle'; readonly obstacle: WriteObstacle | null }
   /** Takes the writer lock for an import and checks that the database is empty. */
   | { readonly kind: 'import-begin' }
-  /** The import is over, done or not; everything up to `headLsn` is durable. */
+  /** The import has succeeded or failed, and everything up to `headLsn` is durable. */
   | { readonly kind: 'import-end'; readonly headLsn: Lsn }
   /** Overwrites with zeros those of the pages that lie beyond the database's end. */
   | { readonly kind: 'erase'; readonly pages: readonly number[] }
-  /** The volume was closed. Last message about it. */
+  /** The volume was closed. This is the last message about it. */
   | { readonly kind: 'retire' };
 
 export interface ProgramDone {
   readonly isAutocommit: boolean;
   readonly holdsWriterLock: boolean;
-  /** Temporary tables, or settings of its own. Absent: none. */
+  /** True if the connection has temporary tables or its own settings. False if absent. */
   readonly hasState?: boolean;
-  /** The transaction was rolled back, and the client has not ended it yet. Absent: no. */
+  /** True if the transaction was rolled back and the client has not ended it yet. False if absent. */
   readonly isLost?: boolean;
-  /** A script's, a description's or a changeset's error. */
+  /** The error of a script, a describe request or a changeset. */
   readonly error: SqlError | null;
   readonly description: StatementDescription | null;
-  /** Of a script. */
+  /** The resource use of a script. */
   readonly use?: ThreadUse;
-  /** What became of a changeset. */
+  /** The outcome of a changeset. */
   readonly changeset: ChangesetOutcome | null;
 }
 
 export type FromWorker =
   | { readonly kind: 'ready' }
-  /** One MTR, packed (mtr-packing.ts), and the program that made it. `cpl` is what the worker counts on. */
+  /**
+   * One packed MTR (mtr-packing.ts) and the batch that made it. `cpl` is the CPL that the worker predicts.
+   */
   | {
       readonly kind: 'mtr';
       readonly connection: number;
       readonly run: number;
       readonly cpl: Lsn;
       readonly changes: Uint8Array<ArrayBuffer>;
-      /** Clients that stood in line for the writer lock when it was made. */
+      /** The number of clients that were queued for the writer lock when the MTR was made. */
       readonly inLine: number;
     }
   | {
@@ -227,52 +229,52 @@ export type FromWorker =
       readonly connection: number;
       readonly run: number;
       readonly events: readonly ProgramEvent[];
-      /** What the output tells is durable once this is. */
+      /** The data in this output is durable once this LSN is. */
       readonly lsn: Lsn;
-      /** Highest CPL that the client has written or seen; absent: the same. */
+      /** The highest CPL that the client has written or seen. If absent, it equals `lsn`. */
       readonly seenLsn?: Lsn;
-      /** True when something in it is not covered by an MTR that the same program made afterwards. */
+      /** True if part of the output is not covered by a later MTR of the same batch. */
       readonly needsConfirmation: boolean;
       /** Size of the events for flow control. */
       readonly bytes: number;
-      /** Its rows have a negative zero or exact text, which packing would change. Absent: they do not. */
+      /** True if the rows have a negative zero or exact text, which packing would change. */
       readonly hasUnpackableValue?: boolean;
-      /** On the program's last output. */
+      /** Set only on the batch's last output. */
       readonly done: ProgramDone | null;
     }
-  /** To be run in another thread, which gives out what comes of it; the program waits for its end. */
+  /** Requests that a reader thread run this read and send its output. The batch waits until it ends. */
   | { readonly kind: 'offload'; readonly read: OffloadedRead }
-  /** The statement that kept the thread is over: what was given away only for that may come back. */
+  /** The long statement has ended, so reads that were offloaded only because of it may come back. */
   | { readonly kind: 'has-time' }
-  /** By a reader, after the last output of it. */
+  /** A reader thread sends this after a read's last output. */
   | ReadEnded
   | { readonly kind: 'disconnected'; readonly connection: number }
-  /** A transaction ended without the client: its time was up. */
+  /** The transaction timed out and was rolled back. */
   | { readonly kind: 'transaction-lost'; readonly connection: number }
   | { readonly kind: 'fetch'; readonly request: number; readonly at: Lsn; readonly pages: readonly number[] }
   | {
       readonly kind: 'import-ready';
       readonly error: { readonly code: ErrorCode; readonly message: string } | null;
-      /** Of the present page 1, 0 without one: the imported one must differ. */
+      /** The cookie in the current page 1, or 0 if there is none. The imported cookie must differ. */
       readonly schemaCookie: number;
     }
   | { readonly kind: 'import-ended' }
   | { readonly kind: 'erased'; readonly isDone: boolean }
-  /** Nothing of the volume is left, and the thread may get another one; false: it is to be ended. */
+  /** The thread has released the volume. It may serve another if `isReusable`, and must end otherwise. */
   | { readonly kind: 'retired'; readonly isReusable: boolean }
-  /** A bug or an unusable state: nothing the worker says afterwards counts. */
+  /** The worker hit a bug or an unusable state. Any later messages are invalid. */
   | { readonly kind: 'failed'; readonly message: string; readonly stack: string | null };
 
-/** On the page port. */
+/** A response on the page port. */
 export type PageAnswer =
   | {
       readonly request: number;
       readonly error: null;
       readonly at: Lsn;
       readonly pages: readonly number[];
-      /** Version of each page, 0: never written. */
+      /** The LSN of each page's version, or 0 for a page that was never written. */
       readonly lsns: readonly number[];
-      /** The pages' bytes one after another; none for those never written. */
+      /** The concatenated pages, omitting those that were never written. */
       readonly data: Uint8Array<ArrayBuffer>;
     }
   | {
