@@ -1,10 +1,10 @@
 /**
- * What the statements that run on this compute node take, and what they wait for, over the last hour: by pattern and
- * minute, and as a load, by ten seconds.
+ * Records the run time and waits of this compute node's statements over the last hour: as totals per pattern
+ * and minute, and as load per ten seconds.
  *
  * Invariants
- * 1. No parameter's value and no literal is kept (pattern.ts).
- * 2. Memory is bounded: patterns past so many in a minute are summed up under one name, minutes go after an hour.
+ * 1. No parameter value and no literal is kept (pattern.ts).
+ * 2. Memory is bounded: a minute's excess patterns are summed under one name, and data expires after an hour.
  */
 import type { StatementMeter, StatementUse } from '../engine/statement-use.ts';
 import { patternOf } from './pattern.ts';
@@ -13,9 +13,9 @@ import { cpuMsOf, Totals } from './totals.ts';
 export const MINUTE_MS = 60_000;
 export const SLOT_MS = 10_000;
 const KEPT_MS = 60 * MINUTE_MS;
-/** Of all volumes together: some 700 bytes each. */
+/** The limit across all volumes. Each pattern takes about 700 bytes. */
 const MAX_PATTERNS_PER_MINUTE = 300;
-/** Texts whose pattern is known, so that most are not looked through again. */
+/** The size of the cache from SQL text to pattern, which saves tokenizing most statements. */
 const MAX_KNOWN_TEXTS = 1_000;
 const MAX_KNOWN_TEXT_LENGTH = 2_000;
 const MAX_NAMES = 10_000;
@@ -23,7 +23,7 @@ const MAX_NAMES = 10_000;
 export const OTHERS = '(other statements)';
 export const NOT_UNDERSTOOD = '(statements with an error in their SQL)';
 
-/** Milliseconds that statements spent so, and what the volume did meanwhile. */
+/** A volume's load in one ten-second interval: statement time by category, commits and page reads. */
 export interface Slot {
   readonly number: number;
   cpuMs: number;
@@ -32,7 +32,7 @@ export interface Slot {
   quorumMs: number;
   clientMs: number;
   commits: number;
-  /** In which commits waited for their quorum. */
+  /** The total time that commits waited for their quorum. */
   commitWaitMs: number;
   pagesRead: number;
   pagesFetched: number;
@@ -40,14 +40,14 @@ export interface Slot {
 
 interface Minute {
   readonly number: number;
-  /** By pattern. */
+  /** The totals by pattern. */
   readonly totals: Map<string, Totals>;
 }
 
 export interface InsightsOptions {
-  /** Of the wall clock. */
+  /** Returns the wall-clock time. */
   readonly nowMs: () => number;
-  /** Told of each statement that took `slowMs`, with its pattern. Absent: none is. */
+  /** Calls `onSlow` with the pattern of each statement that took at least `slowMs`. */
   readonly slow?: {
     readonly slowMs: number;
     readonly onSlow: (volume: string, sql: string, use: StatementUse) => void;
@@ -55,23 +55,23 @@ export interface InsightsOptions {
 }
 
 export class Insights {
-  /** Of all volumes; false: what runs meanwhile is not in the sums. */
+  /** Switches measurement on or off for all volumes. Statements that run while it is off are not counted. */
   isMeasuring = true;
   readonly #options: InsightsOptions;
   readonly #volumes = new Map<string, VolumeInsights>();
-  /** Patterns of all volumes in the minute of now. */
+  /** The number of patterns in the current minute, across all volumes. */
   #patterns = { minute: 0, count: 0 };
 
   constructor(options: InsightsOptions) {
     this.#options = options;
   }
 
-  /** `name`: NAME, or NAME@WHEN, which counts as the volume itself. */
+  /** Returns a volume's meter. A name of the form NAME@WHEN counts towards NAME. */
   meterOf(name: string): StatementMeter {
     return this.#of(name.replace(/@.*$/s, ''));
   }
 
-  /** Of volumes of which something ran in the last hour. */
+  /** Returns the volumes that ran a statement in the last hour. */
   volumes(): readonly VolumeInsights[] {
     for (const [name, volume] of this.#volumes) if (volume.isEmpty) this.#volumes.delete(name);
     return [...this.#volumes.values()];
@@ -95,15 +95,15 @@ export class Insights {
 
 export class VolumeInsights implements StatementMeter {
   readonly name: string;
-  /** All there was, for as long as the volume is known here. */
+  /** The cumulative totals since this node started to track the volume. */
   readonly ever = new Totals();
   readonly #all: Pick<Insights, 'isMeasuring'>;
   readonly #options: InsightsOptions;
-  /** One more pattern in that minute. */
+  /** Counts a new pattern in that minute, and returns false if it exceeds the limit. */
   readonly #mayAdd: (minute: number) => boolean;
   readonly #names = new Set<string>();
   readonly #patterns = new Map<string, string>();
-  /** The oldest first. */
+  /** The recorded minutes, oldest first. */
   #minutes: Minute[] = [];
   #slots: Slot[] = [];
 
@@ -138,7 +138,7 @@ export class VolumeInsights implements StatementMeter {
     if (slow !== undefined && use.elapsedMs >= slow.slowMs) slow.onSlow(this.name, pattern, use);
   }
 
-  /** Minutes and slots that begin in that time. */
+  /** Returns the minutes and slots that overlap the time range. */
   between(
     fromMs: number,
     toMs: number,
@@ -212,7 +212,7 @@ export class VolumeInsights implements StatementMeter {
       has: (name) => this.#names.has(name.toLowerCase()),
       add: (name) => this.#learn(name),
     });
-    // Of those with literals, each text comes once.
+    // Do not cache texts with literals, because they rarely repeat.
     if (isWhole && sql.length <= MAX_KNOWN_TEXT_LENGTH) {
       if (this.#patterns.size >= MAX_KNOWN_TEXTS) this.#patterns.clear();
       this.#patterns.set(sql, pattern);

@@ -1,39 +1,39 @@
 /**
- * SQL without what is particular to one call: every literal and parameter is a `?`, lists of them are short, comments
- * are gone. Statements that differ in nothing else share one text.
+ * Normalizes SQL into a pattern: every literal and parameter becomes `?`, lists of them are collapsed, and
+ * comments are removed. Statements that differ only in those parts share one pattern.
  *
- * Invariant: no literal is in it. SQLite takes a name in double quotes that it does not know for a text, so such
- * names are kept only where the syntax says that they are names, or where they are known to be ones.
+ * Invariant: a pattern contains no literal. SQLite treats an unknown double-quoted name as a string, so such
+ * a token is kept only if the syntax requires a name there or it is a known name.
  */
 import { type Token, tokensOf } from '../engine/sql-tokens.ts';
 
 export interface Pattern {
   readonly sql: string;
-  /** Nothing but a 0 or a 1 was left out of the text (`n + 1`, `LIMIT 1`): it may be kept, to be known again. */
+  /** True if the text had no literal but 0 or 1 (`n + 1`, `LIMIT 1`), so it may be kept as a cache key. */
   readonly isWhole: boolean;
 }
 
-/** Of the text as it was sent, which may be megabytes. */
+/** Only this much of the original text is read, since it may be megabytes long. */
 const MAX_READ_CHARACTERS = 4_096;
 const MAX_SHOWN_CHARACTERS = 1_000;
-/** A name follows, never an expression. */
+/** The keywords that are followed by a name, never by an expression. */
 const BEFORE_NAMES: ReadonlySet<string> = new Set(
   'AS FROM JOIN INTO UPDATE TABLE INDEX VIEW TRIGGER SET COLUMN CONSTRAINT REFERENCES EXISTS'.split(' '),
 );
-/** They end what `SET` begins. */
+/** The keywords that end a `SET` clause. */
 const AFTER_SET: ReadonlySet<string> = new Set(['WHERE', 'FROM', 'RETURNING']);
 
-/** Of tables, columns and aliases, as far as they have been learnt. */
+/** The names of tables, columns and aliases that have been seen so far. */
 export interface KnownNames {
   has(name: string): boolean;
   add(name: string): void;
 }
 
-/** `names` learns those of this statement. */
+/** Returns the pattern of `sql`, and adds the names that it identifies to `names`. */
 export function patternOf(sql: string, names: KnownNames): Pattern {
   const isCut = sql.length > MAX_READ_CHARACTERS;
   const tokens = tokensOf(isCut ? sql.slice(0, MAX_READ_CHARACTERS) : sql);
-  // The last one may be half a name, or half a literal.
+  // Truncation may have cut the last token, a name or a literal, in half.
   const whole = isCut ? tokens.slice(0, -2) : tokens;
   let text = '';
   let isWhole = !isCut && !/--|\/\*/.test(sql);
@@ -41,7 +41,7 @@ export function patternOf(sql: string, names: KnownNames): Pattern {
   for (let i = 0; i < whole.length; i += 1) {
     const token = whole[i] as Token;
     if (token.kind === 'end') break;
-    // A quote that nothing closes: what follows may be a literal.
+    // The text after an unclosed quote may be a literal.
     if (token.kind === 'other' && /^['"`[]/.test(token.text)) {
       text += ' …';
       isWhole = false;
@@ -68,7 +68,7 @@ function isZeroOrOne({ kind, text }: Token): boolean {
   return kind === 'word' && (text === '0' || text === '1');
 }
 
-/** null: a name or a literal. */
+/** Returns a token's text in the pattern, or null if it is double-quoted and could be a name or a literal. */
 function shownOf(sql: string, token: Token, next: Token | undefined): string | null {
   switch (token.kind) {
     case 'parameter':
@@ -82,7 +82,7 @@ function shownOf(sql: string, token: Token, next: Token | undefined): string | n
       // x'ff' is one literal.
       if (/^x$/i.test(token.text) && next?.at === token.end && sql[next.at] === "'") return '';
       if (/^(?:true|false)$/i.test(token.text)) return '?';
-      // What reads as one word is a subtraction where a number stands in it.
+      // The tokenizer reads `a-1` as one word, but it is a subtraction with a literal.
       return token.text.replace(/(^|-)\d[\p{L}\p{N}_]*/gu, '$1?');
     }
     default:
@@ -94,9 +94,9 @@ function unquoted(sql: string, { at, end }: Token): string {
   return sql.slice(at + 1, end - 1).replaceAll('""', '"');
 }
 
-/** Where the syntax allows nothing but a name. */
+/** Recognizes the positions where the syntax allows only a name. */
 class NamePlaces {
-  /** `INSERT INTO t (` up to the bracket that closes it. */
+  /** Tracks the column list of `INSERT INTO t (…)`, up to its closing parenthesis. */
   #columns: 'none' | 'table' | 'list' = 'none';
   #depth = 0;
   /** The depth of a SET whose assignments are being read. */
@@ -107,7 +107,7 @@ class NamePlaces {
   isName(token: Token, before: Token | undefined, next: Token | undefined): boolean {
     if (next?.text === '.' || before?.text === '.') return true;
     if (this.#columns === 'list') return true;
-    // x IS DISTINCT FROM "text"
+    // In `x IS DISTINCT FROM "text"`, FROM is followed by an expression.
     if (BEFORE_NAMES.has(this.#last) && this.#beforeLast !== 'DISTINCT') return true;
     const isAssigned = this.#setDepth === this.#depth && this.#last === ',' && next?.text === '=';
     return isAssigned && token.kind === 'quoted';
@@ -130,7 +130,7 @@ class NamePlaces {
   }
 }
 
-/** Lists of any length are one pattern, rows of VALUES too. */
+/** Collapses lists and repeated VALUES rows, so that their length does not affect the pattern. */
 function shortened(text: string): string {
   const listed = text
     .replace(/\?(?:\.\?)+|\.\?/g, '?')

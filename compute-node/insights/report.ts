@@ -1,11 +1,11 @@
-/** The insights of a stretch of time: as one compute node tells them to another, and put together for whoever asked. */
+/** The insights for a time range, both as compute nodes exchange them and as merged into a report. */
 import { type Insights, MINUTE_MS, SLOT_MS, type Slot } from './insights.ts';
 import { SUMMED, type Sums, Totals, type ToldTotals } from './totals.ts';
 
 export interface InsightsSpan {
-  /** null: of all. */
+  /** The volume's name, or null for all volumes. */
   readonly volume: string | null;
-  /** Of the Unix epoch. Statements are summed by the minute. */
+  /** The range in Unix milliseconds. Statement totals have a resolution of one minute. */
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -28,7 +28,7 @@ export interface StatementReport extends Sums {
 }
 
 export interface InsightsReport {
-  /** Of statements at work, on average, by what they waited for. `at`: milliseconds of the Unix epoch. */
+  /** The average number of active statements, by what they waited for. `at` is in Unix milliseconds. */
   readonly load: readonly {
     readonly at: number;
     readonly cpu: number;
@@ -37,15 +37,15 @@ export interface InsightsReport {
     readonly quorum: number;
     readonly client: number;
   }[];
-  /** Those that took the most time come first. */
+  /** The statements by total time, highest first. */
   readonly statements: readonly StatementReport[];
   readonly metrics: readonly {
     readonly at: number;
-    /** In a second. */
+    /** The commits per second. */
     readonly commits: number;
-    /** For which a commit waited for its quorum, on average; null: there was none. */
+    /** The average time that a commit waited for its quorum, or null if there were no commits. */
     readonly ackMs: number | null;
-    /** The share of pages that were found in memory; null: none was read. */
+    /** The fraction of page reads served from memory, or null if there were none. */
     readonly cacheHits: number | null;
   }[];
 }
@@ -111,7 +111,7 @@ export function reportOf(
   };
 }
 
-/** Every one of the stretch, those too in which nothing ran. */
+/** Returns every slot in the range, summed over all reports, including slots in which nothing ran. */
 function slotsOf(told: readonly ToldInsights[], fromMs: number, toMs: number): readonly Slot[] {
   const byNumber = new Map<number, Record<keyof Slot, number>>();
   const first = Math.floor(Math.max(fromMs, toMs - 61 * MINUTE_MS) / SLOT_MS);

@@ -1,4 +1,4 @@
-/** A line in the log for each statement that took long: its pattern, and what it waited for. */
+/** Logs each slow statement with its pattern and its wait times. */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { InsightsOptions } from './insights.ts';
 

@@ -1,10 +1,10 @@
-/** Sums over calls of one pattern, in a form in which those of several minutes and compute nodes can be added. */
+/** Sums the calls of one pattern, in a form that can be merged across minutes and compute nodes. */
 import type { Durations } from '../../src/base/prometheus.ts';
 import type { StatementUse } from '../engine/statement-use.ts';
 
-/** Each bucket ends a fifth above the one before: percentiles are as exact as that. */
+/** Each bucket's bound is about a fifth above the previous one, which limits percentile accuracy. */
 const BUCKETS_PER_OCTAVE = 4;
-/** The last one begins at some 20 minutes. */
+/** The last bucket starts at about 30 minutes. */
 const BUCKETS = 31 * BUCKETS_PER_OCTAVE;
 const MICROS_PER_MS = 1_000;
 
@@ -27,9 +27,9 @@ export const SUMMED = [
 
 export type Sums = Readonly<Record<(typeof SUMMED)[number], number>>;
 
-/** What one compute node tells another. */
+/** The totals in the form that one compute node sends to another. */
 export interface ToldTotals extends Sums {
-  /** Calls by how long they took; zeros at the end are left out. */
+  /** The histogram of call durations, without trailing zeros. */
   readonly buckets: readonly number[];
 }
 
@@ -37,7 +37,7 @@ export class Totals implements Sums {
   calls = 0;
   failures = 0;
   totalMs = 0;
-  /** What is left of the time: the processor, and waits for it. */
+  /** The time not spent in any measured wait: running on a CPU or waiting for one. */
   cpuMs = 0;
   storageMs = 0;
   lockMs = 0;
@@ -80,7 +80,7 @@ export class Totals implements Sums {
     return { ...sums, buckets: [...this.#buckets.subarray(0, end)] };
   }
 
-  /** In steps of two octaves, from a millisecond to 17 seconds. */
+  /** The duration histogram in steps of a factor of four, from 1 ms to 17 s. */
   get durations(): Durations {
     const upTo = Array.from({ length: 8 }, (_, i) => {
       const octaves = 10 + 2 * i;
@@ -101,7 +101,7 @@ export class Totals implements Sums {
     };
   }
 
-  /** So many of a hundred calls were not slower. */
+  /** Estimates the duration that `percent` percent of the calls did not exceed. */
   percentileMs(percent: number): number {
     let left = Math.ceil((this.calls * percent) / 100);
     for (const [i, count] of this.#buckets.entries()) {
@@ -112,7 +112,7 @@ export class Totals implements Sums {
   }
 }
 
-/** Measured in two threads: the parts may be more than the whole. */
+/** Returns the time outside all waits. Two threads measure these, so the waits may exceed the total. */
 export function cpuMsOf({ elapsedMs, storageMs, lockMs, quorumMs, clientMs }: StatementUse): number {
   return Math.max(0, elapsedMs - storageMs - lockMs - quorumMs - clientMs);
 }
