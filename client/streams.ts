@@ -11,16 +11,8 @@ import { LibsqlError } from './errors.ts';
 
 /** The maximum number of idle connections. Each uses a few tens of KB in the engine. */
 const MAX_IDLE = 256;
-const LEAVES_NOTHING = new Set([
-  'SELECT',
-  'INSERT',
-  'UPDATE',
-  'DELETE',
-  'REPLACE',
-  'WITH',
-  'VALUES',
-  'EXPLAIN',
-]);
+/** EXPLAIN is not among them: SQLite applies many PRAGMAs while it prepares them, even behind EXPLAIN. */
+const LEAVES_NOTHING = new Set(['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'REPLACE', 'WITH', 'VALUES']);
 
 export interface StreamsOptions {
   readonly sessions: Sessions;
@@ -49,8 +41,9 @@ export class Streams {
       await new Promise<void>((go, refuse) => {
         this.#waiting.push({ go, refuse });
       });
+    } else {
+      this.#running += 1;
     }
-    this.#running += 1;
     try {
       const stream = this.take();
       let clean = false;
@@ -62,8 +55,10 @@ export class Streams {
         this.giveBack(stream, clean);
       }
     } finally {
-      this.#running -= 1;
-      this.#waiting.shift()?.go();
+      // The slot passes straight to a waiting call, so that a new call cannot take it first.
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#running -= 1;
+      else next.go();
     }
   }
 
