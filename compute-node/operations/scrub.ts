@@ -42,7 +42,7 @@ export async function* scrubNodes(
   isAbandoned: () => boolean,
 ): AsyncGenerator<ScrubProgress> {
   const watches = wishes.nodeIds.map((nodeId) => new Watch(wishes, nodeId));
-  await Promise.all(watches.map((watch) => watch.ask(true)));
+  await Promise.all(watches.map((watch) => watch.ask()));
   if (watches.every(({ isSilent }) => isSilent)) {
     throw new TidemarkError('UNAVAILABLE', 'no storage node can be asked to scrub', {
       nextStep: 'See `tidemark status`.',
@@ -52,7 +52,7 @@ export async function* scrubNodes(
     yield { done: false, nodes: watches.map((watch) => watch.told) };
     if (isAbandoned()) return;
     await pause(wishes.timers, POLL_MS);
-    await Promise.all(watches.map((watch) => watch.ask(false)));
+    await Promise.all(watches.map((watch) => watch.ask()));
   }
   yield { done: true, nodes: watches.map((watch) => watch.told) };
 }
@@ -92,8 +92,10 @@ class Watch {
     return nowMs - this.#waitingSinceMs >= PATIENCE_MS;
   }
 
-  async ask(start: boolean): Promise<void> {
-    if (this.isOver && !start && this.#scrub !== null) return;
+  async ask(): Promise<void> {
+    // Until the node has responded, it may have missed the start and would report an earlier scrub's result.
+    const start = this.#scrub === null;
+    if (!start && this.isOver) return;
     const { clients, clusterId, onlyVolume } = this.#wishes;
     try {
       const client = clients.get(this.#nodeId);
