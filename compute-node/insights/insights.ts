@@ -68,7 +68,15 @@ export class Insights {
 
   /** Returns a volume's meter. A name of the form NAME@WHEN counts towards NAME. */
   meterOf(name: string): StatementMeter {
-    return this.#of(name.replace(/@.*$/s, ''));
+    const volume = name.replace(/@.*$/s, '');
+    const all = this;
+    // An engine keeps its meter while `volumes` discards idle records, so each statement looks its record up.
+    return {
+      get isMeasuring(): boolean {
+        return all.isMeasuring;
+      },
+      took: (use) => this.#of(volume).took(use),
+    };
   }
 
   /** Returns the volumes that ran a statement in the last hour. */
@@ -80,7 +88,7 @@ export class Insights {
   #of(name: string): VolumeInsights {
     let volume = this.#volumes.get(name);
     if (volume === undefined) {
-      volume = new VolumeInsights(name, this, this.#options, (minute) => this.#mayAdd(minute));
+      volume = new VolumeInsights(name, this.#options, (minute) => this.#mayAdd(minute));
       this.#volumes.set(name, volume);
     }
     return volume;
@@ -93,11 +101,10 @@ export class Insights {
   }
 }
 
-export class VolumeInsights implements StatementMeter {
+export class VolumeInsights {
   readonly name: string;
   /** The cumulative totals since this node started to track the volume. */
   readonly ever = new Totals();
-  readonly #all: Pick<Insights, 'isMeasuring'>;
   readonly #options: InsightsOptions;
   /** Counts a new pattern in that minute, and returns false if it exceeds the limit. */
   readonly #mayAdd: (minute: number) => boolean;
@@ -107,14 +114,8 @@ export class VolumeInsights implements StatementMeter {
   #minutes: Minute[] = [];
   #slots: Slot[] = [];
 
-  constructor(
-    name: string,
-    all: Pick<Insights, 'isMeasuring'>,
-    options: InsightsOptions,
-    mayAdd: (minute: number) => boolean,
-  ) {
+  constructor(name: string, options: InsightsOptions, mayAdd: (minute: number) => boolean) {
     this.name = name;
-    this.#all = all;
     this.#options = options;
     this.#mayAdd = mayAdd;
   }
@@ -122,10 +123,6 @@ export class VolumeInsights implements StatementMeter {
   get isEmpty(): boolean {
     this.#forget(this.#options.nowMs());
     return this.#minutes.length === 0;
-  }
-
-  get isMeasuring(): boolean {
-    return this.#all.isMeasuring;
   }
 
   took(use: StatementUse): void {

@@ -440,7 +440,7 @@ export class EngineCore {
     this.#commits += 1;
     const writer = this.#writerLock.owner;
     assert(writer !== null, 'an MTR made without the writer lock');
-    // An MTR from `#erase` belongs to no batch.
+    // An MTR from `#erase` or from an import's VACUUM belongs to no batch.
     const run = writer.program?.run ?? 0;
     const { inLine } = this.#writerLock;
     this.#post({ kind: 'mtr', connection: writer.id, run, cpl, changes: packed, inLine });

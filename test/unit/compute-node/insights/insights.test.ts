@@ -41,6 +41,14 @@ function setUp() {
 }
 
 describe('insights', () => {
+  it('go on counting for a volume that was idle at the last report', () => {
+    const { insights, report } = setUp();
+    const meter = insights.meterOf('main');
+    report();
+    meter.took(use('SELECT 1'));
+    expect(report().statements).toHaveLength(1);
+  });
+
   it('sum up calls that differ in values alone', () => {
     const { insights, report, slow } = setUp();
     const meter = insights.meterOf('main');
