@@ -9,11 +9,11 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
-import { NO_LSN, type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
+import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/page-diff.ts';
-import { headRun } from '../../../src/timeline/visibility.ts';
+import type { PageVersion } from '../../../src/messages/pages.ts';
 import { databasePages } from '../../engine/sqlite-header.ts';
-import { changedPages } from '../../log/read/io/changed-pages.ts';
+import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { OpenedVolume } from '../registry.ts';
 import type { TimelineContext } from './context.ts';
 
@@ -22,10 +22,12 @@ const INTERVAL_MS = 5_000;
 const MIN_PAGES = 16;
 /** Read and erased at a time: clients' reads and commits come in between. */
 const BATCH_PAGES = 128;
+/** Read at a time to find out how far old pages reach. */
+const PROBE_PAGES = 32;
 
 /** Of one open volume. */
 interface Extent {
-  /** No page above this one has content; infinite until the storage nodes were asked. */
+  /** No page above this one has content; infinite until the first look. */
   highestPage: number;
   /** The database may have shrunk since the last look. */
   isDue: boolean;
@@ -87,45 +89,40 @@ export class PageEraser {
   }
 
   /** Returns the highest page that may still have content; null if the SQL thread was busy. */
-  async #erase(opened: OpenedVolume, highestPage: number): Promise<number | null> {
-    const { log, engine } = opened;
+  async #erase({ log, engine }: OpenedVolume, highestPage: number): Promise<number | null> {
     await log.whenDurable(log.headLsn);
     const [first] = await log.readPages(log.vdl, [toPageNumber(1)]);
     const sizePages = first === undefined || first.data.length === 0 ? 0 : databasePages(first.data);
-    if (highestPage - sizePages < MIN_PAGES) return Math.max(highestPage, sizePages);
-    const written = await this.#writtenAbove(opened, sizePages);
-    const pages = written.filter((page) => page <= highestPage).sort((a, b) => b - a);
-    if (highestPage === Number.POSITIVE_INFINITY && (await looksErased(opened, pages))) return sizePages;
-    for (let at = 0; at < pages.length; at += BATCH_PAGES) {
-      const stale = await withContent(opened, pages.slice(at, at + BATCH_PAGES));
-      if (stale.length > 0 && !(await engine.erasePages(stale.toReversed()))) return null;
+    const lastPage = Number.isFinite(highestPage) ? highestPage : await findLastPage(log, sizePages);
+    if (lastPage - sizePages < MIN_PAGES) return Math.max(lastPage, sizePages);
+    // From the top down: after an interruption, what is left begins right behind the end.
+    for (let top = lastPage; top > sizePages; top -= BATCH_PAGES) {
+      const stale = withContent(await readOwn(log, Math.max(sizePages, top - BATCH_PAGES), top));
+      if (stale.length > 0 && !(await engine.erasePages(stale))) return null;
       await log.whenDurable(log.headLsn);
     }
     return sizePages;
   }
-
-  /** By the volume itself: what a clone has from its parent takes no space of its own. */
-  async #writtenAbove({ log }: OpenedVolume, sizePages: number): Promise<readonly PageNumber[]> {
-    const { clients, links, clock, timers } = this.#context;
-    const { volume, vdl, past } = log;
-    const stretch = { volume, run: headRun(past.manifest.runs).id, afterLsn: NO_LSN, throughLsn: vdl };
-    const ask = { clients, clusterId: links.clusterId, clock, timers };
-    const requiredScl: Parameters<typeof changedPages>[3] = (pg) => past.requiredScl(pg, vdl);
-    return [...(await changedPages(ask, past.manifest, [stretch], requiredScl, sizePages as PageNumber))];
-  }
 }
 
-/**
- * Saves reading all erased pages at every opening. An interrupted erasure leaves the lowest pages, and an
- * interrupted import the highest.
- */
-async function looksErased(opened: OpenedVolume, pages: readonly PageNumber[]): Promise<boolean> {
-  const ends = new Set([...pages.slice(0, BATCH_PAGES / 2), ...pages.slice(-BATCH_PAGES / 2)]);
-  return (await withContent(opened, [...ends])).length < MIN_PAGES;
+/** An upper bound of the pages with content that follow the end without a large gap. It takes few reads. */
+async function findLastPage(log: AdministeredLog, sizePages: number): Promise<number> {
+  const probe = (afterPage: number) => readOwn(log, afterPage, afterPage + PROBE_PAGES);
+  if (withContent(await probe(sizePages)).length === 0) return sizePages;
+  let reach = PROBE_PAGES;
+  while ((await probe(sizePages + reach)).length > 0) reach *= 2;
+  return sizePages + reach;
 }
 
-async function withContent({ log }: OpenedVolume, pages: readonly PageNumber[]): Promise<PageNumber[]> {
-  if (pages.length === 0) return [];
-  const versions = await log.readPages(log.vdl, pages);
+/** The pages that the volume wrote itself: those that a clone has from its parent take no space of its own. */
+async function readOwn(log: AdministeredLog, afterPage: number, lastPage: number): Promise<PageVersion[]> {
+  const { pgs, pgPages, runs } = log.past.manifest;
+  const length = Math.min(lastPage, pgs.length * pgPages) - afterPage;
+  if (length <= 0) return [];
+  const pages = Array.from({ length }, (_, index) => toPageNumber(afterPage + 1 + index));
+  return (await log.readPages(log.vdl, pages)).filter(({ lsn }) => lsn >= (runs[0]?.firstLsn ?? 1));
+}
+
+function withContent(versions: readonly PageVersion[]): PageNumber[] {
   return versions.filter(({ data }) => !isAllZeros(data)).map(({ page }) => page);
 }
