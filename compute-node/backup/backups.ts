@@ -1,7 +1,7 @@
 /**
- * The backups that a compute node keeps: of the volumes that it holds, and of those that nobody holds while
- * their backup lacks something. It opens such a volume for as long as that takes: one that was just imported
- * or cloned, whose holder died, or that was closed while the store was away.
+ * Manages a compute node's backups. The node backs up the volumes for which it is the primary. It also
+ * temporarily opens volumes that have no primary and an incomplete backup: those that were just imported or
+ * cloned, whose primary died, or that were closed while the store was unavailable.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -30,7 +30,7 @@ export interface BackupsOptions extends Omit<BackupContext, 'retention'> {
   readonly isIncluded: (name: string) => boolean;
 }
 
-/** Of a volume that is not open here, as it was last seen. */
+/** The last known backup state of a volume that is not open on this node. */
 interface Seen {
   readonly label: BackupLabel | null;
   readonly summary: BackupSummary | null;
@@ -43,7 +43,7 @@ const UNSEEN: Seen = { label: null, summary: null, isComplete: false, error: nul
 export class Backups implements VolumeWatcher, BackupHooks {
   readonly #options: BackupsOptions & BackupContext;
   readonly #held = new Map<string, VolumeBackup>();
-  /** Those too whose term has just ended. */
+  /** All running backups, including those that are still uploading after their epoch ended. */
   readonly #unfinished = new Set<VolumeBackup>();
   readonly #seen = new Map<string, Seen>();
   readonly #sweeping: Chore;
@@ -57,12 +57,12 @@ export class Backups implements VolumeWatcher, BackupHooks {
     options.volumes.watch(this);
   }
 
-  /** Of the volumes that are open here. */
+  /** The backups of the volumes that are open on this node. */
   get held(): readonly VolumeBackup[] {
     return [...this.#held.values()];
   }
 
-  /** Volumes whose backup fails, or has failed its last trial, as far as is known here. */
+  /** The number of volumes known to this node whose backup is failing or failed its last trial restore. */
   get failingCount(): number {
     const known = new Map<string, Pick<Seen, 'error' | 'label'>>(this.#seen);
     for (const { log, error, survey } of this.held)
@@ -72,7 +72,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     ).length;
   }
 
-  /** From memory. */
+  /** Returns the cached status without contacting the store. */
   statusOfClosed({ name, volume }: { readonly name: string; readonly volume: string }): VolumeBackupStatus {
     if (!this.#options.isIncluded(name)) return statusOfClosed(name, 'excluded');
     const { summary, isComplete, error } = this.#seen.get(volume) ?? UNSEEN;
@@ -125,7 +125,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return this.#within(this.#options.limits.retryMs, marking, undefined);
   }
 
-  /** False: something durable cannot be restored yet, and the wait is over. Rejects VOLUME_HELD, VOLUME_NOT_FOUND. */
+  /**
+   * Waits until all durable commits are restorable, and returns false on timeout. Rejects with VOLUME_HELD or
+   * VOLUME_NOT_FOUND.
+   */
   catchUp(name: string): Promise<boolean> {
     const { volumes, limits, isIncluded } = this.#options;
     const work = async (): Promise<boolean> => {
@@ -139,7 +142,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return this.#within(limits.patienceMs, work(), false);
   }
 
-  /** The same at whichever compute node holds it. One that is not there lacks nothing. */
+  /** Runs `catchUp` on the volume's primary, whichever node that is. Returns true for a missing volume. */
   catchUpAnywhere(name: string): Promise<boolean> {
     const { holders, limits } = this.#options;
     const work = this.catchUp(name)
@@ -154,19 +157,19 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return this.#within(limits.patienceMs, work, false);
   }
 
-  /** Rejects VOLUME_HELD, NO_BACKUP, and with why it could not be tried. */
+  /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */
   async verify(name: string): Promise<Verification> {
     return (await this.#open(name)).verify();
   }
 
-  /** Before the volumes are closed: it opens none any more. */
+  /** Stops opening volumes and lets the backups catch up. Must be called before the volumes are closed. */
   async stop(timeoutMs: number): Promise<void> {
     this.#isStopped = true;
     this.#sweeping.stop();
     await Promise.all(this.held.filter(({ error }) => error === null).map((held) => held.catchUp(timeoutMs)));
   }
 
-  /** After the volumes are closed. */
+  /** Waits for the last uploads. Must be called after the volumes are closed. */
   async finish(timeoutMs: number): Promise<void> {
     await this.#within(timeoutMs, Promise.all([...this.#unfinished].map(({ finished }) => finished)), []);
   }
@@ -184,7 +187,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const { archive, directory, limits, clock, isIncluded } = this.#options;
     const nowMs = clock.now().monotonicMs;
     const isSurveyDue = nowMs - this.#surveyedAtMs >= limits.surveyMs;
-    // One request shows a store that was emptied, exchanged, or is away.
+    // This one request detects a store that was emptied, replaced or is unavailable.
     const stored = new Set(await archive.names().catch(() => []));
     const all = (await directory.list()).filter(({ name }) => isIncluded(name));
     const living = new Set<string>(all.map(({ volume }) => volume));
@@ -199,14 +202,14 @@ export class Backups implements VolumeWatcher, BackupHooks {
     }
     if (isSurveyDue) {
       await tendDropped(this.#options, null);
-      // Time counts towards expiry also while no volume is open.
+      // Take a clock reading, so that time counts towards expiry even while no volume is open.
       await this.#options.retention.horizon();
       this.#surveyedAtMs = nowMs;
     }
     this.#sweeping.within(limits.sweepMs);
   }
 
-  /** `isRemembered`: what was last seen of its backup still counts. */
+  /** Opens the volume if its backup needs work. `isRemembered` means that the cached state is valid. */
   async #lookAfter(named: NamedVolume, isRemembered: boolean): Promise<void> {
     const { volumes } = this.#options;
     const { name, volume } = named;
@@ -226,7 +229,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return seenIn((await newest?.survey()) ?? null);
   }
 
-  /** Notes what was seen. */
+  /** Caches `seen`. Returns true if the backup is complete and no trial restore is due. */
   async #isSettled(named: NamedVolume, seen: Seen): Promise<boolean> {
     const { clock, limits } = this.#options;
     const { label } = seen;
@@ -235,7 +238,10 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return isComplete && label !== null && !isVerificationDue(label, clock.now().wallMicros, limits.verifyMs);
   }
 
-  /** Nobody has opened the volume since that label was written, or changed what it says. */
+  /**
+   * Returns true if the backup was finished, and the volume was neither opened nor its metadata changed
+   * since.
+   */
   async #hasAll(named: NamedVolume, { label, summary }: Seen): Promise<boolean> {
     if (label === null || !label.isFinished || label.droppedAtMicros !== null) return false;
     if (summary?.restorable.at(-1)?.to.lsn !== label.checkedLsn) return false;
@@ -247,7 +253,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     return label.epoch === epoch.number && isDeepStrictEqual({ ...label, ...facts }, label);
   }
 
-  /** The work goes on when it is waited for no longer. */
+  /** Returns `otherwise` on timeout. The work is not cancelled. */
   #within<T>(timeoutMs: number, work: Promise<T>, otherwise: T): Promise<T> {
     return Promise.race([work, pause(this.#options.timers, timeoutMs).then(() => otherwise)]);
   }

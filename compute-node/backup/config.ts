@@ -1,4 +1,4 @@
-/** What a compute node is told about backups. */
+/** Defines and validates a compute node's backup settings. */
 import { isVolumePattern } from '../../src/access/roles.ts';
 import type { KeySource } from '../../src/adapters/encryption/key-source.ts';
 import { type BackupLimits, DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../src/backup/limits.ts';
@@ -7,19 +7,22 @@ import { TidemarkError } from '../../src/base/errors.ts';
 export interface BackupConfig {
   /** A directory, or s3://BUCKET/PREFIX. */
   readonly url: string;
-  /** For how long every moment stays restorable; default 35. */
+  /** The number of days for which every point in time stays restorable. The default is 35. */
   readonly days?: number;
-  /** Names, and patterns with `*`. Absent: all. */
+  /** The volumes to back up, as names or patterns with `*`. The default is all volumes. */
   readonly volumes?: readonly string[];
-  /** How long commits gather for one upload; default 500. */
+  /** How long commits are collected for one upload. The default is 500. */
   readonly intervalMs?: number;
-  /** Between trial restores; default a week, 0 for none. */
+  /** The interval between trial restores. The default is one week, and 0 disables them. */
   readonly verifyMs?: number;
-  /** null: nothing is encrypted. */
+  /** The source of the master keys, or null for an unencrypted backup. */
   readonly keySource: KeySource | null;
 }
 
-/** Programs give it as it is: a slip must not expire a backup. Throws BAD_REQUEST. */
+/**
+ * Throws BAD_REQUEST for invalid settings. Applications pass them unchecked, and a mistake must not expire a
+ * backup.
+ */
 export function limitsOf(config: BackupConfig): BackupLimits {
   const defaults = DEFAULT_BACKUP_LIMITS;
   const { url, volumes = [], days = defaults.keepMs / DAY_MS } = config;

@@ -1,4 +1,4 @@
-/** Where a compute node backs up to, from its settings: the store, its keys, and restores from there. */
+/** Represents a compute node's configured backup destination: the store, its keys, and restores from it. */
 import { matchesVolume } from '../../src/access/roles.ts';
 import { readMasterKeys } from '../../src/adapters/encryption/key-source.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -22,10 +22,13 @@ export class BackupDestination {
   readonly #limits: BackupLimits;
   readonly #watch: FileWatch | null = null;
   readonly #closed = new AbortController();
-  /** Trial restores take turns: each needs room for a whole database. */
+  /** Trial restores run one at a time, because each needs disk space for a whole database. */
   #trials: Promise<unknown> = Promise.resolve();
 
-  /** Asks the store nothing: one that is away keeps no compute node from starting. Rejects BAD_REQUEST, IO_ERROR. */
+  /**
+   * Sends no request to the store, so an unavailable store cannot keep a compute node from starting. Rejects
+   * with BAD_REQUEST or IO_ERROR.
+   */
   static async open(config: BackupConfig, logger: Logger): Promise<BackupDestination> {
     const limits = limitsOf(config);
     const masters = config.keySource === null ? null : await readMasterKeys(config.keySource);
@@ -71,7 +74,7 @@ export class BackupDestination {
     return { url: this.archive.store.url, masters: this.#keys.masters, wish, signal };
   }
 
-  /** Rejects IN_USE while the backup needs one of the `old` master keys. */
+  /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
   async retireKeys(newest: string, old: readonly string[]): Promise<void> {
     await this.#readKeys();
     await this.#keys.retire(newest, old);

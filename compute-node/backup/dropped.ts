@@ -1,14 +1,14 @@
-/** Backups of dropped volumes: they are marked when the volume is found gone, and deleted `keepMs` later. */
+/** Marks a backup when its volume is found to be dropped, and deletes the backup `keepMs` later. */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { VolumeArchive } from './archive/volume-archive.ts';
 import type { BackupContext } from './upload/context.ts';
 
-/** `only`: of that name; null: of all. Those of other clusters are never touched. */
+/** Handles the backups named `only`, or all if it is null. Never touches other clusters' backups. */
 export async function tendDropped(context: BackupContext, only: string | null): Promise<void> {
   const { archive, directory } = context;
   for (const name of only === null ? await archive.names() : [only]) {
     const backups = await archive.named(name);
-    // After the listing: a volume has its name before it has a backup.
+    // The lookup must follow the listing, because a volume gets its name before it gets a backup.
     const living = (await directory.lookup(name))?.volume;
     for (const backup of backups) if (backup.place.volume !== living) await tendOne(context, backup);
   }
@@ -19,13 +19,13 @@ async function tendOne(
   backup: VolumeArchive,
 ): Promise<void> {
   const survey = await backup.survey().catch((error: unknown) => {
-    // Another cluster's, under a key of its own.
+    // The backup belongs to another cluster, which uses a different key.
     if (isTidemarkError(error, 'WRONG_KEY')) return null;
     throw error;
   });
   if (survey?.label?.clusterId !== links.clusterId) return;
   const { label, catalogue } = survey;
-  // Also before a drop is stamped: the reading keeps a stamp from a clock that is behind from looking old.
+  // Take a reading before a drop is stamped too, so that a stamp from a slow clock does not look old.
   const horizonMicros = await retention.horizon();
   if (label.droppedAtMicros === null) {
     await archive.codec.prepare();

@@ -1,11 +1,11 @@
-/** A compute node that was not given the master key must not upload in the clear what storage nodes encrypt. */
+/** Keeps a compute node without the master key from uploading as plaintext what storage nodes encrypt. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { Archive } from './archive/archive.ts';
 
 const STATUS_TIMEOUT_MS = 1_500;
 
-/** The same archive, which is written to only once storage nodes have said that they do not encrypt. */
+/** Wraps the archive so that `prepare` fails until storage nodes have reported that they do not encrypt. */
 export function unlessStorageEncrypts({ store, codec }: Archive, clients: StorageNodeClients): Archive {
   let isAllowed = false;
   const prepare = async (): Promise<void> => {

@@ -1,6 +1,6 @@
 /**
- * The only source of the time by which backups expire (src/backup/retention.ts has the rule). Its readings are
- * kept in the store as `v1/clocks/CLUSTER-ID/ELAPSED_HASH`, so they survive restarts. Losing them only delays expiry.
+ * The only time source for backup expiry (src/backup/retention.ts has the rule). Its readings are stored as
+ * `v1/clocks/CLUSTER-ID/ELAPSED_HASH`, so they survive restarts. Losing them only delays expiry.
  */
 import { sortable } from '../../src/backup/piece.ts';
 import { allowanceOf, type ClockReading, expiryHorizon, withReading } from '../../src/backup/retention.ts';
@@ -16,7 +16,7 @@ const NAME = /^\d{16}_[0-9a-f]+$/;
 
 export class RetentionClock {
   readonly #context: Context;
-  /** null: not loaded yet. */
+  /** The clock readings, or null until they are loaded. */
   #readings: readonly ClockReading[] | null = null;
   #readAtMs: number | null = null;
   #savedAtMs = Number.NEGATIVE_INFINITY;
@@ -25,7 +25,7 @@ export class RetentionClock {
     this.#context = context;
   }
 
-  /** Takes a reading. What is stamped at or before the result has expired. Rejects as the store does. */
+  /** Takes a reading and returns the timestamp up to which data has expired. Rejects on a store error. */
   async horizon(): Promise<number> {
     const { clock, limits, logger } = this.#context;
     const loaded = this.#readings ?? (await this.#load());
@@ -45,7 +45,7 @@ export class RetentionClock {
     }
     if (hasJumped || monotonicMs - this.#savedAtMs >= limits.surveyMs / 2) {
       this.#savedAtMs = monotonicMs;
-      // A full store accepts nothing until something has expired.
+      // A failed save must not block expiry: a full store accepts nothing until something has expired.
       await this.#save(readings).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
       });
@@ -57,7 +57,7 @@ export class RetentionClock {
     return `v1/clocks/${this.#context.links.clusterId}`;
   }
 
-  /** The newest first. */
+  /** Returns the names of the stored readings, newest first. */
   async #names(): Promise<readonly string[]> {
     const { objects } = await this.#context.archive.store.list(this.#folder);
     return objects
@@ -86,7 +86,7 @@ export class RetentionClock {
     const stored = await codec.encode(Buffer.from(JSON.stringify(readings)), this.#folder);
     const name = `${sortable(readings.at(-1)?.elapsedMicros ?? 0)}_${await codec.hash(stored)}`;
     await putChecked(store, `${this.#folder}/${name}`, stored);
-    // One other stays, for a node that has just listed it.
+    // Keep one other object, for a node that has just listed it.
     const others = (await this.#names()).filter((other) => other !== name);
     for (const old of others.slice(1)) await store.delete(`${this.#folder}/${old}`);
   }

@@ -1,4 +1,4 @@
-/** How far each volume's backup is, as compute nodes tell it. */
+/** Defines the backup status that compute nodes report for each volume. */
 import type { ErrorBody, TidemarkError } from '../../src/base/errors.ts';
 import { type BackupSummary, summaryOf } from './archive/summary.ts';
 import type { CopyProgress } from './upload/page-copies.ts';
@@ -7,25 +7,25 @@ import type { VolumeBackup } from './upload/volume-backup.ts';
 export interface VolumeBackupStatus {
   readonly name: string;
   /**
-   * - running: its holder uploads it.
-   * - failing: that does not work; `error` says why.
-   * - complete: nobody has it open, and the backup has all of it.
-   * - waiting: nobody is known to upload it.
-   * - excluded: it is not among the volumes to back up.
+   * - running: the volume's primary is uploading it.
+   * - failing: the backup is failing, and `error` has the reason.
+   * - complete: no node has the volume open, and the backup contains all of it.
+   * - waiting: no node is known to be uploading the volume.
+   * - excluded: the volume is not configured for backup.
    */
   readonly state: 'running' | 'failing' | 'complete' | 'waiting' | 'excluded';
-  /** For how long the oldest commit has waited that cannot be restored yet; null: not known. */
+  /** How long the oldest commit that is not yet restorable has waited, or null if unknown. */
   readonly lagMs: number | null;
   readonly copying: CopyProgress | null;
   readonly error: ErrorBody | null;
-  /** null: there is none, or the store has not said. */
+  /** The backup's summary, or null if there is no backup or the store has not responded. */
   readonly backup: BackupSummary | null;
 }
 
 export interface BackupStatus {
   readonly url: string;
   readonly keepMs: number;
-  /** The master key of what is uploaded; null: it is not encrypted. */
+  /** The id of the master key for new uploads, or null if they are not encrypted. */
   readonly masterKey: string | null;
   readonly volumes: readonly VolumeBackupStatus[];
 }

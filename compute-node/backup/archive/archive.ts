@@ -1,4 +1,4 @@
-/** All backups in a store, of any cluster: `v1/volumes/NAME/VOLUME-ID.GENERATION/` each. */
+/** Lists and opens a store's backups, of any cluster. Each is in `v1/volumes/NAME/VOLUME-ID.GENERATION/`. */
 import type { MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
 import { openObjectStore } from '../../../src/adapters/object-store/open.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
@@ -24,7 +24,7 @@ export class Archive {
     return folders.filter((name) => VOLUME_NAME_PATTERN.test(name)).sort();
   }
 
-  /** Of all volumes that had the name; the newest generations first. */
+  /** Returns the backups of all volumes that ever had this name, newest generation first. */
   async named(name: string): Promise<readonly VolumeArchive[]> {
     const { folders } = await this.store.list(`${VOLUMES_FOLDER}/${name}`);
     return folders
@@ -36,7 +36,7 @@ export class Archive {
       .sort((a, b) => b.place.generation - a.place.generation);
   }
 
-  /** Of one name, or of all. Those of which nothing is left are left out. */
+  /** Surveys the backups of one name, or of all names if it is null. Omits empty backups. */
   async survey(name: string | null): Promise<readonly ArchiveSurvey[]> {
     const surveys: ArchiveSurvey[] = [];
     for (const each of name === null ? await this.names() : [name])
@@ -54,7 +54,7 @@ export interface OpenedArchive {
   readonly keys: DataKeys;
 }
 
-/** Asks the store nothing yet. Rejects BAD_REQUEST. */
+/** Opens the archive without sending a request to the store. Rejects with BAD_REQUEST. */
 export async function openArchive(url: string, masters: MasterKeys | null): Promise<OpenedArchive> {
   const store = await openObjectStore(url);
   const keys = new DataKeys(store, masters);

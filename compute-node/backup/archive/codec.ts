@@ -1,8 +1,8 @@
 /**
- * An object's bytes in the store: compressed, then encrypted where there is a master key.
+ * Encodes objects for the store. Content is compressed, then encrypted if there is a master key:
  *
  *     0 · 8 random bytes · deflate(content)
- *     1 · id of the data key (16 bytes) · sealed(deflate(content))
+ *     1 · id of the data key (16 bytes) · encrypt(deflate(content))
  */
 import { randomBytes, webcrypto } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -12,16 +12,16 @@ import { MIB } from '../../../src/base/limits.ts';
 import { DATA_KEY_ID_BYTES, type DataKeys } from './data-keys.ts';
 
 export interface ObjectCodec {
-  /** Before anything is written, and again now and then. Rejects WRONG_KEY, and as the store does. */
+  /** Must be called before the first write, and periodically. Rejects with WRONG_KEY or a store error. */
   prepare(): Promise<void>;
   /**
-   * Never the same bytes twice, so that each upload has a name of its own. `place`: where it belongs; it is
-   * decoded with the same alone.
+   * Never returns the same bytes twice, so each upload gets a unique name. `place` is the object's location
+   * in the store; the same value must be passed to `decode`.
    */
   encode(content: Uint8Array, place: string): Promise<Uint8Array>;
-  /** Rejects WRONG_KEY, WRONG_FORMAT, CORRUPT. */
+  /** Rejects with WRONG_KEY, WRONG_FORMAT or CORRUPT. */
   decode(stored: Uint8Array, place: string): Promise<Uint8Array>;
-  /** In hexadecimal digits. */
+  /** Returns the hash in hexadecimal. */
   hash(stored: Uint8Array): Promise<string>;
 }
 
@@ -32,7 +32,7 @@ const HASH_BYTES = 16;
 const deflate = promisify(deflateRaw);
 const inflate = promisify(inflateRaw);
 
-/** Compresses and hashes beside the main thread, which commits go through. */
+/** Returns a codec that compresses and hashes off the main thread, which handles commits. */
 export function objectCodec(keys: DataKeys): ObjectCodec {
   const decrypted = async (stored: Uint8Array, place: string): Promise<Uint8Array> => {
     if (stored[0] === PLAIN) return stored.subarray(1 + NONCE_BYTES);
@@ -66,7 +66,7 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
   };
 }
 
-/** Each chunk of output wakes the main thread. */
+/** Scales the output chunk size with the input, because each chunk wakes the main thread. */
 function chunkFor(input: Uint8Array): number {
   return Math.min(MIB, Math.max(constants.Z_DEFAULT_CHUNK, input.length));
 }

@@ -1,11 +1,12 @@
 /**
- * The keys that a store's objects are encrypted with. They lie in the store, as `DATA-KEY_MASTER-KEY`, wrapped
- * by that master key: a new master key wraps these few anew, and no other object is touched.
+ * Manages the data keys that encrypt a store's objects. Each is stored as `DATA-KEY_MASTER-KEY`, wrapped by
+ * that master key. Rotating the master key rewraps these few keys and touches no other object.
  *
  * Invariants
  * 1. A data key is read back from the store before anything is encrypted with it.
- * 2. New objects get a data key that was made under the newest master key: an older one opens none of them.
- * 3. Nothing is written in the clear to a store that has data keys.
+ * 2. New objects use a data key created under the newest master key, so older master keys cannot decrypt
+ *    them.
+ * 3. Nothing is written unencrypted to a store that has data keys.
  */
 import { randomBytes } from 'node:crypto';
 import type { MasterKey, MasterKeys } from '../../../src/adapters/encryption/master-keys.ts';
@@ -14,7 +15,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
 import { putChecked } from './put-checked.ts';
 
-/** The id of the master key that it was made under, then as many random bytes. */
+/** A data key's id is the id of the master key it was created under, followed by 8 random bytes. */
 export const DATA_KEY_ID_BYTES = 16;
 const FOLDER = 'v1/keys';
 const NAME = /^([0-9a-f]{32})_([0-9a-f]{16})$/;
@@ -49,7 +50,7 @@ export class DataKeys {
     this.#masters = masters;
   }
 
-  /** Sees to it that the newest master key opens every data key that is known here, one that was lost too. */
+  /** Wraps every known data key with the newest master key, including keys that the store has lost. */
   prepare(): Promise<void> {
     this.#preparing ??= this.#prepare().finally(() => {
       this.#preparing = null;
@@ -57,21 +58,21 @@ export class DataKeys {
     return this.#preparing;
   }
 
-  /** null: nothing is encrypted. */
+  /** Returns the data key for new objects, or null if the backup is not encrypted. */
   async toWrite(): Promise<DataKey | null> {
     while (this.#masters !== null && !this.#current?.id.startsWith(this.#masters.newest.id))
       await this.prepare();
     return this.#current;
   }
 
-  /** Rejects WRONG_KEY. */
+  /** Returns the data key with this id. Rejects with WRONG_KEY. */
   async toRead(id: string): Promise<Vault> {
     const vault = await this.#unwrap(id);
     if (vault !== null) return vault;
     throw this.#wrongKey((await this.#wraps()).filter((wrap) => wrap.id === id));
   }
 
-  /** The `old` master keys open nothing here any more. Rejects IN_USE while something needs one of them. */
+  /** Deletes the keys wrapped by the `old` master keys. Rejects with IN_USE if one is still needed. */
   async retire(newest: string, old: readonly string[]): Promise<void> {
     if (this.#masters !== null) await this.prepare();
     const retired = (await this.#wraps()).filter(({ master }) => master !== newest && old.includes(master));
@@ -116,7 +117,7 @@ export class DataKeys {
     return null;
   }
 
-  /** As it lies in the store now. */
+  /** Unwraps the copy that is in the store now, bypassing the cache. */
   async #unwrapBy(wrap: Wrap): Promise<Vault | null> {
     const wrapped = await this.#store.get(keyOf(wrap));
     try {

@@ -1,39 +1,39 @@
-/** What a backup knows of its volume beside the pages. Each change is a new object; the newest counts. */
+/** A label holds a backup's metadata. Each change writes a new label object, and the newest one is valid. */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { SkewedSpan } from '../../../src/register/values.ts';
 
-/** What the volume's registers say. */
+/** The metadata that is copied from the volume's registers. */
 export interface VolumeFacts {
   readonly foreignKeys: boolean;
   readonly snapshots: readonly { readonly name: string; readonly lsn: Lsn }[];
-  /** Absent: no wrong clock was noticed. */
+  /** The periods in which the clock was wrong. Absent if none was detected. */
   readonly skewedSpans?: readonly SkewedSpan[];
 }
 
-/** A trial restore. */
+/** The result of a trial restore. */
 export interface Verification {
   readonly atMicros: number;
-  /** null: all was well. */
+  /** What went wrong, or null if the trial succeeded. */
   readonly problem: string | null;
 }
 
 export interface BackupLabel extends VolumeFacts {
-  /** Of who wrote it, and a count: labels are ordered by both. */
+  /** The epoch of the primary that wrote the label. Labels are ordered by epoch, then by `sequence`. */
   readonly epoch: number;
   readonly sequence: number;
   readonly clusterId: string;
   readonly begunAtMicros: number;
-  /** Pieces that were read back lead up to here; null: nowhere. */
+  /** The highest LSN that is restorable from pieces that were read back, or null if there is none. */
   readonly checkedLsn: Lsn | null;
-  /** That epoch's term has ended, and the backup has all of it. */
+  /** True if `epoch` has ended and the backup contains all of its commits. */
   readonly isFinished: boolean;
   readonly droppedAtMicros: number | null;
   readonly verified: Verification | null;
-  /** Pieces that were found unreadable: they count for nothing. */
+  /** The names of pieces that were found unreadable. The catalogue excludes them. */
   readonly damaged: readonly string[];
 }
 
-/** By then what was found is mended, and a further trial can say so. */
+/** The delay after a failed trial restore. By then the damage is repaired, and a new trial can confirm it. */
 const AFTER_FAILURE_MS = 6 * 3_600_000;
 
 export function isVerificationDue(label: BackupLabel, nowMicros: number, verifyMs: number): boolean {

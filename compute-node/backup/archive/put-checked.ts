@@ -1,8 +1,8 @@
-/** A store's word is not enough: an object counts once the store has given it back. */
+/** A store's acknowledgement is not trusted: an object counts as uploaded only once it is read back. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
 
-/** Rejects CORRUPT when it has not. */
+/** Uploads an object and reads it back. Rejects with CORRUPT if it is missing or differs. */
 export async function putChecked(store: ObjectStore, key: string, bytes: Uint8Array): Promise<void> {
   await store.put(key, bytes);
   const back = await store.get(key);

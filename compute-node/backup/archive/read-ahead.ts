@@ -1,8 +1,8 @@
-/** A store is far away: a few requests are under way at once, and their results come in order. */
+/** Hides a store's latency by keeping several requests in flight. Results are yielded in order. */
 
 const UNDER_WAY = 4;
 
-/** However it ends, nothing is under way any more by then. */
+/** Waits for all requests in flight before it ends, even after an error or an early return. */
 export async function* readAhead<T, Result>(
   items: Iterable<T>,
   act: (item: T, index: number) => Promise<Result>,
@@ -12,7 +12,7 @@ export async function* readAhead<T, Result>(
   try {
     for (const item of items) {
       const result = act(item, index++);
-      // Its failure is told when its turn comes.
+      // A rejection is thrown later, when this result is awaited.
       result.catch(() => undefined);
       if (underWay.push(result) === UNDER_WAY) yield await (underWay.shift() as Promise<Result>);
     }

@@ -1,4 +1,4 @@
-/** A backup as people and programs are told of it. */
+/** Summarizes a backup for status reports and listings. */
 import { gapsOf, type Span } from '../../../src/backup/catalogue.ts';
 import { totalBytes } from '../../../src/backup/piece.ts';
 import type { Verification } from './label.ts';
@@ -7,11 +7,11 @@ import type { ArchiveSurvey } from './volume-archive.ts';
 export interface BackupSummary {
   readonly name: string;
   readonly id: string;
-  /** The oldest first. */
+  /** The restorable ranges, oldest first. */
   readonly restorable: readonly Span[];
   readonly gaps: readonly Span[];
   readonly snapshots: readonly string[];
-  /** Before compression. */
+  /** The size before compression. */
   readonly sizeBytes: number;
   readonly droppedAtMicros: number | null;
   readonly verified: Verification | null;

@@ -1,10 +1,10 @@
 /**
- * The objects of one backup of one volume. Every name ends with the hash of the object's bytes, so no object
- * is ever replaced, and damage shows when it is read.
+ * Reads and writes the objects of one backup of one volume. Every name ends with the hash of the object's
+ * bytes, so no object is ever replaced and a read detects damage.
  *
  *     pieces/…                     a log, or the list of a copy's parts (src/backup/piece.ts)
  *     parts/LSN_COPY/NUMBER_HASH   pages of a copy
- *     labels/EPOCH_SEQUENCE_HASH   label.ts
+ *     labels/EPOCH_SEQUENCE_HASH   metadata (label.ts)
  */
 import { Catalogue } from '../../../src/backup/catalogue.ts';
 import { type Piece, type PieceShape, parsePiece, sortable, stemOf } from '../../../src/backup/piece.ts';
@@ -19,17 +19,17 @@ import { readAhead } from './read-ahead.ts';
 export interface ArchivePlace {
   readonly name: string;
   readonly volume: VolumeId;
-  /** Counts the histories that there were under this volume id (src/backup/states.ts). */
+  /** Numbers the divergent histories that this volume id has had (src/backup/states.ts). */
   readonly generation: number;
 }
 
-/** A backup as the store lists it. */
+/** The contents of a backup, according to the store's listing. */
 export interface ArchiveSurvey {
   readonly archive: VolumeArchive;
   readonly catalogue: Catalogue;
-  /** null: there is none yet, or none can be read. */
+  /** The newest readable label, or null if none exists yet or none can be read. */
   readonly label: BackupLabel | null;
-  /** A label newer than `label` is listed and cannot be read. */
+  /** True if a label newer than `label` is listed but cannot be read. */
   readonly hasDamagedLabel?: boolean;
 }
 
@@ -40,10 +40,10 @@ interface CopyIndex {
 
 export const VOLUMES_FOLDER = 'v1/volumes';
 const LABEL_NAME = /^\d{16}_\d{16}_[0-9a-f]+$/;
-/** Whoever has just listed the one before the newest can still read it. */
+/** The previous label is kept too, so that a reader that has just listed it can still fetch it. */
 const KEPT_LABELS = 2;
 
-/** There were later commits than the newest that can be restored: something is missing. */
+/** Returns true if the label or a piece shows that commits followed the newest restorable state. */
 export function isCutOff({ catalogue, label }: ArchiveSurvey): boolean {
   const newestLsn = catalogue.newest?.lsn ?? -1;
   const known = [...catalogue.pieces, ...(label?.damaged ?? []).flatMap((name) => parsePiece(name) ?? [])];
@@ -52,13 +52,13 @@ export function isCutOff({ catalogue, label }: ArchiveSurvey): boolean {
 
 export class VolumeArchive {
   readonly place: ArchivePlace;
-  /** Tells backups of one name apart. */
+  /** Distinguishes backups that have the same name. */
   readonly id: string;
   readonly #store: ObjectStore;
   readonly #codec: ObjectCodec;
   readonly #root: string;
   #ownLabel: string | null = null;
-  /** Of an upload that may be there, and was not read back. */
+  /** The key of a failed upload, which may exist in the store but was not read back. */
   #doubtfulKey: string | null = null;
 
   constructor(store: ObjectStore, codec: ObjectCodec, place: ArchivePlace) {
@@ -70,7 +70,7 @@ export class VolumeArchive {
   }
 
   async survey(): Promise<ArchiveSurvey> {
-    // In this order, the label tells of no piece that came after the listing.
+    // The label is read first, so that it cannot refer to a piece uploaded after the listing.
     const { label, hasDamagedLabel } = await this.#label();
     const pieces = await this.pieces();
     const catalogue = new Catalogue(pieces.filter(({ name }) => !label?.damaged.includes(name)));
@@ -85,7 +85,7 @@ export class VolumeArchive {
     return this.#putPiece({ ...shape, kind: 'log', sizeBytes: steps.length }, steps);
   }
 
-  /** The piece appears when all its parts are there. `id`: of this attempt alone. */
+  /** Uploads all parts, then the piece that lists them. `id` must be unique to this attempt. */
   async putCopy(
     shape: Pick<PieceShape, 'kind' | 'from' | 'to'>,
     id: string,
@@ -97,7 +97,7 @@ export class VolumeArchive {
     const upload = async (read: () => Promise<Uint8Array>, number: number): Promise<string> => {
       const steps = await read();
       sizeBytes += steps.length;
-      // One request of thousands that fails is no reason to begin anew.
+      // Each part gets three attempts, so that one failed request in thousands does not restart the copy.
       const put = (): Promise<string> => this.#put(folder, String(number), steps);
       return put().catch(put).catch(put);
     };
@@ -113,7 +113,7 @@ export class VolumeArchive {
     return this.#putPiece({ ...shape, level: 0, sizeBytes }, Buffer.from(JSON.stringify(index)));
   }
 
-  /** Rejects CORRUPT when it is missing or damaged, as all reads do. */
+  /** Like all reads, rejects with CORRUPT if the object is missing or damaged. */
   readLog({ name }: Piece): Promise<Uint8Array> {
     return this.#get('pieces', name);
   }
@@ -123,7 +123,7 @@ export class VolumeArchive {
     yield* readAhead(parts, (part) => this.#get(folder, part));
   }
 
-  /** Those of them that are missing or damaged. Parts are not looked at. */
+  /** Returns the names of the pieces that are missing or damaged. Does not check their parts. */
   async unreadable(pieces: readonly Piece[]): Promise<readonly string[]> {
     const names: string[] = [];
     const check = ({ name }: Piece): Promise<unknown> =>
@@ -138,11 +138,11 @@ export class VolumeArchive {
   async putLabel(label: BackupLabel): Promise<void> {
     const stem = `${sortable(label.epoch)}_${sortable(label.sequence)}`;
     this.#ownLabel = await this.#put('labels', stem, Buffer.from(JSON.stringify(label)));
-    // A store that deletes nothing must still get its backup.
+    // Errors are ignored, so that backups work with a store that refuses deletions.
     await this.#delete('labels', (await this.#labelNames()).slice(KEPT_LABELS)).catch(() => undefined);
   }
 
-  /** The label that was last put from here is gone: one request tells that a store was emptied or exchanged. */
+  /** Returns true if this node's last label is gone. One request detects an emptied or replaced store. */
   async hasLostLabel(): Promise<boolean> {
     return (
       this.#ownLabel !== null && (await this.#store.get(`${this.#root}/labels/${this.#ownLabel}`)) === null
@@ -156,13 +156,13 @@ export class VolumeArchive {
     );
   }
 
-  /** Of copies of those states, whether they were ever finished or not. */
+  /** Deletes the parts of all copies at expired LSNs, including copies that were never finished. */
   async deleteParts(isExpired: (lsn: Lsn) => boolean): Promise<void> {
     for (const folder of (await this.#list('parts')).folders)
       if (isExpired(Number.parseInt(folder, 10) as Lsn)) await this.#clear(`parts/${folder}`);
   }
 
-  /** The labels last: they say that it is to go, should this be interrupted. */
+  /** Deletes the labels last: after an interruption, they show that the backup is due for deletion. */
   async deleteAll(): Promise<void> {
     await this.#clear('pieces');
     await this.deleteParts(() => true);
@@ -183,7 +183,7 @@ export class VolumeArchive {
     return { label: null, hasDamagedLabel };
   }
 
-  /** The newest first. */
+  /** Returns the names of the labels, newest first. */
   async #labelNames(): Promise<readonly string[]> {
     const { objects } = await this.#list('labels');
     return objects
@@ -196,10 +196,10 @@ export class VolumeArchive {
     return parsePiece(await this.#put('pieces', stemOf(shape), content)) as Piece;
   }
 
-  /** Resolves with its name. */
+  /** Uploads an object and returns its name. */
   async #put(folder: string, stem: string, content: Uint8Array): Promise<string> {
     const place = `${this.#root}/${folder}/${stem}`;
-    // A store that takes objects and gives none back is not to get a further one with each attempt.
+    // Probe reads first, so that retries do not pile up objects in a store that only accepts writes.
     if (this.#doubtfulKey !== null) await this.#store.get(this.#doubtfulKey);
     this.#doubtfulKey = null;
     const stored = await this.#codec.encode(content, place);

@@ -1,4 +1,4 @@
-/** Which backup, and which state of it, `VOLUME@WHEN` means. Where that is in doubt nothing is guessed. */
+/** Resolves `VOLUME@WHEN` to a backup and a state in it. An ambiguous request is rejected. */
 import { type Bound, gapsOf, isWithin } from '../../../src/backup/catalogue.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -9,16 +9,16 @@ import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 
 export interface RestoreWish {
   readonly name: string;
-  /** null: the newest. */
+  /** The point in time to restore, or null for the newest state. */
   readonly moment: Moment | null;
-  /** Where several volumes had the name; its first characters are enough. */
+  /** The backup's id or a prefix of it, for when several volumes had this name. */
   readonly id: string | null;
 }
 
 export interface ChosenState {
   readonly survey: ArchiveSurvey;
   readonly bound: Bound;
-  /** The time that was asked for lies after all that the backup has. */
+  /** True if the requested time is later than the newest state in the backup. */
   readonly isPastEnd: boolean;
 }
 
@@ -26,7 +26,7 @@ type FixedMoment = Exclude<Moment, { readonly kind: 'ago' }>;
 
 const SEE_LIST = '`tidemark backup list` shows what can be restored.';
 
-/** Rejects NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW, BAD_REQUEST. */
+/** Rejects with NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW or BAD_REQUEST. */
 export async function chooseState(
   archive: Archive,
   wish: RestoreWish,
@@ -45,7 +45,7 @@ export async function chooseState(
   );
   const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
   if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, wish));
-  // A snapshot or an LSN that only one of them has says which is meant.
+  // A snapshot or an LSN that exists in only one of the backups identifies that backup.
   const isTold = moment?.kind === 'snapshot' || moment?.kind === 'lsn';
   if (others.length === 0 && (isTold || outcomes.length === 1)) return first;
   throw new TidemarkError(
@@ -58,13 +58,13 @@ export async function chooseState(
 }
 
 function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean {
-  // The label still knows when the backup began after its first pieces are gone.
+  // The label records when the backup began, even after its first pieces are gone.
   const starts = [catalogue.spans[0]?.from.micros, label?.begunAtMicros].flatMap((start) => start ?? []);
   const sinceMicros = starts.length === 0 ? 0 : Math.min(...starts);
   return sinceMicros <= micros && micros <= (label?.droppedAtMicros ?? micros);
 }
 
-/** Why the time may name another state than clients saw then; null if it does not. */
+/** Returns an error if clock skew could map the time to a state that clients did not see then, else null. */
 function clockError(
   { archive, catalogue, label }: ArchiveSurvey,
   moment: FixedMoment | null,
@@ -75,7 +75,7 @@ function clockError(
   const what = `the backup of '${archive.place.name}'`;
   const newestMicros = catalogue.newest?.micros ?? 0;
   if (stampLeadMicros(newestMicros, nowMicros) > 0) {
-    // A later stamp that the clock has passed shows that no commit of that time was stamped ahead.
+    // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
     const isBeforeRightStamp = catalogue.pieces
       .flatMap(({ from, to }) => [from.micros, to.micros])
       .some((stamp) => moment.micros <= stamp && stamp <= nowMicros);

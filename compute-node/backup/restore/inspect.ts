@@ -5,12 +5,12 @@ import { readAhead } from '../archive/read-ahead.ts';
 import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
 
 export interface Damage {
-  /** null: the damage is not in a piece that the store lists. */
+  /** The name of the damaged piece, or null if the damage is not in a listed piece. */
   readonly piece: string | null;
   readonly why: string;
 }
 
-/** The label says how far the backup reached, so a lost last piece goes unnoticed without it. */
+/** Reports a missing or damaged label. Without the label, the loss of the last piece goes undetected. */
 export function labelDamage({ label, hasDamagedLabel }: ArchiveSurvey): readonly Damage[] {
   if (label !== null && hasDamagedLabel !== true) return [];
   const what = label === null ? "the backup's labels are missing or damaged" : 'its newest label is damaged';

@@ -1,17 +1,17 @@
-/** What the thread that rebuilds a database (worker.ts) is given, and what it says. */
+/** Defines the input and the messages of the worker thread that rebuilds a database (worker.ts). */
 import type { State } from '../../../src/backup/piece.ts';
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import type { RestoreWish } from './choose.ts';
 
 export interface RebuildSetup {
   readonly url: string;
-  /** The newest first. */
+  /** The master keys, newest first. */
   readonly masterKeys: readonly Uint8Array[];
   readonly wish: RestoreWish;
-  /** What a while ago is counted from. */
+  /** The reference time for a relative point in time such as `-15m`. */
   readonly nowMicros: number;
   readonly path: string;
-  /** null: a plain file. */
+  /** The key that encrypts the file at `path`, or null for an unencrypted file. */
   readonly scratchKey: Uint8Array | null;
   readonly isChecked: boolean;
   /** Also read the pieces that this state does not need, and report those that are damaged. */
@@ -30,13 +30,13 @@ export interface RebuiltState {
   readonly state: State;
   readonly sizeBytes: number;
   readonly foreignKeys: boolean;
-  /** What who asked should know, in sentences. */
+  /** Warnings for the user, as sentences. */
   readonly notes: readonly string[];
 }
 
 export type FromRebuild =
   | { readonly kind: 'progress'; readonly progress: RestoreProgress }
-  /** `piece` null: one is missing that the store does not list. */
+  /** `piece` is null if the damage is not in a listed piece. */
   | { readonly kind: 'damaged'; readonly piece: string | null; readonly why: string }
   | { readonly kind: 'done'; readonly rebuilt: RebuiltState }
   | {

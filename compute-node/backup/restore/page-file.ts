@@ -1,4 +1,4 @@
-/** A database file that is put together from a backup. For threads that may wait for a disk. */
+/** Assembles a database file from a backup. Its I/O is synchronous, so it needs a thread that may block. */
 import { closeSync, fsyncSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
 import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -9,9 +9,9 @@ import type { PageSink } from './replay.ts';
 
 type Bytes = Pick<ScratchFile, 'read' | 'write' | 'truncate' | 'close'>;
 
-/** Pages that deltas change stay in memory: most are changed again. */
+/** Pages changed by deltas are cached in memory, because most of them change again. */
 const MAX_DIRTY_PAGES = (64 * MIB) / PAGE_SIZE_BYTES;
-/** Written at once, at most. */
+/** The maximum number of pages in one write. */
 const STRETCH_PAGES = 64;
 
 export class PageFile implements PageSink {
@@ -19,7 +19,7 @@ export class PageFile implements PageSink {
   readonly #dirty = new Map<number, Uint8Array>();
   readonly #stretch = new Uint8Array(STRETCH_PAGES * PAGE_SIZE_BYTES);
 
-  /** `key`: of a scratch file; null: a plain one, which is synced when it is closed. */
+  /** Creates an encrypted scratch file, or if `key` is null a plain file that is synced on close. */
   constructor(path: string, key: Uint8Array | null) {
     this.#file = key === null ? plainFile(path) : ScratchFile.create(path, key);
   }
@@ -46,7 +46,7 @@ export class PageFile implements PageSink {
     this.#write(images);
   }
 
-  /** Cuts it to the size that page 1 tells, and returns that in bytes. */
+  /** Truncates the file to the size recorded in page 1, and returns that size in bytes. */
   finish(): number {
     const sizeBytes = databasePages(this.#frame(1)) * PAGE_SIZE_BYTES;
     this.#flush();
@@ -73,7 +73,7 @@ export class PageFile implements PageSink {
     this.#dirty.clear();
   }
 
-  /** Neighbours go together: a scratch file encrypts several pages as one. */
+  /** Writes adjacent pages together, because a scratch file encrypts several pages as one block. */
   #write(pages: ReadonlyMap<number, Uint8Array>): void {
     let count = 0;
     for (const [page, bytes] of [...pages].sort(([a], [b]) => a - b)) {

@@ -1,4 +1,4 @@
-/** A moment of a backup as a checked database file. It takes the store and the key, and no cluster. */
+/** Restores a point in time to a checked database file. It needs the store and the key, but no cluster. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
@@ -20,9 +20,9 @@ export interface RebuildOptions {
   readonly url: string;
   readonly masters: MasterKeys | null;
   readonly wish: RestoreWish;
-  /** Ends it with INTERRUPTED; nothing is left behind. */
+  /** Aborts the restore with INTERRUPTED and leaves no file behind. */
   readonly signal: AbortSignal;
-  /** Absent: it is. */
+  /** Whether SQLite checks the restored database. The default is true. */
   readonly isChecked?: boolean;
   /** Also read the pieces that this state does not need. */
   readonly readsAll?: boolean;
@@ -32,7 +32,7 @@ export interface RebuildOptions {
 
 const WORKER_URL = new URL('./worker.js', import.meta.url);
 
-/** The file appears when it is whole, checked and on disk. */
+/** Restores to `path`. The file appears only when it is complete, checked and flushed. */
 export function rebuildFile(options: RebuildOptions, path: string): Promise<RebuiltState> {
   return inFolder(dirname(path), `.${basename(path)}.`, async (partial) => {
     const rebuilt = await run(options, partial, null);
@@ -41,7 +41,7 @@ export function rebuildFile(options: RebuildOptions, path: string): Promise<Rebu
   });
 }
 
-/** In an encrypted temporary file, for as long as `use` takes. */
+/** Restores to an encrypted temporary file, which is deleted when `use` ends. */
 export function withRebuilt<T>(
   options: RebuildOptions,
   use: (rebuilt: RebuiltState, source: ImportSource) => Promise<T>,
@@ -62,7 +62,7 @@ export function withRebuilt<T>(
   });
 }
 
-/** Rejects only where nothing was learnt about the backup. */
+/** Runs a trial restore. Rejects only with errors that reveal nothing about the backup's condition. */
 export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome> {
   const damaged: string[] = [];
   let problem: string | null = null;

@@ -1,8 +1,10 @@
 /**
- * Makes the pages of one state out of a backup: a base, then the pieces that lead on from it. The backup may
- * be in use meanwhile: a piece that has gone, merged into another or damaged, is got round if there is a way.
+ * Rebuilds the pages of one state from a backup: it applies a base, then the pieces that follow it. The
+ * backup may change meanwhile. If a piece is gone, merged or damaged, the replay takes another route if there
+ * is one.
  *
- * Invariant: a commit is applied only to the very state before it, by LSN and stamp, whatever names promise.
+ * Invariant: a commit is applied only to the state directly before it, verified by LSN and timestamp,
+ * regardless of what the pieces' names claim.
  */
 import { type Bound, Catalogue } from '../../../src/backup/catalogue.ts';
 import { type Piece, type State, totalBytes } from '../../../src/backup/piece.ts';
@@ -15,18 +17,18 @@ import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 import { stateText } from './choose.ts';
 
 export interface PageSink {
-  /** No page was ever written. */
+  /** Discards all pages. */
   clear(): void;
   apply(changes: readonly PageChange[]): void;
 }
 
 export interface ReplayWatch {
   readonly onProgress: (progress: TransferProgress) => void;
-  /** The store lists it, and cannot give it. */
+  /** Called for a piece that the store lists but that is unusable. */
   readonly onDamaged: (piece: Piece, why: string) => void;
 }
 
-/** Resolves with the state that the sink has. Rejects CORRUPT, WRONG_KEY, and as the store does. */
+/** Returns the state that the sink holds afterwards. Rejects with CORRUPT, WRONG_KEY or a store error. */
 export function replay(
   survey: ArchiveSurvey,
   bound: Bound,
@@ -41,9 +43,9 @@ class Replay {
   readonly #bound: Bound;
   readonly #sink: PageSink;
   readonly #watch: ReplayWatch;
-  /** null: the sink has none, or half of one. */
+  /** The state that the sink holds, or null if the sink is empty or a change is only partly applied. */
   #state: State | null = null;
-  /** Pieces of the route that are applied. */
+  /** The number of pieces of the current route that have been applied. */
   #applied = 0;
   #progress = { doneBytes: 0, totalBytes: 0 };
 

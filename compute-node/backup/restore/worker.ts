@@ -1,4 +1,4 @@
-/** The thread that turns a backup into a database file and has SQLite check it: nobody's commits wait for it. */
+/** This worker thread rebuilds a database file from a backup and checks it, so that no commit is delayed. */
 import { dirname } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-keys.ts';
@@ -35,7 +35,7 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
   const route = survey.catalogue.route(bound) ?? [];
   if (setup.readsAll) for (const { piece, why } of await olderDamage(survey, route)) onDamaged(piece, why);
   const folder = dirname(path);
-  // Storage nodes may need the disk that temporary files are on.
+  // Storage nodes may share the disk that holds temporary files.
   if (scratchKey !== null)
     requireSpareRoom(await freeSpaceOf(folder)(), route[0]?.sizeBytes ?? 0, dirname(folder));
   const file = new PageFile(path, scratchKey);
@@ -75,7 +75,7 @@ async function check(
   });
 }
 
-/** Throws what is a bug. */
+/** Converts a file system error to IO_ERROR. Rethrows unexpected errors, which are bugs. */
 function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
   if (isTidemarkError(error)) return error;
   const { syscall, message } = error as NodeJS.ErrnoException;

@@ -1,10 +1,11 @@
 /**
- * A term's commits between the writer and the store. This is all that a backup does on a commit's way: it
- * copies the records once.
+ * Buffers one epoch's commits between the writer and the store. Copying the records once into this buffer is
+ * the only backup work on the commit path.
  *
  * Invariants
- * 1. Only commits at or below VDL are given out.
- * 2. Nobody waits for it. Past its bound the oldest commits are forgotten, which leaves a hole (mend.ts).
+ * 1. Only commits at or below VDL are released for upload.
+ * 2. No commit waits for the backlog. Above its size limit it drops the oldest commits, which leaves a hole
+ *    (mend.ts).
  */
 import type { Span } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
@@ -30,12 +31,12 @@ export class Backlog {
     this.#durable = opening;
   }
 
-  /** The volume's newest state. */
+  /** The volume's newest durable state. */
   get durable(): State {
     return this.#durable;
   }
 
-  /** All up to here is uploaded, or is not to be had from here. */
+  /** The state at which the backlog begins. Earlier commits were uploaded or are not available from it. */
   get start(): State {
     return this.#batches[0]?.from ?? this.#openFrom;
   }
@@ -44,7 +45,7 @@ export class Backlog {
     return this.start.lsn === this.#durable.lsn;
   }
 
-  /** Something would gain nothing by waiting for company. */
+  /** True if a batch is closed, so that waiting for more commits would gain nothing. */
   get hasBatch(): boolean {
     return this.#batches.length > 0;
   }
@@ -64,7 +65,7 @@ export class Backlog {
     this.#hardening.splice(0, count);
   }
 
-  /** It stays here until it is `done`. */
+  /** Returns the oldest batch, which stays in the backlog until it is passed to `done`. */
   oldest(): LogBatch | null {
     if (!this.hasBatch && !this.isEmpty) this.#closeBatch();
     return this.#batches[0] ?? null;
@@ -81,7 +82,7 @@ export class Backlog {
     while (this.#countedBytes() > this.#limits.backlogBytes) this.#batches.shift();
   }
 
-  /** Without the largest: one transaction may be larger than the bound, and says nothing of the store. */
+  /** Excludes the largest batch: one transaction can exceed the limit even if the store keeps up. */
   #countedBytes(): number {
     const sizes = this.#batches.map(({ steps }) => steps.length);
     return sizes.reduce((sum, size) => sum + size, 0) - Math.max(0, ...sizes);

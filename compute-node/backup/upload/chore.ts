@@ -1,4 +1,4 @@
-/** Work in the background that runs once at a time, when it is asked for, and again after it has failed. */
+/** A background task that runs on request, never overlaps with itself, and is retried after a failure. */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { BackupContext } from './context.ts';
@@ -17,14 +17,14 @@ export class Chore {
   #isRunning = false;
   #isStopped = false;
 
-  /** `what` begins the lines that are logged. */
+  /** `what` names the task at the start of its log messages. */
   constructor(context: Context, what: string, work: () => Promise<void>) {
     this.#context = context;
     this.#what = what;
     this.#work = work;
   }
 
-  /** Of its last run. */
+  /** The error of the last run, or null if it succeeded. */
   get error(): TidemarkError | null {
     return this.#error;
   }
@@ -33,7 +33,7 @@ export class Chore {
     return this.#isRunning;
   }
 
-  /** A run is to begin by then; after a failure, not before its pause is over. */
+  /** Schedules a run within `delayMs`. After a failure, the run still waits for the backoff to end. */
   within(delayMs: number): void {
     const dueMs = this.#nowMs() + delayMs;
     if (dueMs >= this.#dueMs) return;
@@ -41,7 +41,7 @@ export class Chore {
     this.#plan();
   }
 
-  /** A run under way goes on to its end. */
+  /** Prevents further runs. A run in progress is not interrupted. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -64,7 +64,7 @@ export class Chore {
       this.#error = null;
       this.#failures = 0;
     } catch (cause) {
-      // Not even a bug here is worth an outage.
+      // Catch every error: even a bug in the backup must not cause an outage.
       const error = isTidemarkError(cause) ? cause : new TidemarkError('INTERNAL', String(cause), { cause });
       if (error.code !== this.#error?.code && !this.#isStopped)
         logger.log('warn', `${this.#what} fails, and is tried again; commits go on`, { error });

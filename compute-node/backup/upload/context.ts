@@ -1,4 +1,4 @@
-/** What the parts share that keep a volume's backup. */
+/** Defines the dependencies that the components of a volume's backup share. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -10,7 +10,7 @@ import type { Archive } from '../archive/archive.ts';
 import type { ArchivePlace } from '../archive/volume-archive.ts';
 
 export interface TrialOutcome {
-  /** null: all was well. */
+  /** What went wrong, or null if the trial restore succeeded. */
   readonly problem: string | null;
   /** Pieces that could not be read. */
   readonly damaged: readonly string[];
@@ -19,9 +19,12 @@ export interface TrialOutcome {
 export interface BackupContext {
   readonly archive: Archive;
   readonly limits: BackupLimits;
-  /** What is stamped at or before `horizon()` has expired. */
+  /** Data with a timestamp at or before `horizon()` has expired. */
   readonly retention: { horizon(): Promise<number> };
-  /** Restores the newest state, and checks it. `readsAll`: and reads every other piece. Rejects when that could not be tried. */
+  /**
+   * Restores and checks the newest state. With `readsAll`, it also reads all other pieces. Rejects if the
+   * trial could not run.
+   */
   readonly tryRestore: (place: ArchivePlace, readsAll: boolean) => Promise<TrialOutcome>;
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;

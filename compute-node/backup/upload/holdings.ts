@@ -1,8 +1,7 @@
 /**
- * What the store has of an open volume, as its holder knows it: what was listed, and what was uploaded
- * since.
+ * Tracks the primary's view of an open volume's backup: the pieces that the store listed, plus later uploads.
  *
- * Invariant: a piece counts only once somebody has read it back. Who uploaded it may have died before.
+ * Invariant: a piece counts only after a node has read it back. Its uploader may have died before doing so.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Catalogue } from '../../../src/backup/catalogue.ts';
@@ -21,10 +20,10 @@ export class BackupHoldings implements ArchiveSurvey {
   #sequence = 0;
   #isLabelStored = false;
   #catalogue: Catalogue | null;
-  /** Spares a new catalogue for each piece of log that goes on from the one before. */
+  /** The cached newest state. It avoids rebuilding the catalogue for each consecutive log piece. */
   #newest: State | null = null;
 
-  /** The backup that this term goes on with: the one of the volume's own history, or a new one. */
+  /** Opens the backup that matches the volume's history, or starts a new generation if none does. */
   static async open(context: BackupContext, log: AdministeredLog): Promise<BackupHoldings> {
     const { name, volume } = log;
     await context.archive.codec.prepare();
@@ -36,7 +35,7 @@ export class BackupHoldings implements ArchiveSurvey {
         ({ kind, to }) => kind === 'snapshot' || isEarlierState(runs, to),
       );
       if (isOwn) return new BackupHoldings(context, log, survey).#checked();
-      // What this term does not know may just as well be its successor's.
+      // The unknown states may come from a newer primary, so confirm that this epoch is still current.
       await log.confirmReadable();
     }
     const generation = (known[0]?.place.generation ?? 0) + 1;
@@ -72,7 +71,7 @@ export class BackupHoldings implements ArchiveSurvey {
     return this.#catalogue;
   }
 
-  /** That can be restored. */
+  /** The newest restorable state. */
   get newest(): State | null {
     this.#newest ??= this.catalogue.newest;
     return this.#newest;
@@ -83,7 +82,7 @@ export class BackupHoldings implements ArchiveSurvey {
     this.#forgetDerived();
   }
 
-  /** `piece`: the log's newest. */
+  /** Adds the newest log piece. */
   append(piece: Piece): void {
     const goesOn = this.#newest?.lsn === piece.from.lsn;
     this.add(piece);
@@ -97,13 +96,13 @@ export class BackupHoldings implements ArchiveSurvey {
     this.#label = { ...this.#label, damaged };
   }
 
-  /** They stay in the store, for what may be saved of them, but nothing relies on them any more. */
+  /** Marks pieces as damaged. They stay in the store for salvage, but nothing relies on them any more. */
   async distrust(names: readonly string[]): Promise<void> {
     this.#noteDamaged(names);
     await this.relabel({});
   }
 
-  /** Lists it anew: the store may have lost something. Resolves with the damaged pieces that it still has. */
+  /** Lists the pieces again to detect losses. Returns the damaged pieces that the store still has. */
   async relist(): Promise<readonly Piece[]> {
     const before = new Set(this.#pieces.keys());
     const listed = await this.archive.pieces();
@@ -116,7 +115,7 @@ export class BackupHoldings implements ArchiveSurvey {
     return listed.filter(isDamaged);
   }
 
-  /** Writes nothing where nothing changes. */
+  /** Writes a new label, unless it would equal the stored one. */
   async relabel(change: Partial<BackupLabel>): Promise<void> {
     const wanted = { ...this.#label, ...change, checkedLsn: this.newest?.lsn ?? null };
     if (this.#isLabelStored && isDeepStrictEqual(wanted, this.#label)) return;

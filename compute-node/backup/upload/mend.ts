@@ -1,7 +1,7 @@
 /**
- * Closes the hole between what a backup can restore and where this term's log begins: after an opening, a
- * failover, a backtrack, an outage of the store. By the best that is still to be had: the commits themselves,
- * else the pages that differ, else a new base.
+ * Repairs the hole between a backup's newest restorable state and the start of the backlog. A hole follows an
+ * opening, a failover, a backtrack or a store outage. The repair uses the best source still available: the
+ * commits themselves, else the changed pages, else a new base.
  */
 import type { Piece, State } from '../../../src/backup/piece.ts';
 import { openingOf, runsAround } from '../../../src/backup/states.ts';
@@ -16,7 +16,7 @@ import type { BackupHoldings } from './holdings.ts';
 import type { PageCopies } from './page-copies.ts';
 import { pullCommits } from './pull-log.ts';
 
-/** One term's backup, once the store has answered. */
+/** The components of one epoch's backup. They exist once the store has responded. */
 export interface BackupTerm {
   readonly context: BackupContext;
   readonly log: AdministeredLog;
@@ -38,7 +38,7 @@ export async function mend(term: BackupTerm): Promise<void> {
   }
 }
 
-/** Where log begins again. */
+/** Returns the state at which the hole ends and the log resumes. */
 function otherSide({ holdings, backlog }: BackupTerm, from: State | null): State {
   const { start } = backlog;
   const next = holdings.catalogue.pieces.find(
@@ -47,7 +47,7 @@ function otherSide({ holdings, backlog }: BackupTerm, from: State | null): State
   return next !== undefined && next.from.lsn < start.lsn ? next.from : start;
 }
 
-/** Some of the way, with every state on it. null: they are not to be had any more. */
+/** Fills part of the hole without losing a state. Returns null if the data is no longer available. */
 async function bridge(term: BackupTerm, from: State, to: State): Promise<Piece | null> {
   const { context, log, holdings, copies } = term;
   const { run, next } = runsAround(log.past.manifest.runs, from.lsn);
@@ -55,7 +55,7 @@ async function bridge(term: BackupTerm, from: State, to: State): Promise<Piece |
   const steps = new StepWriter();
   let reached = from;
   if (next !== undefined && from.lsn === run.lastLsn) {
-    // Of runs that have become one it is not known any more what each went on from.
+    // Sealed runs may have been merged, so their original parents are no longer known.
     if (isSealed(next)) return null;
     reached = openingOf(next);
     const isBacktrack = next.parent?.lsn !== from.lsn;
@@ -71,7 +71,7 @@ async function bridge(term: BackupTerm, from: State, to: State): Promise<Piece |
   return reached === from ? null : holdings.archive.putLog({ from, to: reached, level: 0 }, steps.bytes);
 }
 
-/** All of the way, without the states on it. */
+/** Skips the whole hole with a page copy. The states inside the hole cannot be restored. */
 async function leap(
   { context, log, backlog, copies }: BackupTerm,
   from: State | null,
@@ -88,7 +88,7 @@ async function leap(
   return piece;
 }
 
-/** null: the storage nodes do not have it any more, or take too long to find it. */
+/** Returns null if the storage nodes no longer have the data, or take too long to find it. */
 function unlessUnknown(copy: Promise<Piece>): Promise<Piece | null> {
   return copy.catch((error: unknown) => {
     if (isTidemarkError(error, 'GONE') || isTidemarkError(error, 'NO_QUORUM')) return null;

@@ -1,13 +1,13 @@
 /**
- * Pages of an open volume at one of its states, from the storage nodes into the backup: all of them, or those
+ * Copies an open volume's pages at one state from the storage nodes to the backup: either all pages, or those
  * that differ from an earlier state.
  *
  * Invariants
- * 1. "All" includes pages beyond the database's end. Later commits may stand on them: an import writes page 1
- *    last, and a database that grows again takes back free pages as they were.
- * 2. Differences are trusted only where the earlier state is still kept after they were asked for: storage
- *    nodes forget what only collected states saw.
- * 3. A copy holds the floor only while it gets on. A store that stands still fills no disk.
+ * 1. A full copy includes pages beyond the database's end, because later commits may depend on them. An
+ *    import writes page 1 last, and a database that grows again reuses free pages with their old content.
+ * 2. A list of changed pages is trusted only if the earlier state is still retained after the request.
+ *    Storage nodes forget changes that only garbage-collected states could see.
+ * 3. A copy holds back the GC horizon only while it makes progress, so a stalled store cannot fill a disk.
  */
 import type { Piece, PieceShape, State } from '../../../src/backup/piece.ts';
 import { runsAround } from '../../../src/backup/states.ts';
@@ -46,11 +46,11 @@ interface PageSet {
 
 const HOLDER = 'backup';
 const COPY_ID_CHARS = 12;
-/** Clients' reads share the streams to the storage nodes. */
+/** Reads are small because they share the streams to the storage nodes with clients' reads. */
 const PAGES_PER_READ = 64;
 const NEVER_WRITTEN = new Uint8Array(PAGE_SIZE_BYTES);
 
-/** One at a time. Each rejects GONE when a state is not kept any more. */
+/** Only one copy may run at a time. A copy rejects with GONE if a state is no longer retained. */
 export class PageCopies {
   readonly #context: BackupContext;
   readonly #log: AdministeredLog;
@@ -133,7 +133,7 @@ export class PageCopies {
     }
   }
 
-  /** In the volume, and in those that it was cloned from. */
+  /** Returns the pages above `lastPage` that were written in the volume or in those it was cloned from. */
   async #writtenAbove(point: ReadPoint, lastPage: PageNumber): Promise<ReadonlySet<PageNumber>> {
     const { directory } = this.#context;
     const pages = new Set(await this.#changed(NO_LSN, point, lastPage));
@@ -158,7 +158,7 @@ export class PageCopies {
     return pages;
   }
 
-  /** By records of any run: what a backtrack has left behind differs, too. */
+  /** Returns the pages changed by records of any run, because pages that a backtrack reverted differ too. */
   #changed(
     afterLsn: Lsn,
     { volume, run, lsn }: ReadPoint,

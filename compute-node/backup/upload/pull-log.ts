@@ -1,6 +1,7 @@
 /**
- * Commits that a backup has missed, from the logs of the storage nodes, which keep theirs for a short while.
- * LSNs are dense over all PGs and never given twice: who has every one of a stretch of a run has its commits.
+ * Fetches commits that a backup missed from the storage nodes' logs, which are kept for a short time. LSNs
+ * are dense across all PGs and never reused, so having every LSN in a range of a run means having all its
+ * commits.
  */
 import type { Step } from '../../../src/backup/steps.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -18,12 +19,15 @@ const CALL_TIMEOUT_MS = 2_000;
 
 interface Cursor {
   readonly config: PgConfig;
-  /** The one that had something last comes first. */
+  /** The PG's nodes. The node that last returned records comes first. */
   nodes: readonly NodeId[];
   afterLsn: Lsn;
 }
 
-/** Both ends are durable states of one run. It ends early where the logs do not reach. Rejects NO_QUORUM. */
+/**
+ * Yields the commits between two durable states of one run. Stops early if the logs lack a record. Rejects
+ * with NO_QUORUM.
+ */
 export async function* pullCommits(
   context: BackupContext,
   log: AdministeredLog,
@@ -51,7 +55,7 @@ export async function* pullCommits(
   }
 }
 
-/** The PG's next records, from the first node whose log goes on at the cursor. */
+/** Returns the PG's next records from the first node whose log continues at the cursor. */
 async function pull(
   { clients, links, crc32 }: BackupContext,
   { volume, vdl }: AdministeredLog,
@@ -86,7 +90,7 @@ async function pull(
     cursor.nodes = [node, ...nodes.filter((other) => other !== node)];
     return chain;
   }
-  // Any read quorum has a node that once held what is durable.
+  // Every read quorum includes a node that once held each durable record, so more nodes need not be asked.
   if (answers >= READ_QUORUM) return [];
   throw new TidemarkError('NO_QUORUM', `only ${answers} storage nodes of PG ${pg} show their log`, {
     nextStep: 'Check with `tidemark status` which storage nodes are reachable.',

@@ -1,8 +1,8 @@
 /**
- * What a backup needs beside the log: copies of snapshots, bases, merges, trial restores, and deletions
- * (src/backup/upkeep.ts says which).
+ * Performs a backup's maintenance: snapshot copies, new bases, log merges, trial restores and deletions.
+ * src/backup/upkeep.ts decides what is due.
  *
- * Invariant: nothing is deleted before what takes its place was read from the store.
+ * Invariant: nothing is deleted until its replacement has been read from the store.
  */
 import type { Piece } from '../../../src/backup/piece.ts';
 import { expiryOf, isBaseDue, mergeable } from '../../../src/backup/upkeep.ts';
@@ -11,7 +11,7 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 import type { BackupTerm } from './mend.ts';
 
-/** Those from before the backup began, or inside a gap. Later ones come with the log. */
+/** Returns the LSNs of snapshots from before the backup began or inside a gap. The log covers later ones. */
 export function missingSnapshots({ holdings, backlog }: BackupTerm): readonly Lsn[] {
   const lsns = new Set(holdings.label.snapshots.map(({ lsn }) => lsn));
   return [...lsns].filter(
@@ -19,7 +19,7 @@ export function missingSnapshots({ holdings, backlog }: BackupTerm): readonly Ls
   );
 }
 
-/** Resolves with the damaged pieces that the store still has. */
+/** Lists the pieces again and logs any loss. Returns the damaged pieces that the store still has. */
 export async function relist({ holdings, context, log }: BackupTerm): Promise<readonly Piece[]> {
   const before = holdings.catalogue.spans;
   const damaged = await holdings.relist();
@@ -63,7 +63,7 @@ export async function mergeLogs(term: BackupTerm): Promise<void> {
   }
 }
 
-/** `damaged`: pieces that count for nothing; they go with those around them. */
+/** Deletes expired pieces. The `damaged` pieces are not in the catalogue and expire with their neighbours. */
 export async function deleteExpired(
   term: BackupTerm,
   facts: VolumeFacts,
@@ -78,7 +78,7 @@ export async function deleteExpired(
     for await (const _ of holdings.archive.readCopy(base));
   };
   if (expired.length > 0 && !(await isReadable(term, base, readBase))) return;
-  // A successor may have snapshots that are not known here.
+  // A newer primary may have snapshots that this node does not know, so confirm the epoch first.
   await term.log.confirmReadable();
   await holdings.delete([...expired, ...damaged.filter(({ to }) => to.lsn < base.to.lsn)]);
   const copied = new Set([...kept].filter(({ kind }) => kind !== 'log').map(({ to }) => to.lsn));
@@ -91,12 +91,12 @@ export async function verify(term: BackupTerm, readsAll: boolean): Promise<void>
   const { context, holdings, log } = term;
   const trial = context.tryRestore(holdings.archive.place, readsAll);
   const { problem, damaged } = await trial.catch((error: unknown) => {
-    // What is wrong with this machine will be so in a second, too: the next trial has its time.
+    // A local problem would also fail an immediate retry, so record it and wait for the next trial.
     if (!isTidemarkError(error) || error.code === 'UNAVAILABLE' || error.code === 'INTERRUPTED') throw error;
     return { problem: `it could not be tried: ${error.message}`, damaged: null };
   });
-  // Damaged pieces leave a hole, which is closed like any other. A fault that one new base has not cured is
-  // the volume's own.
+  // Damaged pieces leave a hole, which is repaired like any other. A problem that persists after one new base
+  // is in the volume itself.
   if (damaged !== null && damaged.length > 0) await holdings.distrust(damaged);
   else if (damaged !== null && problem !== null && problem !== holdings.label.verified?.problem)
     await copyBase(term);

@@ -1,6 +1,6 @@
 /**
- * The backup of one volume during one term of its holder. Two chores run beside each other, so that a long
- * copy does not make the log late: one uploads commits as they become durable, the other does all the rest.
+ * Runs one volume's backup during one epoch of its primary. Two tasks run concurrently, so that a long copy
+ * does not delay the log: one uploads commits as they become durable, and the other does all maintenance.
  */
 import type { State } from '../../../src/backup/piece.ts';
 import { openingOf } from '../../../src/backup/states.ts';
@@ -31,7 +31,7 @@ const LOOK_MS = 20;
 
 export class VolumeBackup {
   readonly log: AdministeredLog;
-  /** The term is over, and what it had in memory is uploaded or given up. */
+  /** Resolves when the epoch has ended and the backlog has been uploaded or abandoned. */
   readonly finished: Promise<void>;
   readonly #context: BackupContext;
   readonly #backlog: Backlog;
@@ -40,15 +40,15 @@ export class VolumeBackup {
   #opening: Promise<BackupTerm> | null = null;
   #term: BackupTerm | null = null;
   #ended: TidemarkError | null = null;
-  /** Rounds of tending: the last one begun, and the last one that left nothing missing. */
+  /** The numbers of the last maintenance round that started and of the last one that left nothing missing. */
   #round = 0;
   #completeRound = 0;
   #surveyedAtMs = Number.NEGATIVE_INFINITY;
   #isVerificationWanted = false;
-  /** Since when the oldest commit waits that cannot be restored yet. */
+  /** The time since which the oldest commit that is not yet restorable has waited. */
   #behindSinceMs: number | null;
 
-  /** `log`: nothing was handed to it yet. */
+  /** Must be called before any commit is submitted to `log`. */
   constructor(context: BackupContext, log: AdministeredLog) {
     this.#context = context;
     this.log = log;
@@ -68,12 +68,12 @@ export class VolumeBackup {
     this.#tending.within(0);
   }
 
-  /** null: the store has not answered yet. */
+  /** The backup's known contents, or null until the store has responded. */
   get survey(): ArchiveSurvey | null {
     return this.#term?.holdings ?? null;
   }
 
-  /** That can be restored. */
+  /** The newest restorable state. */
   get newest(): State | null {
     return this.#term?.holdings.newest ?? null;
   }
@@ -90,12 +90,15 @@ export class VolumeBackup {
     return this.#shipping.error ?? this.#tending.error;
   }
 
-  /** Closing the volume now would throw work away. */
+  /** True if closing the volume now would discard work in progress. */
   get isBusy(): boolean {
     return this.copying !== null || (this.#tending.isRunning && this.error === null);
   }
 
-  /** True: all that is durable now can be restored, snapshots included. False: not within that time. */
+  /**
+   * Returns true once everything durable now is restorable, including snapshots. Returns false if the timeout
+   * or the end of the epoch comes first.
+   */
   catchUp(timeoutMs: number): Promise<boolean> {
     const { lsn } = this.#backlog.durable;
     const round = this.#round;
@@ -105,13 +108,13 @@ export class VolumeBackup {
     return this.#until(() => isDone() || this.#ended !== null, timeoutMs).then(isDone);
   }
 
-  /** Resolves when there is nothing to do for now, or it cannot be done. */
+  /** Resolves when the backup is idle or failing. */
   async settle(): Promise<void> {
     await this.catchUp(this.#context.limits.patienceMs);
     await this.#until(() => !this.isBusy);
   }
 
-  /** A trial restore, now. Rejects with why it could not be tried. */
+  /** Runs a trial restore now. Rejects with the error that prevented it from running. */
   async verify(): Promise<Verification> {
     await this.catchUp(this.#context.limits.patienceMs);
     const before = this.#tending.error;
@@ -161,18 +164,18 @@ export class VolumeBackup {
     this.#round += 1;
     const term = await this.#open();
     const { holdings } = term;
-    // A store that has failed may have come back with less than it had.
+    // A store may have lost objects during a failure, so an error also triggers a listing.
     const isSurveyDue =
       this.#nowMs() - this.#surveyedAtMs >= limits.surveyMs ||
       this.#isVerificationWanted ||
       this.error !== null ||
       (await holdings.archive.hasLostLabel());
-    // The opening has just listed it.
+    // The first round needs no listing, because opening the backup has just made one.
     const isListingDue = isSurveyDue && this.#round > 1;
     if (isListingDue) await archive.codec.prepare();
     const damaged = isListingDue ? await relist(term) : [];
     const facts = await readFacts(directory, namedOf(this.log));
-    // A store that is full takes nothing before something has gone. What fails here is told further down.
+    // A full store accepts nothing until something is deleted. The later call reports any error from this.
     if (this.error !== null) await deleteExpired(term, facts, damaged).catch(() => undefined);
     await holdings.relabel(facts);
     if (hasHole(term)) this.#behindSinceMs ??= this.#nowMs();
@@ -205,10 +208,10 @@ export class VolumeBackup {
     this.#shipping.stop();
     const term = this.#term;
     if (term === null || !isAtRest() || this.#completeRound === 0) return;
-    // What was handed over and never confirmed, the next holder may still find.
+    // The next primary may still recover commits that were submitted but never acknowledged.
     if (this.newest?.lsn !== this.log.headLsn || missingSnapshots(term).length > 0) return;
     await term.holdings.relabel({ isFinished: true }).catch((error: unknown) => {
-      // Then a sweep opens the volume once more.
+      // If this label is not written, a later sweep opens the volume again.
       if (!isTidemarkError(error)) throw error;
     });
   }

@@ -1,4 +1,4 @@
-/** What a volume's registers say that its backup has to know. */
+/** Reads the metadata that a backup needs from its volume's registers. */
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
@@ -7,7 +7,7 @@ import { volumeDropped } from '../../log/write/writer-errors.ts';
 import { readRetention } from '../../volumes/timelines/volume-registers.ts';
 import type { VolumeFacts } from '../archive/label.ts';
 
-/** Rejects VOLUME_DROPPED: a drop takes the snapshots away, and the backup is to keep them. */
+/** Rejects with VOLUME_DROPPED after a drop, which removes snapshots that the backup must keep. */
 export async function readFacts(directory: VolumeDirectory, named: NamedVolume): Promise<VolumeFacts> {
   const [{ pins, dropped }, { foreignKeys }, skewedSpans] = await Promise.all([
     readRetention(directory.registers, named),
