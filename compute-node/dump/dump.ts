@@ -1,11 +1,11 @@
 /**
- * `.dump` and `GET /dump`: SQL text that makes the same database again, in the order of the stock tool's dump: tables with
- * their rows, then what refers to them (indexes, triggers, views).
+ * Implements `.dump` and `GET /dump`, which write SQL text that recreates the database. The order matches the
+ * sqlite3 tool's dump: tables with their rows first, then indexes, triggers and views.
  *
- * Virtual tables. Where all that one holds can be asked for (FTS5 with its own content, R-trees), it is made
- * by its own CREATE VIRTUAL TABLE and filled row by row, which any SQLite can read back, however guarded.
- * Others (FTS5 without content or over another table's, other modules) come as the stock tool has them all:
- * an entry in sqlite_schema, written by hand under writable_schema, and the tables behind it as they are.
+ * A virtual table whose whole content can be queried (FTS5 with its own content, R-trees) is written as
+ * CREATE VIRTUAL TABLE plus its rows, which even a hardened SQLite can load. Other virtual tables
+ * (contentless or external-content FTS5, other modules) are written as the sqlite3 tool writes all of them:
+ * as a direct insert into sqlite_schema under writable_schema, plus their shadow tables.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
@@ -25,7 +25,7 @@ export interface DumpOptions {
 }
 
 /**
- * Reads in the caller's transaction, and writes COMMIT only if the dump is complete. Resolves with the number of
+ * Reads in the caller's transaction, and writes COMMIT only if the dump is complete. Returns the number of
  * statements that are too long for Tidemark to read back.
  */
 export async function writeDump(source: DumpSource, write: Write, options: DumpOptions): Promise<number> {
@@ -42,10 +42,10 @@ export function explainDumpError(error: unknown): unknown {
   return new TidemarkError('TIMEOUT', `the dump took too long: ${error.message}`, { nextStep: EXPORT });
 }
 
-/** The shell's `.dump`. `pattern`: a LIKE pattern for table names, null for everything. */
+/** Runs the shell's `.dump`. `pattern` is a LIKE pattern for table names, or null for everything. */
 export async function dump(client: SqlClient, write: Write, pattern: string | null): Promise<void> {
   const isOwnTransaction = client.isAutocommit;
-  // One read point for all of it.
+  // A transaction gives the whole dump one read point.
   if (isOwnTransaction) await beginReading(client);
   let longRows: number;
   try {
@@ -74,7 +74,7 @@ function isOutOfTime(error: unknown): error is StatementError {
 }
 
 /**
- * `READONLY` is libSQL's; a server that does not know it has a deferred transaction, which is as good while
+ * `READONLY` is a libSQL extension. On a server without it, a deferred transaction is equivalent as long as
  * nothing is written.
  */
 async function beginReading(client: SqlClient): Promise<void> {
@@ -90,9 +90,9 @@ class Dumper {
   readonly #client: DumpSource;
   readonly #keepsRowids: boolean;
   readonly #write: Write;
-  /** Too long to be read back here. */
+  /** The number of INSERT statements that are too long for Tidemark to read back. */
   longRows = 0;
-  /** The dump has said that it writes into sqlite_schema. */
+  /** True once the dump has written `PRAGMA writable_schema=ON`. */
   #isSchemaWritable = false;
 
   constructor(client: DumpSource, write: Write, keepsRowids: boolean) {
@@ -115,7 +115,7 @@ class Dumper {
       kind: kinds.get(String(name)) ?? 'table',
       isWanted: isWanted === 1n,
     }));
-    /** Those that come with the tables behind them. */
+    /** The virtual tables that are dumped with their shadow tables. */
     const copied = new Set(
       tables.flatMap(({ name, sql, kind, isWanted }) =>
         kind === 'virtual' && isWanted && !canBeAsked(sql) ? [name] : [],
@@ -155,7 +155,7 @@ class Dumper {
     await this.#rows(name, list, rowid === null ? '' : `(${list.join(',')})`);
   }
 
-  /** null: the table has no rowids, is SQLite's own, or has columns with all their names. */
+  /** Returns a name for the rowid, or null if the table has none, is internal, or hides all three names. */
   async #rowidName(table: string): Promise<string | null> {
     if (table.startsWith('sqlite_')) return null;
     const columns = await query(
@@ -168,7 +168,7 @@ class Dumper {
     return ['rowid', '_rowid_', 'oid'].find((name) => !columns.some(([taken]) => taken === name)) ?? null;
   }
 
-  /** In the form that the stock tool has for it, to the letter: Tidemark takes no other. */
+  /** Writes the entry in exactly the sqlite3 tool's form, which is the only one that Tidemark accepts. */
   async #schemaEntry(name: string, sql: string): Promise<void> {
     if (!this.#isSchemaWritable) await this.#write('PRAGMA writable_schema=ON;\n');
     this.#isSchemaWritable = true;
@@ -224,14 +224,14 @@ class Dumper {
   }
 }
 
-/** Virtual tables that give out all that they were given; and those that hold nothing of their own. */
+/** Returns true if a query returns all of the virtual table's content, or if it stores nothing itself. */
 function canBeAsked(sql: string): boolean {
   const { module, options } = usingOf(sql);
   if (module === 'fts5') return !options.includes('content') && !options.includes('locale');
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);
 }
 
-/** The module of a virtual table and the names of its `name = value` options, in lower case. */
+/** Returns a virtual table's module and the names of its `name = value` options, in lower case. */
 function usingOf(sql: string): { readonly module: string; readonly options: readonly string[] } {
   const tokens = tokensOf(sql);
   const using = tokens.findIndex(({ kind, text }) => kind === 'word' && text.toUpperCase() === 'USING');
@@ -239,12 +239,12 @@ function usingOf(sql: string): { readonly module: string; readonly options: read
   return { module, options: rest.filter((_, i) => rest[i + 1] === '=') };
 }
 
-/** SQLite names the tables that a virtual one keeps so. */
+/** Returns the virtual table that owns a shadow table. SQLite names shadow tables `OWNER_SUFFIX`. */
 function ownerOf(shadow: string): string {
   return shadow.slice(0, shadow.lastIndexOf('_'));
 }
 
-/** A UTF-16 unit is at most three bytes: most texts need not be counted. */
+/** A UTF-16 code unit takes at most three bytes in UTF-8, so most statements need no exact count. */
 function isTooLong(sql: string): boolean {
   return sql.length * 3 > MAX_SQL_BYTES && Buffer.byteLength(sql) > MAX_SQL_BYTES;
 }

@@ -1,13 +1,13 @@
 /**
- * Rows with the bytes of their text. SQLite keeps whatever it is given as text, and what is not UTF-8 cannot
- * travel as a string: text is asked for as a blob here, with a word beside it that tells which blobs were
- * text.
+ * Reads rows with their text preserved byte for byte. SQLite stores any bytes as text, but invalid UTF-8
+ * cannot be sent as a string. The query therefore selects text as blobs, with a string of flags that marks
+ * which blobs were text.
  */
 import { isUtf8 } from 'node:buffer';
 import type { SqlValue } from '../engine/api.ts';
 import { queryEach, type DumpSource } from './sql-client.ts';
 
-/** Text that is not UTF-8, by its bytes. */
+/** The raw bytes of text that is not valid UTF-8. */
 export class TextBytes {
   readonly bytes: Uint8Array;
 
@@ -18,10 +18,10 @@ export class TextBytes {
 
 export type ExactValue = SqlValue | TextBytes;
 
-/** SQLite takes no expression that is deeper than 1,000. */
+/** The number of flags in one expression. SQLite limits an expression's depth to 1,000. */
 const MAX_MARKED_TOGETHER = 500;
 
-/** `columns`: as SQL names them. `from`: what stands behind FROM. */
+/** `columns` are column names, already quoted for SQL. `from` is the text that follows FROM. */
 export async function eachExactRow(
   client: DumpSource,
   columns: readonly string[],

@@ -1,4 +1,4 @@
-/** SQL literals and names that read back as the same value. */
+/** Formats SQL literals and names so that they read back as the same value. */
 import { type ExactValue, TextBytes } from './exact-rows.ts';
 
 export function realText(value: number): string {
@@ -27,14 +27,14 @@ function realLiteral(value: number): string {
   return realText(value);
 }
 
-/** Control characters but tab and the line ends. */
+/** Matches control characters other than tab, line feed and carriage return. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: finding control characters is what it is for
 const UNSAFE = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f]/;
 
 /**
- * A string literal that survives any reader: NUL ends SQL text, terminals obey other control characters, and
- * line readers (the sqlite3 tool's among them) drop `\r` before `\n`, so these never stand in a literal
- * themselves.
+ * Returns a string literal that contains no control character except tab, so that any reader preserves it.
+ * NUL ends SQL text, terminals interpret other control characters, and line readers (including the sqlite3
+ * tool's) drop `\r` before `\n`.
  */
 function textLiteral(value: string): string {
   if (UNSAFE.test(value)) return castLiteral(Buffer.from(value, 'utf8'));
@@ -53,7 +53,7 @@ function textLiteral(value: string): string {
   return wrap(literal);
 }
 
-/** Text by its bytes. */
+/** Returns an expression for the text with exactly these bytes. */
 function castLiteral(bytes: Uint8Array): string {
   return `CAST(X'${hex(bytes)}' AS TEXT)`;
 }
@@ -66,10 +66,7 @@ function unused(text: string, base: string): string {
   }
 }
 
-/**
- * Words that must be quoted as names. A name of other letters is quoted anyway, so the list needs only
- * keywords.
- */
+/** Quotes a name if it is a keyword or is not a plain ASCII identifier. */
 export function quoteName(name: string): string {
   if (/^[A-Za-z_][A-Za-z0-9_]*$/.test(name) && !KEYWORDS.has(name.toUpperCase())) return name;
   return `"${name.replaceAll('"', '""')}"`;

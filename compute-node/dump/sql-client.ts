@@ -1,6 +1,6 @@
 /**
- * What the shell and the dump need of a connection to a volume. Behind it is the Hrana client, a stream of the
- * server, or plain SQLite in tests.
+ * Defines the connection that the shell and the dump use. It is implemented by the Hrana client, by a server
+ * stream, and by plain SQLite in tests.
  */
 import type { ProgramEvent, SqlError, SqlValue } from '../engine/api.ts';
 
@@ -12,28 +12,28 @@ export interface SqlStatement {
 export type OnEvent = (event: ProgramEvent) => void | Promise<void>;
 
 export interface SqlRunOptions {
-  /** An interrupt waits for the end of it: it is short, and whether it was done must be known. */
+  /** If true, an interrupt waits for the run to end. It is for short runs whose outcome must be known. */
   readonly mustEnd?: boolean;
 }
 
 export interface SqlClient {
   /**
-   * Runs the statements in order on one stream until one fails; those behind it are reported skipped. Each
-   * event is awaited before more rows are fetched. Rejects only when the connection itself failed or
-   * `interrupt` ended it.
+   * Runs the statements in order on one stream until one fails, and reports the rest as skipped. Each event
+   * is awaited before more rows are fetched. Rejects only if the connection failed or `interrupt` ended the
+   * run.
    */
   run(statements: readonly SqlStatement[], onEvent: OnEvent, options?: SqlRunOptions): Promise<void>;
   /** False inside an open transaction, as of the last run. */
   readonly isAutocommit: boolean;
-  /** Stops what is running. True when an open transaction was lost with it. */
+  /** Stops the current run. Returns true if that lost an open transaction. */
   interrupt(): boolean;
   close(): void;
 }
 
-/** All that reading needs of a client. */
+/** The part of a client that a dump needs. */
 export type DumpSource = Pick<SqlClient, 'run'>;
 
-/** A statement failed; for callers that run one statement for its rows. */
+/** The error that `query` and `queryEach` throw when their statement fails. */
 export class StatementError extends Error {
   override readonly name = 'StatementError';
   readonly error: SqlError;
@@ -45,7 +45,7 @@ export class StatementError extends Error {
   }
 }
 
-/** Runs one statement and collects its rows: for small results of our own queries. */
+/** Runs one statement and returns all its rows. It is meant for internal queries with small results. */
 export async function query(
   client: DumpSource,
   sql: string,
@@ -58,7 +58,7 @@ export async function query(
   return collected;
 }
 
-/** Runs one statement and hands its rows on as they come. */
+/** Runs one statement and passes its rows to `onRows` as they arrive. */
 export async function queryEach(
   client: DumpSource,
   sql: string,

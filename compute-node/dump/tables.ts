@@ -1,4 +1,4 @@
-/** The tables of a volume, and their columns. */
+/** Lists a volume's tables and their columns. */
 import { type DumpSource, query } from './sql-client.ts';
 
 export type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
@@ -8,7 +8,7 @@ export interface TableInfo {
   readonly kind: TableKind;
 }
 
-/** Tables and views of the main schema, without SQLite's own. */
+/** Returns the tables and views of the main schema, except SQLite's internal ones. */
 export async function listTables(client: DumpSource): Promise<readonly TableInfo[]> {
   const rows = await query(
     client,
@@ -19,11 +19,11 @@ export async function listTables(client: DumpSource): Promise<readonly TableInfo
 
 export interface InsertableColumn {
   readonly name: string;
-  /** As declared. */
+  /** The declared type. */
   readonly type: string;
 }
 
-/** Columns that an INSERT may name, in order; empty when there is no such table. */
+/** Returns the columns that an INSERT may name, in order. The list is empty if the table does not exist. */
 export async function tableColumns(client: DumpSource, table: string): Promise<readonly InsertableColumn[]> {
   const rows = await query(
     client,
