@@ -1,7 +1,7 @@
 /**
- * Filling: a new volume gets its pages at once, in page form, written once to each disk, instead of through
- * the log. For imports and restores: whoever has the pages of a whole database hands them over in the order
- * of their numbers, and the volume appears at the end, or never.
+ * Defines the bulk load ("filling") that imports and restores use. A new volume's pages bypass the log and
+ * are written once to each disk, in page form. The caller supplies a whole database in page order, and the
+ * volume appears atomically at the end or not at all.
  *
  *     const filling = await filler.open('shop', { committedAtMicros });
  *     try {
@@ -16,49 +16,49 @@ import type { VolumeId } from '../../../src/log/lsn.ts';
 
 export interface HowToFill {
   /**
-   * When the state that comes in was committed, in microseconds since 1970: by it moments of the new volume
-   * are told, its first one among them. Absent: now.
+   * The commit time of the loaded state, in microseconds since 1970. Points in time of the new volume,
+   * including its first, are resolved against it. The default is now.
    */
   readonly committedAtMicros?: number;
-  /** Absent: as for any volume that is made here. */
+  /** The history window. The default is that of any volume created on this node. */
   readonly windowMs?: number;
-  /** Whether foreign keys are enforced; absent: they are. */
+  /** Whether foreign keys are enforced. The default is true. */
   readonly foreignKeys?: boolean;
 }
 
 export interface VolumeFiller {
   /**
-   * False: some process of the cluster may be of a release that knows no filling (`tidemark upgrade` ends
-   * that). New volumes are filled through the log then.
+   * False until `tidemark upgrade` has confirmed that every process in the cluster supports bulk loads. Until
+   * then, new volumes are loaded through the log.
    */
   readonly isPossible: boolean;
   /**
-   * Begins to fill a volume of that name, which must not exist. Nobody sees it before `finish`; the name is
-   * free for others until then. Rejects BAD_NAME, VOLUME_EXISTS, NOT_UPGRADED, NO_QUORUM.
+   * Starts a bulk load under a name that must not exist. Until `finish`, the volume is invisible and the name
+   * is not reserved. Rejects with BAD_NAME, VOLUME_EXISTS, NOT_UPGRADED or NO_QUORUM.
    */
   open(name: string, how?: HowToFill): Promise<Filling>;
 }
 
-/** One volume that is being filled. Its methods are called one at a time. */
+/** A bulk load in progress. Its methods must be called one at a time. */
 export interface Filling {
   readonly name: string;
   readonly volume: VolumeId;
   /**
-   * Consecutive pages from `firstPage` on, as many as `bytes` has (a multiple of 4,096 bytes; a few KiB or
-   * many MiB). Numbers only rise, from call to call too; pages that are left out were never written. They are
-   * pages as a volume has them: the header in page 1 tells journal mode 1 and the number of pages.
+   * Writes consecutive pages starting at `firstPage`. `bytes` is a multiple of 4,096 bytes long, from a few
+   * KiB to many MiB. Page numbers must ascend across calls, and skipped pages count as never written. Pages
+   * must be in a volume's format: the header in page 1 has journal mode 1 and the page count.
    *
-   * Resolves when more may come, which bounds the memory; `bytes` is the caller's again then. Rejects
-   * NO_QUORUM when too few storage nodes keep up; nothing but `abort` makes sense after that.
+   * Resolves when more pages may be written, which bounds memory use. The caller may then reuse `bytes`.
+   * Rejects with NO_QUORUM if too few storage nodes keep up, after which the caller must call `abort`.
    */
   write(firstPage: number, bytes: Uint8Array): Promise<void>;
   /**
-   * Those were all; `pageCount` is the size of the database in pages. Resolves when four of six copies are on
-   * disk everywhere, read back and found equal to what was written, and the name leads to the volume. Rejects
-   * VOLUME_EXISTS when somebody was faster with the name, NO_QUORUM, CORRUPT; call `abort` then.
+   * Completes the load. `pageCount` is the database's size in pages. Resolves when four of six copies of
+   * every PG are on disk, read back and verified, and the name refers to the volume. Rejects with
+   * VOLUME_EXISTS if the name was taken meanwhile, NO_QUORUM or CORRUPT. The caller must then call `abort`.
    */
   finish(pageCount: number): Promise<FilledVolume>;
-  /** Clears away what has come so far. Never rejects; does nothing after `finish` has resolved. */
+  /** Deletes what was loaded so far. Never rejects, and does nothing after `finish` has resolved. */
   abort(): Promise<void>;
 }
 
@@ -66,6 +66,6 @@ export interface FilledVolume {
   readonly name: string;
   readonly volume: VolumeId;
   readonly pages: number;
-  /** The volume's first moment: what was filled in. */
+  /** The LSN of the volume's first point in time, which is the loaded state. */
   readonly lsn: number;
 }

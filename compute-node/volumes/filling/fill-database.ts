@@ -1,4 +1,4 @@
-/** A database file becomes a new volume: its pages go to the filling in their order, read ahead by one piece. */
+/** Bulk-loads a database file into a new volume. Pages are sent in order, with one chunk of read-ahead. */
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
 import { adoptHeader } from '../../engine/import-database.ts';
@@ -6,7 +6,7 @@ import { LOCK_BYTE_PAGE } from '../../engine/sqlite-header.ts';
 import type { FilledVolume, Filling } from './api.ts';
 
 const PIECE_PAGES = (2 * MIB) / PAGE_SIZE_BYTES;
-/** Nobody has seen any schema of a new volume. */
+/** A new volume has no earlier schema that a connection could have cached. */
 const NO_HEADER = { schemaCookie: 0 };
 
 export async function fillWithDatabase(
@@ -22,7 +22,7 @@ export async function fillWithDatabase(
   for (let first = 1; next !== null; first += PIECE_PAGES) {
     const piece: Uint8Array = await next;
     next = read(first + PIECE_PAGES);
-    // Its failure is told when its turn comes.
+    // A rejection is thrown later, when this read is awaited.
     next?.catch(() => undefined);
     if (first === 1) adoptHeader(piece, pages, NO_HEADER);
     await write(filling, first, piece);
@@ -31,7 +31,7 @@ export async function fillWithDatabase(
   return filling.finish(pages);
 }
 
-/** SQLite never writes to the page that it locks by. */
+/** Writes the pages except for the lock-byte page, which SQLite never writes. */
 async function write(filling: Filling, first: number, piece: Uint8Array): Promise<void> {
   const lockAt = (LOCK_BYTE_PAGE - first) * PAGE_SIZE_BYTES;
   if (lockAt < 0 || lockAt >= piece.length) {

@@ -1,6 +1,6 @@
 /**
- * One storage node's copy of a protection group that is being filled. A call that fails or finds no answer
- * ends it: the node is hydrated from the others once the volume is there.
+ * Bulk-loads one storage node's copy of a protection group. The copy is abandoned if a request fails or times
+ * out. That node is then hydrated from its peers once the volume exists.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, PageNumber } from '../../../src/log/lsn.ts';
@@ -8,19 +8,19 @@ import type { StorageNodeMethods } from '../../../src/messages/methods.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { StorageNodeClient } from '../../../src/messages/transport.ts';
 
-/** Batches sent and not answered: enough for five stores to go on while the sixth syncs a table. */
+/** The limit on batches in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
 const MAX_UNDER_WAY = 10;
-/** The journal's next sync. */
+/** These requests wait only for the journal's next sync. */
 const BEGIN_TIMEOUT_MS = 5_000;
-/** A store merges its tables now and then, and a slow disk is no reason to copy everything once more. */
+/** This is long so that a compaction or a slow disk does not force a node to copy everything again. */
 const PAGES_TIMEOUT_MS = 30_000;
-/** The first of them waits until all that came is on the disk. */
+/** The first check request waits until all received pages are flushed. */
 const CHECK_TIMEOUT_MS = 120_000;
 
 type FillingMethod = 'beginFilling' | 'fillPages' | 'checkFilling' | 'install';
 export type RequestOf<M extends FillingMethod> = StorageNodeMethods[M]['request'];
 
-/** Pages that are read back together. */
+/** A range of pages that is read back and verified in one request. */
 export interface Stretch {
   readonly firstPage: PageNumber;
   readonly lastPage: PageNumber;
@@ -35,7 +35,7 @@ export class FilledCopy {
   readonly #underWay = new Set<Promise<void>>();
   #failure: TidemarkError | null = null;
 
-  /** `client` undefined: the node is of the cluster, and not known here yet. */
+  /** `client` is undefined if the node belongs to the cluster but this process does not know it yet. */
   constructor(
     node: NodeId,
     client: StorageNodeClient | undefined,
@@ -48,7 +48,7 @@ export class FilledCopy {
     this.#maxCallMs = maxCallMs;
   }
 
-  /** Why it is given up; null: it keeps up. */
+  /** The error for which this copy was abandoned, or null if it is still being loaded. */
   get failure(): TidemarkError | null {
     return this.#failure;
   }
@@ -57,7 +57,7 @@ export class FilledCopy {
     return this.#attempt('beginFilling', this.#of, BEGIN_TIMEOUT_MS);
   }
 
-  /** On its way when this returns. All copies are given the same object: it is serialized once. */
+  /** Sends a batch without waiting. All copies get the same object, so that it is serialized only once. */
   send(batch: RequestOf<'fillPages'>): void {
     if (this.#failure !== null) return;
     const sent = this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS).finally(() =>
@@ -66,17 +66,17 @@ export class FilledCopy {
     this.#underWay.add(sent);
   }
 
-  /** Resolves when it takes more, or was given up. */
+  /** Resolves when the copy can accept another batch or has been abandoned. */
   async whenReady(): Promise<void> {
     while (this.#underWay.size >= MAX_UNDER_WAY) await Promise.race(this.#underWay);
   }
 
-  /** Nothing is on its way any more. */
+  /** Resolves when no batch is in flight. */
   async whenIdle(): Promise<void> {
     await Promise.all(this.#underWay);
   }
 
-  /** Has all that came made durable, and read back. */
+  /** Makes the node flush all received pages and read them back, and compares the digests. */
   async check(stretches: readonly Stretch[], committedAtMicros: number): Promise<void> {
     const nothing = { firstPage: 0, lastPage: 0, digest: 0 };
     for (const { firstPage, lastPage, digest } of [nothing, ...stretches]) {
@@ -92,7 +92,7 @@ export class FilledCopy {
     }
   }
 
-  /** The volume's first manifest, committed: the copy is whole, and counts. */
+  /** Installs the volume's first committed manifest. The copy is then complete and counts towards quorums. */
   install(values: Pick<RequestOf<'install'>, 'manifest' | 'retention'>): Promise<void> {
     return this.#attempt('install', { ...this.#of, ...values }, BEGIN_TIMEOUT_MS, ({ hydrated }) => {
       if (hydrated) return;
@@ -100,7 +100,7 @@ export class FilledCopy {
     });
   }
 
-  /** Never rejects. */
+  /** Sends one request. A TidemarkError is recorded as the copy's failure instead of being thrown. */
   async #attempt<M extends FillingMethod>(
     method: M,
     request: RequestOf<M>,

@@ -1,6 +1,6 @@
 /**
- * One protection group that is being filled: six copies, of which four must keep up to the end. All get the
- * same batches; the next one waits for the slowest of them that has not been given up.
+ * Bulk-loads the six copies of one protection group, of which four must succeed. All copies get the same
+ * batches, and the next batch waits for the slowest copy that has not been abandoned.
  */
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import { type ErrorCode, TidemarkError } from '../../../src/base/errors.ts';
@@ -10,7 +10,7 @@ import { digestWith } from '../../../src/log/page-digest.ts';
 import { COPIES, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { FilledCopy, RequestOf, Stretch } from './filled-copy.ts';
 
-/** 16 MiB: a storage node reads them back in a fraction of a second. */
+/** A storage node reads back these 16 MiB in a fraction of a second. */
 const STRETCH_PAGES = 4_096;
 
 export class FilledGroup {
@@ -33,12 +33,12 @@ export class FilledGroup {
     return [...this.#copies.keys()];
   }
 
-  /** Like all below: rejects when too few copies are left. */
+  /** Rejects if too few copies remain, as do `send`, `check` and `install`. */
   begin(): Promise<void> {
     return this.#each((copy) => copy.begin());
   }
 
-  /** Pages of this group alone, behind all those before. `data` is kept until they have arrived. */
+  /** Sends pages of this group that follow all earlier ones. `data` is retained until they have arrived. */
   async send(firstPage: PageNumber, data: Uint8Array): Promise<void> {
     this.#note(firstPage, data);
     const batch = { ...this.#of, firstPage, data };
@@ -48,7 +48,7 @@ export class FilledGroup {
     });
   }
 
-  /** All that was sent is on the disks, and is what was sent. */
+  /** Resolves when all pages that were sent are on disk and verified. */
   async check(committedAtMicros: number): Promise<void> {
     await this.#each((copy) => copy.whenIdle());
     await this.#each((copy) => copy.check(this.#stretches, committedAtMicros));
@@ -58,12 +58,12 @@ export class FilledGroup {
     return this.#each((copy) => copy.install(values));
   }
 
-  /** Nothing is on its way any more. */
+  /** Resolves when no batch is in flight. */
   async settle(): Promise<void> {
     await Promise.all([...this.#copies.values()].map((copy) => copy.whenIdle()));
   }
 
-  /** What the storage nodes are to find when they read it back. */
+  /** Updates the digests that the storage nodes must return when they read the pages back. */
   #note(firstPage: PageNumber, data: Uint8Array): void {
     let stretch = this.#stretches.at(-1);
     for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES) {

@@ -1,13 +1,13 @@
 /**
- * Fills new volumes (api.ts): register values as for any new volume, pages straight to the segments that will
- * keep them.
+ * Starts bulk loads (api.ts). The registers are written as for any new volume, and the pages go directly to
+ * the segments that will store them.
  *
  * Invariants
- * 1. The volume's record comes first, so that whatever a crash leaves is found (cluster/io/volume-records.ts),
- *    and a sign of life is given until the end.
- * 2. The manifest is committed only when every protection group is durable on four of its six, read back and
- *    equal to what was sent; the name is given only when four of each have installed it.
- * 3. A name that exists is never filled: somebody may be writing to it.
+ * 1. The volume's record is written first, so that whatever a crash leaves can be found
+ *    (cluster/io/volume-records.ts). A keepalive runs until the load ends.
+ * 2. The manifest is committed only when every protection group is durable, read back and verified on four of
+ *    its six nodes. The name is assigned only when four nodes of each group have installed the manifest.
+ * 3. An existing volume is never bulk-loaded, because a client may be writing to it.
  */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -33,7 +33,7 @@ import { filledRetention } from './first-values.ts';
 import { SignOfLife } from './sign-of-life.ts';
 
 const ID_CHARS = 16;
-/** Volumes without a name are left alone for two minutes. */
+/** The keepalive interval. An unnamed volume is deleted after two minutes without a keepalive. */
 const SIGN_OF_LIFE_MS = 20_000;
 
 export interface FillerOptions {
@@ -44,13 +44,13 @@ export interface FillerOptions {
   readonly timers: Timers;
   readonly random: Random;
   readonly logger: Logger;
-  /** Of volumes that are made here; absent: the cluster's, and a day. */
+  /** The PG size and history window of new volumes. The defaults are the cluster's PG size and one day. */
   readonly pgPages?: number;
   readonly windowMs?: number;
-  /** Clears away what was made of a volume that is not to be. */
+  /** Deletes what was created for an aborted volume. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
   readonly signOfLifeMs?: number;
-  /** No storage node is waited for longer. Absent: as long as gigabytes may take to reach a disk. */
+  /** The longest wait for a storage node. The default allows time for gigabytes to reach a disk. */
   readonly maxCallMs?: number;
 }
 
@@ -107,7 +107,7 @@ export class VolumeFillerOnNode implements VolumeFiller {
     return filling;
   }
 
-  /** What is being filled is given up. */
+  /** Aborts all bulk loads in progress. */
   async close(): Promise<void> {
     await Promise.all([...this.#open].map((filling) => filling.abort()));
   }

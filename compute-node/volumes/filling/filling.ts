@@ -1,4 +1,4 @@
-/** One volume from its first page to its name: filler.ts has the rules. */
+/** Runs one bulk load, from the first page to assigning the name. filler.ts lists the invariants. */
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import { assert } from '../../../src/base/assert.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -29,8 +29,8 @@ import { filledManifest } from './first-values.ts';
 import type { SignOfLife } from './sign-of-life.ts';
 
 /**
- * One message's worth. Each is copied twice for each of six nodes, and V8 answers 64 MiB of such copies with a
- * full collection: what is under way has to stay well below that.
+ * The pages in one message. Each message is copied twice for each of six nodes, and 64 MiB of such copies
+ * trigger a full garbage collection in V8, so the data in flight must stay well below that.
  */
 const BATCH_PAGES = (256 * KIB) / PAGE_SIZE_BYTES;
 
@@ -55,7 +55,7 @@ export interface FillingOptions {
 export class FillingOfVolume implements Filling {
   readonly #options: FillingOptions;
   readonly #groups: FilledGroup[] = [];
-  /** Consecutive pages of one group, yet to be sent. */
+  /** Consecutive pages of one protection group that have not been sent yet. */
   #batch = new Uint8Array(0);
   #batchFirst = 1 as PageNumber;
   #batchPages = 0;
@@ -76,7 +76,7 @@ export class FillingOfVolume implements Filling {
     return this.#options.named.volume;
   }
 
-  /** Rejects NO_QUORUM when there are too few storage nodes for it. */
+  /** Starts the first protection group. Rejects with NO_QUORUM if too few storage nodes are available. */
   async begin(): Promise<void> {
     await this.#groupOf(toPageNumber(1));
   }
@@ -108,7 +108,7 @@ export class FillingOfVolume implements Filling {
 
   async abort(): Promise<void> {
     this.#isGivenUp = true;
-    // Once the name is being given, only its outcome tells whether there is anything to clear away.
+    // If `finish` is running it may be assigning the name, so its outcome decides whether to clean up.
     const finished = await this.#finishing?.catch(() => null);
     if (finished != null) return;
     this.#ending ??= this.#clearAway();
@@ -127,7 +127,7 @@ export class FillingOfVolume implements Filling {
     return { name: named.name, volume: named.volume, pages: lastPage, lsn: FILLED_LSN };
   }
 
-  /** Everything behind the name first, then the name. */
+  /** Commits the registers and installs the manifest, and only then assigns the name. */
   async #commit(madeAtMicros: number): Promise<void> {
     const { named, directory, epoch, pgPages, committedAtMicros, foreignKeys } = this.#options;
     const { registers, settings } = directory;
@@ -144,11 +144,11 @@ export class FillingOfVolume implements Filling {
     for (const group of this.#groups) await group.install({ manifest, retention });
     this.#refuseIfGivenUp();
     await directory.giveName(named);
-    // Whoever took it for an orphan may have been at work on that until now.
+    // Check again: a node that mistook the volume for an orphan may have been deleting it until now.
     await this.#retention();
   }
 
-  /** Rejects UNAVAILABLE when somebody has cleared the volume away. */
+  /** Reads the retention register. Rejects with UNAVAILABLE if the volume was deleted as an orphan. */
   async #retention(): Promise<Uint8Array> {
     const { named, directory } = this.#options;
     const { content } = await directory.registers.readVolume('retention', named.volume, placeOf(named));
@@ -177,7 +177,7 @@ export class FillingOfVolume implements Filling {
     await group.send(this.#batchFirst, data);
   }
 
-  /** With all groups before it: each is there from the beginning, whether it has pages or not. */
+  /** Returns the page's group. Creates it and all earlier groups if needed, even those without pages. */
   async #groupOf(page: PageNumber): Promise<FilledGroup> {
     const wanted = pgOfPage(page, this.#options.pgPages);
     checkPgFits(wanted);
@@ -224,7 +224,7 @@ export class FillingOfVolume implements Filling {
 
   async #clearAway(): Promise<void> {
     const { named, signOfLife, giveUp, logger, onEnded } = this.#options;
-    // What still arrives must find the volume there: later it would bring it back.
+    // Wait for requests in flight. One that arrived after the deletion would recreate the volume.
     await Promise.all([signOfLife.end(), ...this.#groups.map((group) => group.settle())]);
     try {
       await giveUp(named);

@@ -1,4 +1,4 @@
-/** What the registers of a filled volume hold before anybody has opened it: src/register/filled.ts. */
+/** Builds the initial register values of a bulk-loaded volume (see src/register/filled.ts). */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId, type VolumeId } from '../../../src/log/lsn.ts';
@@ -9,9 +9,9 @@ export interface FilledVolumeFields {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
   readonly pgPages: number;
-  /** By PG. */
+  /** The members of each PG, indexed by PG. */
   readonly members: readonly (readonly NodeId[])[];
-  /** When what came in was committed, and when the volume was made. */
+  /** The commit time of the loaded state. `madeAtMicros` is the volume's creation time. */
   readonly committedAtMicros: number;
   readonly madeAtMicros: number;
 }

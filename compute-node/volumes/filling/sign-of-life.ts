@@ -1,6 +1,6 @@
 /**
- * Shows that somebody is at work on a volume without a name, which would else be taken for what a crash has
- * left (timelines/drops.ts): its retention register is written again and again, with the value that it has.
+ * A keepalive for a volume that has no name yet, which would otherwise be deleted as an orphan left by a
+ * crash (timelines/drops.ts). It periodically rewrites the retention register with its current value.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Timer, Timers } from '../../../src/env/env.ts';
@@ -26,12 +26,12 @@ export class SignOfLife {
     });
   }
 
-  /** Somebody has taken the volume for an orphan all the same: it will never have its name. */
+  /** True if the volume was deleted as an orphan despite the keepalive. It can then never get its name. */
   get isGivenUp(): boolean {
     return this.#isGivenUp;
   }
 
-  /** None is given any more when this resolves. */
+  /** Stops the keepalive. No write is in flight once this resolves. */
   async end(): Promise<void> {
     this.#timer.cancel();
     await this.#giving;
@@ -47,7 +47,7 @@ export class SignOfLife {
       );
       this.#isGivenUp = content.value === null || decodeRetention(content.value).dropped;
     } catch (error) {
-      // The next one may come through; should none, the filling finds out at its end.
+      // The next keepalive may succeed. If none does, the bulk load detects the deletion when it finishes.
       if (!isTidemarkError(error)) throw error;
     }
   }
