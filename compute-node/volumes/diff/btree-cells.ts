@@ -1,10 +1,10 @@
 /**
- * The cells of SQLite's b-tree pages (sqlite.org/fileformat2.html, section 1.6), as far as finding changed
- * rows needs them. Pure.
+ * Parses the cells of SQLite's b-tree pages (sqlite.org/fileformat2.html, section 1.6), as far as is needed
+ * to find changed rows. The module is pure.
  *
- * A page may be anything: a freed one keeps what it held, an overflow page holds a client's bytes. So parsing
- * answers null for what cannot be a page of its kind, and whoever uses the answer has to know from the tree
- * that the page belongs to it.
+ * A page can contain anything: a freed page keeps its old content, and an overflow page holds a client's
+ * bytes. The parsers return null for a page that cannot be of the expected kind. A successful parse does not
+ * prove that the page is in a tree, so the caller must verify that.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { u16, u32 } from '../../engine/sqlite-header.ts';
@@ -15,22 +15,22 @@ const LEAF_HEADER_BYTES = 8;
 const INTERIOR_HEADER_BYTES = 12;
 
 /**
- * Bytes of a payload that stay in a table's leaf; of an index's page; at least, when the rest goes to
- * overflow pages.
+ * The limits on the payload bytes that a cell stores in its own page: the maximum in a table leaf, the
+ * maximum in an index page, and the minimum when the rest goes to overflow pages.
  */
 const MAX_TABLE_LOCAL = PAGE_SIZE_BYTES - 35;
 const MAX_INDEX_LOCAL = Math.floor(((PAGE_SIZE_BYTES - 12) * 64) / 255) - 23;
 const MIN_LOCAL = Math.floor(((PAGE_SIZE_BYTES - 12) * 32) / 255) - 23;
-/** Content of one overflow page; before it the number of the next. */
+/** The payload bytes in one overflow page. They follow the 4-byte number of the next page. */
 export const OVERFLOW_CONTENT_BYTES = PAGE_SIZE_BYTES - 4;
 
 export type PageKind = 'index-interior' | 'table-interior' | 'index-leaf' | 'table-leaf';
 
-/** A row's record, or an index entry's: what of it lies in this page, and where the rest begins. */
+/** The record of a row or an index entry: the part stored in this page, and where the rest begins. */
 export interface Payload {
   readonly local: Uint8Array;
   readonly sizeBytes: number;
-  /** First overflow page, 0: all of it is local. */
+  /** The first overflow page, or 0 if the whole payload is local. */
   readonly overflowPage: number;
 }
 
@@ -38,19 +38,19 @@ export interface TableRow extends Payload {
   readonly rowid: bigint;
 }
 
-/** Children are one more than keys; child i holds the rowids ≤ key i that are above key i − 1. */
+/** There is one more child than keys. Child i holds the rowids above key i − 1, up to and including key i. */
 export interface TableInterior {
   readonly children: readonly number[];
   readonly keys: readonly bigint[];
 }
 
-/** Entries lie between children, on interior pages too: child i before entry i. No children on a leaf. */
+/** Interior index pages hold entries too, and child i precedes entry i. A leaf has no children. */
 export interface IndexPage {
   readonly children: readonly number[];
   readonly entries: readonly Payload[];
 }
 
-/** Where a payload goes on. */
+/** The overflow pages that hold the rest of a payload. */
 export interface OverflowChain {
   readonly firstPage: number;
   readonly pages: number;
@@ -61,7 +61,7 @@ export function chainOf({ local, sizeBytes, overflowPage }: Payload): OverflowCh
   return { firstPage: overflowPage, pages: overflowPage === 0 ? 0 : pages };
 }
 
-/** What the first byte says it is. */
+/** Returns the kind that the page's type byte indicates, or null if it is not a b-tree type. */
 export function kindOfPage(page: number, data: Uint8Array): PageKind | null {
   switch (data[headerAt(page)]) {
     case TYPE.indexInterior:
@@ -124,7 +124,7 @@ export function parseIndexPage(page: number, data: Uint8Array): IndexPage | null
   return children.every((child) => child > 1) ? { children, entries } : null;
 }
 
-/** Which child a rowid is under. */
+/** Returns the child page whose range contains the rowid. */
 export function childFor({ children, keys }: TableInterior, rowid: bigint): number {
   let low = 0;
   let high = keys.length;
@@ -136,7 +136,7 @@ export function childFor({ children, keys }: TableInterior, rowid: bigint): numb
   return children[low] as number;
 }
 
-/** A variable-length integer: seven bits a byte, eight in the ninth; two's complement of 64 bits. */
+/** Decodes a varint: a 64-bit two's complement integer with seven bits per byte, and eight in the ninth. */
 export function varint(
   data: Uint8Array,
   at: number,
@@ -164,7 +164,7 @@ function headerAt(page: number): number {
   return page === 1 ? FILE_HEADER_BYTES : 0;
 }
 
-/** null when they do not make sense. */
+/** Returns the offsets of the page's cells, or null if they are invalid. */
 function cellOffsets(page: number, data: Uint8Array, headerBytes: number): readonly number[] | null {
   if (data.length !== PAGE_SIZE_BYTES) return null;
   const header = headerAt(page);

@@ -1,18 +1,18 @@
 /**
- * From pages that differ to keys of rows that may: reads the changed pages and what hangs on them, never the
- * whole database.
+ * Maps changed pages to the keys of rows that may have changed. It reads the changed pages and the pages that
+ * they refer to, rather than the whole database.
  *
- * Why no row is missed. Take a row of one side that the other has not, or has otherwise; it lies in a page P
- * of its table's tree.
- * 1. P changed: its rows are looked at.
- * 2. P did not change, and is in the table's tree on the other side, too: then the row is there in the same
- *    bytes, and only its overflow pages can differ. Those are accounted for: every changed page that may be
- *    part of an overflow chain is found to be free, or part of an index, or of a row that is looked at; while
- *    one is not, the tables are gone through to find whose it is.
- * 3. P did not change and is not in the other side's tree: take the lowest changed page Q above P (if none
- *    changed, the trees begin at different roots). Q's child towards P hangs on no changed page of the other
- *    side's tree, nor is it the root there: everything below it that did not change is looked at.
- * That a changed page belongs to a tree is found from the root down (trees.ts).
+ * No row is missed. Take a row on one side that is absent or different on the other side, and let P be the
+ * page of its table's tree that holds it.
+ * 1. If P changed, its rows are examined.
+ * 2. If P did not change and is also in the table's tree on the other side, the row's cell is identical there
+ *    and only its overflow pages can differ. Every changed page that may be an overflow page is shown to be
+ *    free, or to belong to an index or to an examined row. If any page remains unexplained, the tables are
+ *    scanned for its owner.
+ * 3. If P did not change and is not in the other side's tree, let Q be the lowest changed page above P (if
+ *    there is none, the trees have different roots). On the other side, Q's child towards P is neither the
+ *    child of a changed page nor the root. All unchanged pages from that child down are therefore examined.
+ * A search from the root decides whether a changed page belongs to a tree (trees.ts).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -23,15 +23,15 @@ import { SIDES } from './pages.ts';
 import type { RawValue } from './record.ts';
 import { type TreeEntry, type Tree, type TreeKey, TreeReader } from './trees.ts';
 
-/** A table as its tree lies on each side; null: not there. */
+/** A table's b-tree on each side, or null on a side that lacks the table. */
 export interface TreePair {
   readonly id: string;
   readonly sides: readonly [Tree | null, Tree | null];
 }
 
 /**
- * Keys of rows that may differ, each with the bytes of the larger of its two records; or that all rows must
- * be compared.
+ * The keys of rows that may differ, each with the size of the larger of its two records. The value 'all'
+ * means that every row must be compared.
  */
 export type ChangedKeys = ReadonlyMap<string, ChangedKey> | 'all';
 
@@ -43,25 +43,25 @@ export interface ChangedKey {
 export interface FindOptions {
   readonly pages: PagePair;
   readonly tables: readonly TreePair[];
-  /** Other trees of each side, whose overflow pages are of no interest; asked for only when it matters. */
+  /** Returns a side's index trees, whose overflow pages can be ignored. It is called only when needed. */
   readonly indexes: (side: SideIndex) => Promise<readonly Tree[]>;
-  /** Of one table. */
+  /** The limit on changed keys for each table. */
   readonly maxKeys: number;
-  /** Of all tables. */
+  /** The limit on buffered row bytes for all tables together. */
   readonly maxHeldBytes: number;
 }
 
-/** Changed pages read at a time. */
+/** The number of pages that are read at a time. */
 const BATCH_PAGES = 512;
-/** Past so many keys of one table its rows are compared in order instead: that needs no memory. */
+/** Above this many changed keys, a table is compared by an ordered scan, which keeps no keys in memory. */
 export const MAX_CHANGED_KEYS = 100_000;
-/** Past so many bytes of rows of all tables, the table that has the most of them is compared in order. */
+/** Above this many buffered bytes in total, the table with the most is compared by an ordered scan. */
 export const MAX_HELD_BYTES = 128 * MIB;
-/** What holding a row costs beyond its bytes, about. */
+/** The approximate memory overhead of one buffered row. */
 const HELD_ROW_BYTES = 400;
-/** Chains only spare looking for whose pages they are: past so many it is looked for. */
+/** The limit on recorded chains. They are only an optimization that avoids a scan for page owners. */
 const MAX_CHAINS = 200_000;
-/** SQLite's format: pages that fit one pointer map page (auto_vacuum). */
+/** The distance between pointer map pages in a database with auto_vacuum. */
 const POINTER_MAP_STRIDE = Math.floor(4_096 / 5) + 1;
 const HEADER = { firstTrunk: 32, largestRoot: 52 } as const;
 
@@ -79,7 +79,7 @@ interface Chain {
 }
 
 interface FoundRow {
-  /** What was met of the row on each side. */
+  /** The row's cell on each side, or null if none has been found there. */
   readonly entries: [TreeEntry | null, TreeEntry | null];
 }
 
@@ -87,14 +87,14 @@ class TableSearch {
   readonly pair: TreePair;
   readonly #maxKeys: number;
   readonly found = new Map<string, FoundRow>();
-  /** Rows that are the same in their pages and go on in overflow pages. */
+  /** Rows whose cells are identical on both sides but that continue in overflow pages. */
   readonly sameSoFar = new Map<string, FoundRow>();
   /** Children of changed pages, per side. */
   readonly children: readonly [Set<number>, Set<number>] = [new Set(), new Set()];
   isAll = false;
-  /** Of the rows in `found` and `sameSoFar`. */
+  /** The memory used by the rows in `found` and `sameSoFar`. */
   heldBytes = 0;
-  /** Overflow chains of rows that are not held, as all will be compared. */
+  /** The overflow chains of rows that are not buffered because the whole table will be compared. */
   #chains: Chain[] = [];
 
   constructor(pair: TreePair, maxKeys: number) {
@@ -126,7 +126,7 @@ class TableSearch {
     if (this.found.size > this.#maxKeys) this.compareAll();
   }
 
-  /** A row to be looked at whatever its own page says. */
+  /** Marks a row for comparison even if its cell is unchanged. */
   mark(side: SideIndex, entry: TreeEntry): void {
     if (this.isAll) return;
     const name = nameOf(entry.key);
@@ -136,7 +136,7 @@ class TableSearch {
     if (this.found.size > this.#maxKeys) this.compareAll();
   }
 
-  /** A copy: the page is not kept for a row of it. */
+  /** Copies the cell, so that one row does not keep its whole page in memory. */
   #hold({ entries }: FoundRow, side: SideIndex, entry: TreeEntry): void {
     const before = entries[side];
     this.heldBytes += costOf(entry) - (before === null ? 0 : costOf(before));
@@ -206,7 +206,7 @@ class Search {
     }
   }
 
-  /** Called after each batch of pages, which cannot bring many bytes. */
+  /** Enforces `maxHeldBytes`. Checking after each batch is enough, because one batch adds few bytes. */
   #boundHeld(): void {
     const { maxHeldBytes } = this.#options;
     for (;;) {
@@ -223,7 +223,7 @@ class Search {
 
   async #readBatch(side: SideIndex, batch: readonly number[]): Promise<void> {
     const size = databasePages(await this.#pages.readOne(side, 1));
-    // What lies beyond the end is no part of the database, whatever it held once.
+    // Pages beyond the end are not part of the database, whatever they once held.
     const data = await this.#pages.read(
       side,
       batch.filter((page) => page <= size),
@@ -238,7 +238,7 @@ class Search {
       for (const table of this.#tables) {
         const tree = table.pair.sides[side];
         if (tree === null || (tree.kind === 'rowid') !== isOfTable(kind)) continue;
-        // A rowid is the same whatever table it is of.
+        // A page's rowids do not depend on the table, so one key serves for all rowid tables.
         const known = tree.kind === 'rowid' ? rowid : undefined;
         const key = known === undefined ? await this.#readers[side].someKey(tree, page, bytes) : known;
         if (tree.kind === 'rowid') rowid = key;
@@ -257,14 +257,14 @@ class Search {
     this.#boundHeld();
   }
 
-  /** What hangs on a side's changed pages and on none of the other's. */
+  /** Reads the subtrees that are children of changed pages on one side but not on the other. */
   async readDetached(): Promise<void> {
     for (const table of this.#tables) {
       for (const side of SIDES) {
         const others = table.children[side === 0 ? 1 : 0];
         let pages = [...table.children[side]].filter((page) => !others.has(page));
         while (pages.length > 0) {
-          // Changed ones were read already.
+          // Changed pages have already been read.
           const batch = pages.splice(0, BATCH_PAGES).filter((page) => !this.#pages.changed.has(page));
           pages = [...pages, ...(await this.#readAll(table, side, batch))];
         }
@@ -300,9 +300,7 @@ class Search {
     return this.#unexplained.every((pages) => pages.size === 0);
   }
 
-  /**
-   * Chains of the rows that were met. A row that is the same but for a page of its chain is looked at, too.
-   */
+  /** Accounts for the chains of the rows found so far. Marks rows that differ only in an overflow page. */
   async #explainByRows(): Promise<void> {
     for (const table of this.#tables) {
       const chains = [...table.chains()];
@@ -318,13 +316,13 @@ class Search {
     }
   }
 
-  /** Those with a changed page in their chains. */
+  /** Returns the entries whose overflow chain contains a changed page. */
   async #touched(side: SideIndex, entries: readonly TreeEntry[]): Promise<readonly TreeEntry[]> {
     const isTouched = await this.#explainBy(side, entries.map(chainOf));
     return entries.filter((_, index) => isTouched[index]);
   }
 
-  /** Of each chain whether a changed page is in it. */
+  /** Marks the chains' pages as explained, and returns for each chain whether it has a changed page. */
   async #explainBy(side: SideIndex, chains: readonly OverflowChain[]): Promise<readonly boolean[]> {
     const pages = await this.#readers[side].pagesOf(chains);
     return pages.map((chain) => {
@@ -334,8 +332,8 @@ class Search {
   }
 
   /**
-   * Rows whose overflow pages alone changed: found by going through the tables until every changed page is
-   * somebody's. What is left then belongs to no row.
+   * Finds rows in which only overflow pages changed, by scanning the tables until every changed page has an
+   * owner. Pages that remain after the scan belong to no row.
    */
   async #searchOwners(side: SideIndex): Promise<void> {
     const left = this.#unexplained[side];
@@ -359,7 +357,7 @@ class Search {
     }
   }
 
-  /** Free pages and pointer maps. */
+  /** Accounts for free pages, pointer map pages and the lock-byte page. */
   async #explainFree(side: SideIndex): Promise<void> {
     const pages = this.#unexplained[side];
     if (pages.size === 0) return;
@@ -380,7 +378,7 @@ class Search {
     }
   }
 
-  /** Chains of entries of indexes, whose pages never change without the entry's own page. */
+  /** Accounts for the chains of index entries, which never change unless the entry's own page does. */
   async #explainByIndexes(side: SideIndex): Promise<void> {
     if (this.#unexplained[side].size === 0) return;
     const reader = this.#readers[side];
@@ -412,14 +410,14 @@ function isOfTable(kind: PageKind): boolean {
 }
 
 /**
- * An overflow page begins with the number of the next one: it looks like a page of a tree only in a database
- * of more than 2^25 pages.
+ * An overflow page begins with the number of the next one, so it can resemble a b-tree page only in a
+ * database of more than 2^25 pages.
  */
 function mayBeOverflow(data: Uint8Array, kind: PageKind | null, size: number): boolean {
   return kind === null || u32(data, 0) <= size;
 }
 
-/** Hangs on a page of the tree: to go on without it would be to miss its rows. */
+/** Returns the error for a child page that cannot be parsed. Skipping the page would miss its rows. */
 function brokenTree(page: number): TidemarkError {
   return new TidemarkError('CORRUPT', `page ${page} is part of a table's tree, and is no page of one`, {
     nextStep: 'See what PRAGMA integrity_check says of both moments.',

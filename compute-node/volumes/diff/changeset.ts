@@ -1,14 +1,16 @@
 /**
- * Row changes as a changeset of SQLite's session extension (the format stands in ext/session/sqlite3session.h
- * and .c): what sqlite3changeset_apply takes anywhere, in order of tables. Pure.
+ * Encodes row changes, table by table, as a changeset of SQLite's session extension, which any
+ * sqlite3changeset_apply accepts. ext/session/sqlite3session.h and .c define the format. The module is pure.
  *
- *     per table:   'T'  columns (varint)  per column its place in the primary key or 0 (byte each)  name, zero byte
+ *     per table:   'T'  column count (varint)  each column's position in the primary key or 0 (one byte each)
+ *                  name  zero byte
  *     per change:  operation (byte)  0 (byte: not indirect)  records
- *     record:      per column: 0 undefined · 1 integer (8 bytes) · 2 real (8 bytes) · 3 text, 4 blob (varint length, bytes) · 5 NULL
+ *     record:      per column: 0 undefined · 1 integer (8 bytes) · 2 real (8 bytes) ·
+ *                  3 text, 4 blob (varint length, bytes) · 5 NULL
  *
- * An INSERT has the new record, a DELETE the old one; an UPDATE the old one with the key and what changes,
- * and the new one with what changes. A table without a primary key goes by its rowid, as a first column
- * `_rowid_`, as sessions do it that are told to.
+ * An INSERT has the new record and a DELETE has the old one. An UPDATE has an old record with the key and the
+ * changed columns, and a new record with the changed columns. A table without a primary key is keyed by its
+ * rowid, as a first column `_rowid_`, as in a session with SQLITE_SESSION_OBJCONFIG_ROWID.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -23,7 +25,7 @@ const TYPE = { undefined: 0, integer: 1, real: 2, text: 3, blob: 4, null: 5 } as
 const TABLE = 0x54;
 const ROWID = '_rowid_';
 
-/** Held in memory, twice: here and in SQLite. */
+/** A changeset is held in memory twice, here and in SQLite. */
 export const MAX_CHANGESET_BYTES = 64 * MIB;
 const CHUNK_BYTES = MIB / 4;
 
@@ -32,19 +34,19 @@ export interface LeftOut {
   readonly because: string;
 }
 
-/** Columns as a changeset of the table lists them. */
+/** Returns the table's columns in the order in which a changeset lists them. */
 export function changesetColumns({ columns, keyColumns }: ComparedTable): readonly string[] {
   return keyColumns.length === 0 ? [ROWID, ...columns] : columns;
 }
 
 export class ChangesetWriter {
-  /** Full ones; a value of its own would cost many times its bytes. */
+  /** The full chunks. A separate buffer for each value would cost many times the value's size. */
   readonly #chunks: Uint8Array[] = [];
   #chunk = new Uint8Array(CHUNK_BYTES);
   #chunkBytes = 0;
   #bytes = 0;
   #table: ComparedTable | null = null;
-  /** Changes that no changeset can hold. */
+  /** The number of changes that were omitted because a changeset cannot represent them. */
   leftOut = 0;
   firstLeftOut: LeftOut | null = null;
 
@@ -52,7 +54,7 @@ export class ChangesetWriter {
     return this.#bytes;
   }
 
-  /** Changes of one table come together. Throws TOO_LARGE. */
+  /** The changes of one table must be added consecutively. Throws TOO_LARGE. */
   add(table: ComparedTable, change: RowChange): void {
     const because = cannotHold(table, change);
     if (because !== null) {
@@ -120,7 +122,7 @@ export class ChangesetWriter {
 
 function cannotHold({ keyColumns, columns }: ComparedTable, { hasNullKey }: RowChange): string | null {
   if (hasNullKey) return 'whose primary key is NULL: it cannot be told apart';
-  // SQLite would take the column for the rowid, and then pass over all of the table.
+  // SQLite would mistake the column for the rowid, and then skip the whole table.
   const hidesRowid = keyColumns.length === 0 && columns.some((name) => name.toLowerCase() === ROWID);
   return hidesRowid ? `that has no primary key, and a column named ${ROWID}: no changeset can name it` : null;
 }
@@ -144,12 +146,12 @@ function withRowid({ keyColumns }: ComparedTable, { key }: RowChange, row: Row |
   return row === null || keyColumns.length > 0 ? row : [key[0] ?? null, ...row];
 }
 
-/** From 1 on; 0: not in the key. */
+/** Returns the column's 1-based position in the key, or 0 if it is not a key column. */
 function keyPlaceOf({ keyColumns }: ComparedTable, name: string): number {
   return keyColumns.length === 0 ? Number(name === ROWID) : keyColumns.indexOf(name) + 1;
 }
 
-/** SQLite's: seven bits a byte, most significant first. */
+/** Encodes a SQLite varint: seven bits per byte, most significant first. */
 function varintBytes(value: number): Uint8Array {
   const bytes = [value & 0x7f];
   for (let rest = Math.floor(value / 128); rest > 0; rest = Math.floor(rest / 128))

@@ -1,11 +1,11 @@
-/** Rows whose foreign key leads nowhere: SQLite only says that there are some. */
+/** Lists the rows that violate a foreign key. SQLite's error reports only that there are some. */
 import { type DiffSide, queryOne } from './side.ts';
 
 export interface DanglingRow {
   readonly table: string;
-  /** null in a table WITHOUT ROWID. */
+  /** The row's rowid, or null in a WITHOUT ROWID table. */
   readonly rowid: bigint | null;
-  /** Where the row that it refers to would be. */
+  /** The table that lacks the referenced row. */
   readonly parent: string;
 }
 
@@ -23,7 +23,7 @@ export async function danglingRows(side: DiffSide): Promise<readonly DanglingRow
   }));
 }
 
-/** Those of `rows` that are not among `others`. */
+/** Returns the `rows` that are not in `others`. */
 export function without(
   rows: readonly DanglingRow[],
   others: readonly DanglingRow[],

@@ -1,7 +1,6 @@
 /**
- * The difference of two read points, as rows and schema: what to put on top of the left one to have the right
- * one. Cost grows with what differs, as only pages that changed between the two are looked at
- * (changed-keys.ts).
+ * Computes the row and schema changes that turn the left read point into the right one. The cost grows with
+ * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
 import type { SqlValue } from '../../engine/api.ts';
 import {
@@ -34,22 +33,22 @@ export type DiffEvent =
   | { readonly kind: 'row'; readonly table: ComparedTable; readonly change: RowChange }
   | {
       readonly kind: 'end';
-      /** Pages that may differ, and those that were read to find out, both sides together. */
+      /** The number of pages that may differ. `pagesRead` counts the pages read on both sides together. */
       readonly changedPages: number;
       readonly pagesRead: number;
-      /** Tables whose rows were all compared, as the pages did not tell which changed. */
+      /** The tables whose rows were all compared, instead of only those found through changed pages. */
       readonly comparedInFull: readonly string[];
     };
 
 export interface DiffRequest {
   readonly sides: readonly [DiffSide, DiffSide];
-  /** Pages that may differ: all that do are among them. */
+  /** A superset of the pages that differ. */
   readonly changedPages: ReadonlySet<number>;
-  /** Only this table; null: all. */
+  /** The only table to compare, or null for all tables. */
   readonly table: string | null;
-  /** Past so many changed rows of one table all of its rows are compared. */
+  /** Above this many changed rows in one table, all of its rows are compared. */
   readonly maxKeys?: number;
-  /** Of rows that pages told of, before they are asked for. */
+  /** The memory limit for rows that were found in changed pages and have not been queried yet. */
   readonly maxHeldBytes?: number;
 }
 
@@ -89,7 +88,7 @@ export async function* diff({
   yield { kind: 'end', changedPages: changedPages.size, pagesRead: pages.pagesRead, comparedInFull };
 }
 
-/** One that is on either side can be compared. */
+/** Throws BAD_REQUEST unless the table exists on at least one side. */
 function refuseUnknown(name: string, ...schemas: readonly Schema[]): void {
   const names = new Set(
     schemas.flatMap(({ tables, objects }) => [...tables.keys(), ...objects.map(({ table }) => table)]),
@@ -98,7 +97,7 @@ function refuseUnknown(name: string, ...schemas: readonly Schema[]): void {
   throw noSuchTable(name, names, 'either of the two');
 }
 
-/** Per table, in their order. */
+/** Returns the changed keys of each table, in the order of `tables`. */
 async function keysOf(
   sides: readonly [DiffSide, DiffSide],
   pages: PagePair,
@@ -111,7 +110,7 @@ async function keysOf(
   const pairs = tables.map(({ shapes }, index): TreePair => {
     return { id: `${index}`, sides: [treeOn(shapes[0]), treeOn(shapes[1])] };
   });
-  // SQLite's own tables are looked at for their overflow pages only.
+  // SQLite's internal tables are included only to account for their overflow pages.
   const internal = new Set(schemas.flatMap((schema) => [...schema.tables.keys()].filter(isInternal)));
   for (const name of internal) {
     const [left, right] = schemas.map((schema) => schema.tables.get(name));
@@ -136,7 +135,7 @@ function treeOf({ tree, rootPage }: TableShape): Tree {
 }
 
 /**
- * Tables of either side, those that are told apart differently on the two as one that went and one that came.
+ * Returns the tables of both sides. A table whose key differs counts as one dropped and one created table.
  */
 async function comparedTables(
   sides: readonly [DiffSide, DiffSide],
@@ -181,7 +180,7 @@ function areAlike(before: TableShape, after: TableShape): boolean {
   return form(before) === form(after);
 }
 
-/** `DEFAULT active` means the text, as SQLite reads it. */
+/** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
 const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
 const CONSTANT_WORDS: ReadonlySet<string> = new Set([
   'TRUE',
@@ -212,7 +211,10 @@ async function defaultsOf(
   return defaults;
 }
 
-/** A value as a column of this type keeps it (sqlite.org/datatype3.html, section 3.1). */
+/**
+ * Returns SQL that converts a number as the column's TEXT or REAL affinity does (sqlite.org/datatype3.html,
+ * section 3.1). Other values are left as they are.
+ */
 function stored(value: string, declaredType: string): string {
   const type = declaredType.toUpperCase();
   const as = (target: string, from: string) =>

@@ -1,6 +1,6 @@
 /**
- * Comparing moments of volumes that this compute node can reach, and what is done with what they differ in:
- * merges (merge.ts) and rows brought back (restore-rows.ts).
+ * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
+ * merges (merge.ts) and row restores (restore-rows.ts).
  */
 import { seenOnlyBy } from '../../../src/timeline/ancestry.ts';
 import { splitMoment } from '../../../src/timeline/moment.ts';
@@ -14,11 +14,11 @@ import { Lineage } from './lineage.ts';
 import { type MergeOutcome, type MergeRequest, merge } from './merge.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 
-/** Names of volumes, each with a moment or not: `dev`, `main@-15m`. */
+/** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
 export interface DiffWish {
   readonly from: string;
   readonly to: string;
-  /** Only this table; null: all. */
+  /** The only table to compare, or null for all tables. */
   readonly table: string | null;
 }
 
@@ -31,7 +31,7 @@ export class Differences {
     this.#timelines = timelines;
   }
 
-  /** What to put on top of `from` to have `to`. Rejects as Timelines.resolve does. */
+  /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
   async *compare({ from, to, table }: DiffWish): AsyncGenerator<DiffEvent> {
     const [left, right] = await Promise.all([this.resolve(from), this.resolve(to)]);
     yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
@@ -87,7 +87,7 @@ export class Differences {
     return this.context.volumes.keepOpen(splitMoment(request.from).name, () => restoreRows(this, request));
   }
 
-  /** Pages with records that one of the two sees and the other does not. */
+  /** Returns the pages that have a record visible at only one of the two read points. */
   async #changedPages(
     lineage: Lineage,
     left: ResolvedPoint,

@@ -1,6 +1,6 @@
 /**
- * A side of a comparison over an open read point: pages from its log client, SQL through a connection of its
- * engine.
+ * Implements one side of a comparison on an open read point. Pages come from its log client, and SQL runs on
+ * a connection to its engine.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
@@ -14,7 +14,7 @@ import {
 } from '../../engine/api.ts';
 import type { DiffSide, Query, Row } from './side.ts';
 
-/** What is needed of a volume at a fixed read point. */
+/** The part of a volume's log that is needed to read pages at a fixed read point. */
 export interface PointLog {
   readonly vdl: Lsn;
   readPages(at: Lsn, pages: readonly ReturnType<typeof toPageNumber>[]): Promise<readonly PageVersion[]>;
@@ -47,7 +47,7 @@ export class EngineSide implements DiffSide {
   }
 }
 
-/** The rows of each statement, with exact text (exact-text.ts); stops at the first that fails. */
+/** Returns each statement's rows, with byte-exact text (exact-text.ts). Throws at the first failure. */
 export async function runQueries(
   connection: EngineConnection,
   statements: readonly Query[],

@@ -1,7 +1,7 @@
-/** A diff with only the first rows of each table: whoever shows it has room for so many, and wants to say how many more there are. */
+/** Limits a diff to the first rows of each table and counts the rest, for displays with limited space. */
 import type { DiffEvent } from './diff.ts';
 
-/** Changes of a table that were not told, after those that were. */
+/** The counts of a table's omitted changes. This event follows the table's reported rows. */
 export interface RestOfTable {
   readonly kind: 'rest';
   readonly table: string;

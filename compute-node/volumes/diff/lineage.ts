@@ -1,6 +1,6 @@
 /**
- * Where read points come from: their paths over clones' parents, by the registers, which outlive a dropped
- * parent's name.
+ * Traces the ancestry of read points through the parents of clones. It reads the registers, which outlive the
+ * name of a dropped parent.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
@@ -20,7 +20,7 @@ import { readManifest, readRetention } from '../timelines/volume-registers.ts';
 
 export class Lineage {
   readonly #directory: VolumeDirectory;
-  /** What is asked of parents lies in closed runs, and shows the same whenever their runs were read. */
+  /** The cached runs of each volume. Lookups in parents concern only closed runs, so they cannot be stale. */
   readonly #runs = new Map<VolumeId, readonly Run[]>();
 
   constructor(directory: VolumeDirectory) {
@@ -35,7 +35,7 @@ export class Lineage {
     throw new TidemarkError('CORRUPT', `volume '${manifest.volume}' goes on from a run that does not exist`);
   }
 
-  /** What a segment must hold of its PG to know the stretch, which is on the way to `side`. */
+  /** Returns the SCL that a segment of `pg` needs to cover `stretch`, an LSN range on the point's path. */
   requiredScl({ point, requiredScls }: ResolvedPoint, pg: PgIndex, stretch: LsnStretch): Lsn {
     const isEnd =
       stretch.volume === point.volume && stretch.run === point.run && stretch.throughLsn === point.lsn;
@@ -46,8 +46,8 @@ export class Lineage {
   }
 
   /**
-   * Any point by its volume's id. Rejects GONE when it is not kept, VOLUME_DROPPED when its volume is not any
-   * more.
+   * Resolves a read point by its volume id. Rejects with GONE if the point is no longer retained, or with
+   * VOLUME_DROPPED if its volume was dropped.
    */
   async resolve(point: ReadPoint): Promise<ResolvedPoint> {
     const named = await this.#named(point.volume);
@@ -71,8 +71,8 @@ export class Lineage {
   }
 
   /**
-   * A point of a parent as the start of one of its clones, which is there still when the parent is not: the
-   * clone's first run, before its first record. null: none was made from it.
+   * Resolves a point of a dropped parent as the start of a clone that branched there: the clone's first run,
+   * before its first record. Returns null if the parent still exists or no clone retains that point.
    */
   async asBranchOf(clones: readonly ResolvedPoint[], point: ReadPoint): Promise<ResolvedPoint | null> {
     const named = await this.#named(point.volume).catch(() => null);
@@ -111,7 +111,7 @@ export class Lineage {
   }
 }
 
-/** The volume is not named: it may be a parent that the client has no role on. */
+/** The message omits the volume's name, because it may be a parent on which the client has no role. */
 function gone({ lsn }: ReadPoint): TidemarkError {
   return new TidemarkError('GONE', `LSN ${lsn}, where the two volumes diverged, is not kept any more`, {
     nextStep: 'See with `tidemark volumes` how far back each volume reaches.',

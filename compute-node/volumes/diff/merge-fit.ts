@@ -1,7 +1,7 @@
 /**
- * Whether tables that changed can be merged into the tables there are. A changeset goes by places, not by
- * names; and of a table that it does not fit SQLite passes over all changes without a word. So everything
- * that does not fit is refused before.
+ * Checks that changed tables are compatible with the merge target's tables. A changeset identifies columns by
+ * position, not by name, and SQLite silently skips all changes to a table that does not match. Every mismatch
+ * is therefore rejected in advance.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { tokensOf } from '../../engine/sql-tokens.ts';
@@ -9,8 +9,8 @@ import type { ComparedTable } from './rows.ts';
 import type { TableShape } from './schema.ts';
 
 /**
- * `there`: tables of the volume merged into, once what is new was made there; `made`: names of those. Throws
- * MERGE_CONFLICT, UNSUPPORTED.
+ * `there` holds the target's tables, including those that the merge has just created, and `made` names the
+ * created ones. Throws MERGE_CONFLICT or UNSUPPORTED.
  */
 export function refuseMisfits(
   tables: Iterable<ComparedTable>,
@@ -44,7 +44,8 @@ export function refuseMisfits(
 }
 
 /**
- * REPLACE and IGNORE lose a row without a word where a changeset meets it. ABORT is what SQLite does anyway.
+ * Returns the table's first ON CONFLICT action other than the default, ABORT, or null if it has none. REPLACE
+ * and IGNORE silently lose a row when a changeset conflicts with it.
  */
 function conflictClause(sql: string): string | null {
   const words = tokensOf(sql).map(({ kind, text }) => (kind === 'word' ? text.toUpperCase() : ''));

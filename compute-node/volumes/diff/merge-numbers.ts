@@ -1,13 +1,13 @@
-/** Merges the numbers that a database keeps beside its rows (numbers.ts), in the open transaction. */
+/** Merges a database's metadata numbers (numbers.ts) in the open transaction. */
 import type { ConflictPolicy } from '../../engine/api.ts';
 import type { NumberChange } from './numbers.ts';
 import type { Schema } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
 
 export interface MergedNumbers {
-  /** As they are set by the merge. */
+  /** The numbers that the merge set. */
   readonly set: readonly NumberChange[];
-  /** Those that both changed, to different numbers: `before` is what is there. */
+  /** The numbers that the two sides changed to different values. `before` is the target's current value. */
   readonly conflicts: readonly NumberChange[];
 }
 
@@ -37,7 +37,7 @@ export async function mergeNumbers(
   return { set, conflicts };
 }
 
-/** A key that either side has given out is not given out again. */
+/** Raises the AUTOINCREMENT counter, so that no key allocated on either side is reused. */
 async function raise(side: DiffSide, table: string, to: bigint, set: NumberChange[]): Promise<void> {
   const [row] = await queryOne(side, 'SELECT seq FROM sqlite_sequence WHERE name = ?1', [table]);
   const present = typeof row?.[0] === 'bigint' ? row[0] : null;

@@ -1,13 +1,13 @@
 /**
- * Merging: what changed in one volume since it and another parted is applied to the other, in one
- * transaction, through a changeset of SQLite's sessions. What both changed is a conflict, unless both changed
- * it to the same; the policy says what becomes of conflicts.
+ * Merges one volume into another. The source's changes since the two diverged are applied to the target in
+ * one transaction, as a changeset of SQLite's session extension. A change on both sides is a conflict unless
+ * both made the same change. The policy decides how conflicts are resolved.
  *
  * Invariants
- * 1. All of it is applied, or nothing is: a merge that is not applied rolls its transaction back.
- * 2. Nothing is applied that the schema there does not fit (merge-fit.ts), nor to a virtual table's own
- *    tables that both changed.
- * 3. No policy attaches a row to another parent than the one that it referred to (reassigned-rows.ts).
+ * 1. A merge is atomic. If it is not applied, its transaction is rolled back.
+ * 2. Nothing is applied that does not match the target's schema (merge-fit.ts), or to a virtual table's
+ *    shadow table that both sides changed.
+ * 3. No policy attaches a row to a parent other than the one that it referred to (reassigned-rows.ts).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -42,16 +42,16 @@ import { type Schema, type SchemaChange, readSchema } from './schema.ts';
 import type { DiffSide, Row } from './side.ts';
 
 export interface MergeRequest {
-  /** NAME or NAME@WHEN: what changed there since it and `into` parted. */
+  /** The source, as NAME or NAME@WHEN. Its changes since it diverged from `into` are merged. */
   readonly from: string;
   readonly into: string;
   /**
-   * NAME@WHEN: what changed in `from` since then, instead of since they parted. With the moment before a commit
-   * as `from` and that commit as `base`, the commit is undone. Null: where they parted.
+   * The merge base as NAME@WHEN, or null for the point at which the volumes diverged. To undo a commit, pass
+   * that commit as `base` and the point in time before it as `from`.
    */
   readonly base: string | null;
   readonly policy: ConflictPolicy;
-  /** Find out what would happen, and roll it back. */
+  /** If true, the merge runs and reports its outcome, but is rolled back. */
   readonly dryRun: boolean;
 }
 
@@ -63,32 +63,32 @@ export interface TableCounts {
 }
 
 export interface MergeConflict extends ChangesetConflict {
-  /** Of `key`, `ours` and `theirs`; empty where there is no row. */
+  /** The column names for `key`; `columns` has those for `ours` and `theirs`. Empty if there is no row. */
   readonly keyColumns: readonly string[];
   readonly columns: readonly string[];
-  /** Of a foreign key: where the row that it refers to would be. */
+  /** The referenced table, in a foreign key conflict. */
   readonly parent?: string;
-  /** Of a foreign key: `parent` would have a row with that key, but it would be the other side's. */
+  /** Set in a foreign key conflict if `parent` would have a row with that key, but the other side's row. */
   readonly isReassigned?: true;
 }
 
 export interface MergeOutcome {
-  /** Committed: false after a dry run, and when conflicts stand against it. */
+  /** True if the merge was committed. False after a dry run, or if unresolved conflicts prevented it. */
   readonly applied: boolean;
   readonly policy: ConflictPolicy;
-  /** The LSN at which they parted, or that was given, and in which volume. */
+  /** The volume and LSN of the merge base: the point of divergence, or the one given in the request. */
   readonly base: { readonly volume: string; readonly lsn: Lsn };
-  /** What changed in `from` since. */
+  /** The number of row changes in each table of `from` since the base. */
   readonly tables: readonly TableCounts[];
   readonly schema: readonly { readonly kind: string; readonly type: string; readonly name: string }[];
-  /** `user_version` and its like, as the merge sets them. */
+  /** The metadata numbers, such as `user_version`, that the merge sets. */
   readonly numbers: readonly NumberChange[];
-  /** The first thousand. */
+  /** The conflicts, with at most 1,000 each from the changeset, dangling rows and reassigned rows. */
   readonly conflicts: readonly MergeConflict[];
   readonly conflictCount: number;
-  /** Conflicts that the policy cannot settle: then nothing is applied. */
+  /** The number of conflicts that the policy cannot resolve. If there are any, nothing is applied. */
   readonly unsettled: number;
-  /** Of the merge's commit; null when there is none. */
+  /** The LSN of the merge's commit, or null if there is none. */
   readonly lsn: Lsn | null;
 }
 
@@ -97,7 +97,7 @@ interface MergeChanges {
   readonly schema: readonly SchemaChange[];
   readonly numbers: readonly NumberChange[];
   readonly tables: ReadonlyMap<ComparedTable, { inserts: number; updates: number; deletes: number }>;
-  /** Rows as `from` has them, for updates of rows that are gone by now. */
+  /** The updated rows as `from` has them. Policy `theirs` reinserts those that the target has deleted. */
   readonly updated: ReadonlyMap<string, { readonly table: ComparedTable; readonly change: RowChange }>;
 }
 
@@ -112,7 +112,7 @@ export async function merge(differences: Differences, request: MergeRequest): Pr
       },
     );
   }
-  // Taken over before anything is read: whoever cannot write it is told so at once.
+  // Take the target over before reading anything, so that a node that cannot write to it fails at once.
   const { engine } = await differences.context.volumes.get(into);
   const [theirs, ours] = await Promise.all([differences.resolve(request.from), differences.resolve(into)]);
   const lineage = new Lineage(differences.context.directory);
@@ -144,7 +144,7 @@ async function baseOf(lineage: Lineage, theirs: ResolvedPoint, ours: ResolvedPoi
   );
 }
 
-/** Rows as they are, of which the changeset has only what changed in them. */
+/** The memory limit for whole updated rows. The changeset holds only their changed columns. */
 const MAX_UPDATED_BYTES = 256 * MIB;
 
 function tooManyUpdates(): TidemarkError {
@@ -172,7 +172,7 @@ async function changesBetween(
     if (event.kind === 'number') numbers.push(event.change);
     if (event.kind !== 'row') continue;
     const { table, change } = event;
-    // Rows of a table that was dropped go with it.
+    // The rows of a dropped table need no deletes of their own.
     if (table.shapes[1] === null) continue;
     writer.add(table, change);
     const counts = tables.get(table) ?? { inserts: 0, updates: 0, deletes: 0 };
@@ -197,8 +197,8 @@ async function changesBetween(
 }
 
 /**
- * Tables that a virtual table keeps mean nothing row by row: they are taken over as they are, or not at all.
- * Looked at while nobody else can write to `into`.
+ * Rejects changes to virtual tables that cannot be merged. Shadow tables are meaningless row by row, so they
+ * are taken whole or not at all. The caller must hold the writer lock of `into`.
  */
 async function refuseVirtual(
   differences: Differences,
@@ -260,7 +260,7 @@ interface MergeChecks {
   findReassigned(references: readonly ContestedReference[]): Promise<readonly ReassignedRow[]>;
 }
 
-/** Of the rows that would get another parent. */
+/** The maximum number of reassigned rows that the outcome lists. */
 const MAX_LISTED = 1_000;
 
 type Applied = Omit<MergeOutcome, 'policy' | 'base'>;
@@ -271,7 +271,7 @@ async function apply(
   { policy, dryRun, into }: MergeRequest,
   checks: MergeChecks,
 ): Promise<Applied> {
-  // References are checked whatever clients do: a merge must not leave rows without those they refer to.
+  // Enforce foreign keys whatever clients do, because a merge must not leave orphaned rows.
   await connection.runScript('PRAGMA foreign_keys = ON', STRONG);
   await connection.runScript('BEGIN IMMEDIATE', STRONG);
   let isOver = false;
@@ -295,7 +295,7 @@ async function apply(
     const isApplied = !dryRun && unsettled === 0;
     isOver = true;
     const { lsn } = await connection.runScript(isApplied ? 'COMMIT' : 'ROLLBACK', STRONG);
-    // Some may have led nowhere before, where foreign keys were off.
+    // Exclude violations that predate the merge, from writes made while foreign keys were off.
     const broken = isDangling ? without(dangling, await danglingRows(side)) : [];
     const conflicts = [
       ...numbers.conflicts.map(numberConflict),
@@ -360,7 +360,7 @@ function sideOf(connection: EngineConnection): DiffSide {
   };
 }
 
-/** What is to be made there. Throws for what cannot be merged without a decision. */
+/** Returns the objects to create in the target. Throws for schema changes that need a user's decision. */
 function neededSchema(
   changes: readonly SchemaChange[],
   { objects }: Schema,
@@ -398,7 +398,7 @@ async function applyChanges(
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
   let { conflictCount } = told;
   let unsettled = policy === 'abort' ? conflictCount : count(told.conflicts, UNSETTLED[policy]);
-  // Past what is told nobody knows what they are.
+  // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
   if (policy !== 'abort' && conflictCount > told.conflicts.length) unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {
     const again = new ChangesetWriter();
@@ -426,7 +426,7 @@ async function applyChanges(
   return { conflicts, conflictCount, unsettled };
 }
 
-/** What each policy leaves without an answer. */
+/** The kinds of conflict that each policy cannot resolve. */
 const UNSETTLED: Readonly<Record<'ours' | 'theirs', readonly ChangesetConflict['kind'][]>> = {
   ours: ['foreign-key'],
   theirs: ['constraint', 'foreign-key'],

@@ -1,10 +1,7 @@
-/**
- * The error for a table that is nowhere to be found: a mistyped name must not read as "nothing differs".
- * Pure.
- */
+/** Builds the error for an unknown table, so that a typo does not read as "no differences". It is pure. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 
-/** Letters that may be wrong, missing or too many. */
+/** The maximum edit distance at which a table name is suggested. */
 const MAX_TYPOS = 2;
 
 export function noSuchTable(name: string, tables: Iterable<string>, where: string): TidemarkError {
@@ -22,7 +19,7 @@ export function noSuchTable(name: string, tables: Iterable<string>, where: strin
   });
 }
 
-/** Levenshtein's distance. */
+/** Returns the Levenshtein distance. */
 function typosBetween(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i += 1) {

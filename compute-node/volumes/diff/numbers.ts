@@ -1,7 +1,7 @@
 /**
- * Numbers that a database keeps beside its rows, and applications rely on: which migration it is at
- * (`user_version`), whose file it is (`application_id`), and the highest key that an AUTOINCREMENT table has
- * given out, deleted rows among them.
+ * Compares the metadata numbers that applications rely on: the migration version (`user_version`), the file's
+ * owner (`application_id`), and the highest key that each AUTOINCREMENT table has allocated, including keys
+ * of deleted rows.
  */
 import type { Schema } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
@@ -10,10 +10,10 @@ export type NumberName = 'user_version' | 'application_id' | 'autoincrement';
 
 export interface NumberChange {
   readonly name: NumberName;
-  /** Of `autoincrement`. */
+  /** The table of an `autoincrement` counter, or null for the other numbers. */
   readonly table: string | null;
   readonly before: bigint | null;
-  /** null: the table is gone. */
+  /** The new value, or null if the table is gone. */
   readonly after: bigint | null;
 }
 

@@ -1,15 +1,15 @@
 /**
- * The pages of the two sides, kept for a while. A page that no record between the two touched is the same on
- * both, and read once.
+ * Caches the pages of both sides of a comparison. A page that no record between the two read points changed
+ * is identical on both sides, so it is read only once.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { DiffSide } from './side.ts';
 
-/** 0: the older, or left, side. */
+/** Side 0 is the left (older) side, and side 1 is the right side. */
 export type SideIndex = 0 | 1;
 export const SIDES: readonly SideIndex[] = [0, 1];
 
-/** Pages kept, 32 MiB of them. */
+/** The capacity of the LRU cache, 32 MiB. */
 const MAX_KEPT_PAGES = 8_192;
 const NOTHING = new Uint8Array(PAGE_SIZE_BYTES);
 
@@ -28,7 +28,7 @@ export class PagePair {
     return this.#pagesRead;
   }
 
-  /** Zeros for a page that was never written there. */
+  /** Reads pages of one side. A page that was never written there reads as zeros. */
   async read(side: SideIndex, pages: Iterable<number>): Promise<ReadonlyMap<number, Uint8Array>> {
     const found = new Map<number, Uint8Array>();
     const missing: number[] = [];

@@ -11,7 +11,7 @@ import type { Schema, TableShape } from './schema.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 const QUERIES_PER_BATCH = 200;
-/** Their keys are held in memory. */
+/** The limit on child rows, whose keys are held in memory. */
 const MAX_CHILDREN = 200_000;
 
 export interface ReassignedRow {
@@ -32,7 +32,7 @@ export interface MergeSides {
 export interface ContestedReference {
   readonly child: TableShape;
   readonly parent: TableShape;
-  /** Joins `child` and `parent`, under those names. */
+  /** The SQL condition that joins the tables under the aliases `child` and `parent`. */
   readonly condition: string;
   readonly conflicts: readonly ChangesetConflict[];
 }
@@ -90,7 +90,7 @@ export async function reassignedRows(
     ];
     for (const [index, link] of batch.entries()) {
       const parentKey = now[index] ?? null;
-      // A row that the kept side has with this very parent is that side's own row.
+      // If the kept side has this row with the same parent, the row is that side's own.
       if (parentKey === null || parentKey === onKeptSide[index]) continue;
       if (parentKey === textOfRow(link.slice(keyColumns.length)) && !insertedTwice.has(parentKey)) continue;
       reassigned.push({ table: child.name, keyColumns, key: keys[index] ?? [], parent: parent.name });
@@ -99,7 +99,7 @@ export async function reassignedRows(
   return reassigned;
 }
 
-/** For each child of a conflicting row: its key, then its parent's. */
+/** Returns one row for each child of a conflicting row: the child's key, followed by its parent's key. */
 async function childrenOf(side: DiffSide, reference: ContestedReference): Promise<readonly Row[]> {
   const { child, parent, conflicts } = reference;
   const parentKey = keyList('parent', parent);
@@ -121,7 +121,7 @@ async function childrenOf(side: DiffSide, reference: ContestedReference): Promis
   return links;
 }
 
-/** The key of each child's parent, as text; null where the child or its parent is missing. */
+/** Returns the key of each child's parent as text, or null if the child or its parent is missing. */
 async function parentsOf(
   side: DiffSide,
   reference: ContestedReference,
@@ -136,7 +136,7 @@ async function parentsOf(
   return answers.map(([row]) => (row === undefined ? null : textOfRow(row)));
 }
 
-/** A table or a column that only the other side has gives no rows. */
+/** Runs the queries, and returns no rows if a table or a column exists only on the other side. */
 async function queryIfPresent(
   side: DiffSide,
   queries: readonly Query[],
@@ -159,7 +159,7 @@ function keyList(alias: string, table: TableShape): string {
     .join(', ');
 }
 
-/** The primary key in the order of the table's columns, as a conflict lists it; else the rowid. */
+/** Returns the primary key in table column order, as a conflict lists it, or else the rowid's name. */
 function keyOf({ columns, tree }: TableShape): readonly string[] {
   const key = columns.filter(({ keyPlace }) => keyPlace > 0).map(({ name }) => name);
   return key.length > 0 || tree.kind !== 'rowid' ? key : [tree.rowidName ?? 'rowid'];

@@ -1,8 +1,8 @@
 /**
- * Values of SQLite's records (sqlite.org/fileformat2.html, section 2.1), and their order: what the keys of
- * WITHOUT ROWID tables are made of. Pure.
+ * Decodes and orders the values of SQLite records (sqlite.org/fileformat2.html, section 2.1), which make up
+ * the keys of WITHOUT ROWID tables. The module is pure.
  *
- * Text stays in bytes, so that it compares as SQLite compares it; this build of SQLite writes UTF-8 alone.
+ * Text stays in bytes, so that it compares as it does in SQLite. This build of SQLite writes only UTF-8.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlValue } from '../../engine/api.ts';
@@ -18,12 +18,12 @@ export type RawValue =
 
 export interface KeyColumn {
   readonly name: string;
-  /** BINARY, NOCASE or RTRIM: a volume knows no others. */
+  /** The collation: BINARY, NOCASE or RTRIM. A volume supports no others. */
   readonly collation: string;
   readonly isDescending: boolean;
 }
 
-/** The first `count` values of a record. Throws CORRUPT. */
+/** Returns the first `count` values of a record. Throws CORRUPT if the record is malformed. */
 export function decodeRecord(record: Uint8Array, count: number): readonly RawValue[] {
   const header = varint(record, 0);
   if (header === null) throw malformed();
@@ -32,7 +32,7 @@ export function decodeRecord(record: Uint8Array, count: number): readonly RawVal
   let at = header.end;
   let body = headerEnd;
   while (values.length < count) {
-    // Columns that were added later end a record early: they have their defaults, and are never of a key.
+    // A record may omit columns that were added later, but those have defaults and are never key columns.
     const type = at < headerEnd ? varint(record, at) : null;
     if (type === null) throw malformed();
     at = type.end;
@@ -45,8 +45,8 @@ export function decodeRecord(record: Uint8Array, count: number): readonly RawVal
 }
 
 /**
- * Bytes of the record's beginning that hold its first `count` values; more than `available` when that cannot
- * be told from them.
+ * Returns the length of the prefix that holds the record's first `count` values. If `record` is too short to
+ * determine that, the result is greater than `record.length`.
  */
 export function prefixBytes(record: Uint8Array, count: number): number {
   const header = varint(record, 0);
@@ -56,7 +56,7 @@ export function prefixBytes(record: Uint8Array, count: number): number {
   let at = header.end;
   for (let i = 0; i < count && at < headerEnd; i += 1) {
     const type = varint(record, at);
-    // The header itself goes on in an overflow page.
+    // The header itself continues in an overflow page.
     if (type === null) return Math.max(headerEnd, record.length + 1);
     end += sizeOf(type.value);
     at = type.end;
@@ -76,7 +76,7 @@ export function compareKeys(
   return 0;
 }
 
-/** NULL, then numbers, then text by its collation, then blobs. */
+/** Orders NULL first, then numbers, then text by its collation, then blobs. */
 function compareValues(a: RawValue, b: RawValue, collation: string): number {
   const byKind = RANK[a.kind] - RANK[b.kind];
   if (byKind !== 0) return byKind;
@@ -86,7 +86,7 @@ function compareValues(a: RawValue, b: RawValue, collation: string): number {
   return 0;
 }
 
-/** As bound to a statement. */
+/** Converts a value to the form in which it is bound to a statement. */
 export function toSqlValue(value: RawValue): SqlValue {
   switch (value.kind) {
     case 'null':
@@ -134,7 +134,7 @@ function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-/** ASCII letters in one case. */
+/** Converts ASCII letters to lower case. */
 function folded(bytes: Uint8Array): Uint8Array {
   return bytes.map((byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte));
 }

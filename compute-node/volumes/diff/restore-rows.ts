@@ -1,8 +1,7 @@
 /**
- * Rows of the past brought back into the present: one mistake is undone, and the rest stays. Rows go by
- * primary key (or rowid); what is not there any more is inserted, what is there otherwise is only overwritten
- * when that is asked for. One transaction, like any client's: triggers fire, so that what follows from rows
- * follows from these.
+ * Restores selected rows from a point in time, to undo one mistake and keep everything else. Rows are matched
+ * by primary key or rowid. Missing rows are inserted, and rows that differ are overwritten only on request.
+ * The restore is an ordinary transaction, so triggers fire and keep derived data up to date.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -19,11 +18,11 @@ import { quoted } from '../../engine/sql-names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 export interface RestoreRequest {
-  /** NAME@WHEN. */
+  /** The point in time to restore from, as NAME@WHEN. */
   readonly from: string;
-  /** `SELECT * FROM table …`, as of then. */
+  /** A `SELECT * FROM table …` statement, which runs at that point in time. */
   readonly select: string;
-  /** Rows that are there otherwise take their old values again. */
+  /** If true, existing rows that differ are reset to their old values. */
   readonly overwrite: boolean;
   readonly dryRun: boolean;
 }
@@ -32,14 +31,14 @@ export interface RestoreOutcome {
   readonly applied: boolean;
   readonly table: string;
   readonly keyColumns: readonly string[];
-  /** Columns that the table had then and has no more, dropped or renamed: their values are not restored. */
+  /** The columns that have been dropped or renamed since. Their values are not restored. */
   readonly omittedColumns: readonly string[];
-  /** Rows that the SELECT found. */
+  /** The number of rows that the SELECT found. */
   readonly found: number;
   readonly inserted: number;
   readonly overwritten: number;
   readonly unchanged: number;
-  /** Rows that are there with other values; their keys, the first thousand. */
+  /** The number of rows that exist with different values. `differentKeys` lists the first 1,000. */
   readonly different: number;
   readonly differentKeys: readonly Row[];
   readonly lsn: Lsn | null;
@@ -104,12 +103,12 @@ function presentSide(connection: EngineConnection): DiffSide {
 
 interface RestorePlan {
   readonly table: TableShape;
-  /** Those that were there then and are there now. */
+  /** The columns that exist both at the point in time and now. */
   readonly columns: readonly string[];
   readonly omittedColumns: readonly string[];
-  /** Rows go by these: the primary key, or the name of the rowid. */
+  /** The columns that identify a row: the primary key, or the name of the rowid. */
   readonly keyColumns: readonly string[];
-  /** Of what is selected and inserted: the key where it is no column, then the columns. */
+  /** The names that are selected and inserted: the rowid if there is no primary key, then `columns`. */
   readonly values: readonly string[];
 }
 
@@ -157,7 +156,7 @@ async function selectRows(
   const bytes = values.map((name) => `coalesce(octet_length(${quoted(name)}), 0)`).join(' + ');
   const isKeyless = keyColumns.map((name) => `${quoted(name)} IS NULL`).join(' OR ');
   try {
-    // Asked before they are fetched: they are all held in memory.
+    // Check the size before fetching the rows, because all of them are held in memory.
     const [size] = await queryOne(
       side,
       `SELECT count(*), total(${bytes}), total(${isKeyless}) FROM (${sql})`,
@@ -194,7 +193,7 @@ async function restore(
   const differentKeys: Row[] = [];
   const places = plan.keyColumns.map((name) => plan.values.indexOf(name));
   const keyOf = (row: Row): Row => places.map((place) => row[place] ?? null);
-  // Rows that come back may refer to each other, in any order.
+  // Defer foreign key checks, because restored rows may refer to each other in any order.
   await connection.runScript('BEGIN IMMEDIATE; PRAGMA defer_foreign_keys = ON', STRONG);
   let isOver = false;
   try {
@@ -271,14 +270,14 @@ function isForeignKeyError(error: unknown): boolean {
   return error instanceof SqlFailure && /\bFOREIGN KEY constraint failed\b/.test(error.message);
 }
 
-/** Tables that rows of `table` refer to in vain, in the transaction that could not be committed for it. */
+/** Returns the tables that lack rows referenced by `table`, in the transaction that failed to commit. */
 async function missingParents(connection: EngineConnection, table: string): Promise<readonly string[]> {
   const sql = 'SELECT DISTINCT parent FROM pragma_foreign_key_check(?1) ORDER BY parent';
   const [rows] = await runQueries(connection, [{ sql, args: [table] }]);
   return (rows ?? []).map(([parent]) => String(parent));
 }
 
-/** A join finds a row more than once. */
+/** Removes duplicates, because a join can return a row more than once. */
 function distinct(rows: readonly Row[], keyOf: (row: Row) => Row): readonly Row[] {
   const byKey = new Map(rows.map((row) => [textOfRow(keyOf(row)), row]));
   return [...byKey.values()];
@@ -292,7 +291,7 @@ function readQuery({ table, values, keyColumns }: RestorePlan, key: Row): Query 
   };
 }
 
-/** ABORT: whatever the schema says of conflicts, no row that is there gives way to one that comes back. */
+/** OR ABORT overrides the schema's ON CONFLICT clause, so a restored row never replaces an existing one. */
 function insertQuery({ table, values }: RestorePlan, row: Row): Query {
   const parameters = values.map((_, index) => `?${index + 1}`).join(', ');
   return {

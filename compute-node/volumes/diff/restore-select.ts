@@ -1,13 +1,13 @@
-/** The SELECT that names rows to be brought back: all of one table, with any conditions behind it. Pure. */
+/** Parses the SELECT that chooses the rows to restore: `*` from one table, with any conditions. Pure. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { quoted } from '../../engine/sql-names.ts';
 import { tokensOf } from '../../engine/sql-tokens.ts';
 
 export interface RestoreSelect {
   readonly table: string;
-  /** As columns are to be named. */
+  /** The name that qualifies the table's columns. */
   readonly alias: string;
-  /** Behind the table's name: alias, joins, conditions, order, limit. */
+  /** The text after the table's name: alias, joins, conditions, order and limit. */
   readonly rest: string;
 }
 
@@ -18,7 +18,7 @@ const SELECT = new RegExp(
   `^\\s*select\\s+\\*\\s+from\\s+(${IDENTIFIER})(?:\\s+(?:as\\s+)?(${IDENTIFIER}))?(.*)$`,
   'isu',
 );
-/** Words that follow a table's name without being its alias. */
+/** Matches the keywords that can follow a table's name and are not an alias. */
 const NO_ALIAS =
   /^(?:where|join|inner|left|right|full|cross|natural|order|limit|group|having|window|union|except|intersect|indexed|not)$/i;
 
@@ -37,13 +37,13 @@ export function parseSelect(sql: string): RestoreSelect {
   return { table: unquoted(table), alias: isAlias ? word : table, rest };
 }
 
-/** `values` of the rows. Behind it something else may follow, whatever comment it ends in. */
+/** Returns a SELECT of the `values` columns. A final newline ends any comment, so more SQL can follow. */
 export function selectOf({ alias, rest }: RestoreSelect, table: string, values: readonly string[]): string {
   const list = values.map((name) => `${alias}.${quoted(name)}`).join(', ');
   return `SELECT ${list} FROM ${quoted(table)}${rest}\n`;
 }
 
-/** What a second SELECT adds is no row of the table, and has its columns in an order of its own. */
+/** Rejects a compound SELECT, whose extra rows are not the table's and may order columns differently. */
 function refuseOtherRows(rest: string): void {
   let depth = 0;
   for (const { kind, text } of tokensOf(rest)) {

@@ -1,9 +1,9 @@
 /**
- * Rows that differ, of one table: SQLite fetches them on both sides, by key where the pages told which, in
- * order of the key where they did not.
+ * Finds the rows that differ in one table. SQLite fetches them on both sides: by key if the changed keys are
+ * known, and otherwise by a scan in key order.
  *
- * Rows are told apart by their primary key where there is one, else by rowid: a row that only moved to
- * another rowid has not changed.
+ * Rows are identified by their primary key, or by rowid if there is none. A row that kept its primary key and
+ * only moved to another rowid has not changed.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -15,38 +15,38 @@ import type { TableShape } from './schema.ts';
 import { quoted } from '../../engine/sql-names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
-/** Values in the order of the table's columns (RowsOf.columns). */
+/** One changed row. `before` and `after` hold its values in the order of `ComparedTable.columns`. */
 export interface RowChange {
   readonly kind: 'insert' | 'update' | 'delete';
   /** The primary key's values, or the rowid. */
   readonly key: Row;
   readonly before: Row | null;
   readonly after: Row | null;
-  /** Part of the key is NULL: SQLite allows that, and no key then tells the row apart. */
+  /** True if part of the key is NULL. SQLite allows that, and the key then does not identify the row. */
   readonly hasNullKey: boolean;
 }
 
-/** A table as it is compared. */
+/** A table's definition on both sides of a comparison. */
 export interface ComparedTable {
   readonly name: string;
-  /** Null: not on that side. */
+  /** The table's shape on each side, or null on a side that lacks the table. */
   readonly shapes: readonly [TableShape | null, TableShape | null];
-  /** Names; of the right side, or the left one where that is all there is. */
+  /** The column names of the right side, or of the left side if only that has the table. */
   readonly columns: readonly string[];
-  /** Names of the primary key's columns; empty: rows are told apart by rowid. */
+  /** The names of the primary key's columns. Empty if rows are identified by rowid. */
   readonly keyColumns: readonly string[];
-  /** What the left side shows of columns that only the right one has: their defaults. */
+  /** The default values that stand in on the left side for columns that only the right side has. */
   readonly defaults: ReadonlyMap<string, SqlValue>;
 }
 
-/** Row bytes fetched at a time, and rows. */
+/** The limits on the bytes and the rows that are fetched at a time. */
 const BATCH_BYTES = 4 * MIB;
 const BATCH_ROWS = 200;
-/** Bytes of rows held until both sides were seen, where physical order does not bring them together. */
+/** The memory limit for rows that wait for their counterpart, if physical order does not pair them. */
 const MAX_HELD_BYTES = 256 * MIB;
-/** What holding a row costs beyond its values, about. */
+/** The approximate memory overhead of one buffered row. */
 const HELD_ROW_BYTES = 400;
-/** Of one batch: they may be a thousand times as large as those of the batch before. */
+/** The row limit for one batch of a scan. Its rows may be 1,000 times as large as the previous batch's. */
 const MAX_ORDERED_ROWS = 500;
 
 export async function* changedRows(
@@ -66,12 +66,12 @@ export async function* changedRows(
     );
   }
   const fetched = keys === 'all' ? allRows(sides, table) : rowsByKey(sides, table, [...keys.values()]);
-  // A row of each side that is asked for by rowid comes once; one of a tree in order of the key in which all
-  // rows are gone through, too. Keys that compare as equal can be written in more than one way, so that rows
-  // asked for by such keys may come more than once.
+  // Each side returns a row only once if rows are fetched by rowid or by a full ordered scan. Other keys can
+  // have several representations that compare as equal, so a row fetched by such keys may be returned more
+  // than once.
   const isByRowid = treeOf(table).kind === 'rowid';
   const isOnce = isByRowid || keys === 'all';
-  // Both sides' rows of one key come together.
+  // If this is true, both sides' rows for one key arrive in the same pair.
   const isByKey = isByRowid ? table.keyColumns.length === 0 || isRowidKey(table) : keys === 'all';
   const matcher = new Matcher(table, isOnce);
   for await (const pair of fetched) {
@@ -96,7 +96,7 @@ interface FetchedRow {
   readonly values: Row;
 }
 
-/** Brings the two sides' rows of one key together, and holds those whose other side has not come yet. */
+/** Pairs the two sides' rows by key, and buffers rows whose counterpart has not arrived yet. */
 class Matcher {
   readonly #table: ComparedTable;
   readonly #isOnce: boolean;
@@ -104,7 +104,7 @@ class Matcher {
   #held = new Map<string, Held>();
   #heldBytes = 0;
 
-  /** `isOnce`: no row comes twice, so that what both sides have of a key is all there is of it. */
+  /** If `isOnce` is true, no row arrives twice, so a key is complete once both sides have supplied it. */
   constructor(table: ComparedTable, isOnce: boolean) {
     this.#table = table;
     this.#isOnce = isOnce;
@@ -120,7 +120,7 @@ class Matcher {
       const row = rows[side];
       if (row === null) continue;
       const key = this.#keyOf(row);
-      // A row without a whole key is told apart by rowid, for want of a better.
+      // A row with NULL in its key can be identified only by its rowid.
       const name = key.includes(null) ? `rowid ${row.rowid}` : textOfRow(key);
       const known = this.#held.get(name) ?? { key, rows: [null, null], bytes: 0 };
       known.rows[side] = row.values;
@@ -163,7 +163,7 @@ class Matcher {
   }
 }
 
-/** Columns to select on a side: what the side has not is given as its default. */
+/** Returns a side's select list. A column that the side lacks becomes a parameter bound to its default. */
 function selection(table: ComparedTable, side: SideIndex): { readonly list: string; readonly defaults: Row } {
   const shape = table.shapes[side];
   const own = new Set(shape?.columns.map(({ name }) => name) ?? []);
@@ -208,7 +208,7 @@ function* batchesOf(keys: readonly ChangedKey[]): Generator<readonly ChangedKey[
   if (batch.length > 0) yield batch;
 }
 
-/** In the order of the keys; null where there is no such row. */
+/** Returns the rows in the order of `keys`, with null for a key that has no row. */
 async function fetchByKey(
   side: DiffSide,
   table: ComparedTable,
@@ -238,7 +238,7 @@ async function fetchByKey(
   return answers.map((rows) => (rows[0] === undefined ? null : fetchedRow(rows[0])));
 }
 
-/** Both sides in the order of their trees, merged. */
+/** Scans both sides in b-tree order and merge-joins them. */
 async function* allRows(sides: readonly [DiffSide, DiffSide], table: ComparedTable): AsyncGenerator<RowPair> {
   const left = orderedRows(sides[0], table, 0);
   const right = orderedRows(sides[1], table, 1);
@@ -293,7 +293,7 @@ async function* orderedRows(
       yield { order, row };
     }
     if (rows.length < limit) return;
-    // About so many rows as fit a batch.
+    // Estimate how many rows fit in the next batch.
     limit = Math.max(
       1,
       Math.min(MAX_ORDERED_ROWS, Math.floor((BATCH_BYTES * rows.length) / Math.max(bytes, 1))),
@@ -301,7 +301,7 @@ async function* orderedRows(
   }
 }
 
-/** Rows behind the last one; key columns of a WITHOUT ROWID table are never NULL. */
+/** Returns the condition for rows after the last one fetched. WITHOUT ROWID key columns are never NULL. */
 function afterCondition(tree: TableShape['tree'], names: readonly string[], before: number): string {
   const isUniform = tree.kind === 'rowid' || tree.columns.every(({ isDescending }) => !isDescending);
   const parameters = names.map((_, index) => `?${before + index + 1}`);
@@ -319,7 +319,7 @@ function treeOf({ shapes }: ComparedTable): TableShape['tree'] {
   return shape?.tree ?? { kind: 'rowid', rowidName: 'rowid', isKey: false };
 }
 
-/** On every side that has the table. */
+/** Returns true if the primary key is the rowid on every side that has the table. */
 function isRowidKey({ shapes }: ComparedTable): boolean {
   return shapes.every((shape) => shape === null || (shape.tree.kind === 'rowid' && shape.tree.isKey));
 }
@@ -333,7 +333,7 @@ export function isSameValue(a: SqlValue, b: SqlValue): boolean {
   return Object.is(a, b);
 }
 
-/** Equal for equal rows alone. */
+/** Returns a string that is equal for two rows only if the rows are equal. */
 export function textOfRow(row: Row): string {
   return row
     .map((value) => {
@@ -343,7 +343,7 @@ export function textOfRow(row: Row): string {
     .join(' ');
 }
 
-/** What a row takes in memory, about. */
+/** Returns the approximate size of a row in memory. */
 export function sizeOfRow(row: Row): number {
   let bytes = 0;
   for (const value of row) {

@@ -1,7 +1,4 @@
-/**
- * The schema of one side: which tables there are, how their rows are told apart, where their trees begin; and
- * how two schemas differ.
- */
+/** Reads one side's schema: its tables, their keys and their root pages. It also compares two schemas. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { quoted } from '../../engine/sql-names.ts';
@@ -11,9 +8,9 @@ import type { KeyColumn } from './record.ts';
 export interface TableColumn {
   readonly name: string;
   readonly declaredType: string;
-  /** As an expression, null without one. */
+  /** The default value as a SQL expression, or null if there is none. */
   readonly defaultSql: string | null;
-  /** Place in the primary key from 1 on, 0: not in it. */
+  /** The column's 1-based position in the primary key, or 0 if it is not a key column. */
   readonly keyPlace: number;
 }
 
@@ -21,24 +18,24 @@ export interface TableColumn {
 export type RowTree =
   | {
       readonly kind: 'rowid';
-      /** One that no column hides; null: all three are hidden and there is no INTEGER PRIMARY KEY. */
+      /** A name for the rowid, or null if columns hide all three and there is no INTEGER PRIMARY KEY. */
       readonly rowidName: string | null;
-      /** The primary key is an INTEGER PRIMARY KEY: the rowid itself. */
+      /** True if the primary key is an INTEGER PRIMARY KEY, which is the rowid itself. */
       readonly isKey: boolean;
     }
-  /** WITHOUT ROWID: by its primary key, in this order. */
+  /** A WITHOUT ROWID table is keyed by its primary key columns, in this order. */
   | { readonly kind: 'key'; readonly columns: readonly KeyColumn[] };
 
 export interface TableShape {
   readonly name: string;
   readonly sql: string;
   readonly rootPage: number;
-  /** Without generated ones. */
+  /** The columns, excluding generated ones. */
   readonly columns: readonly TableColumn[];
   readonly tree: RowTree;
-  /** Of its primary key, in the key's order; empty without one. */
+  /** The primary key's columns in key order. Empty if the table has no primary key. */
   readonly keyColumns: readonly string[];
-  /** Kept by a virtual table. */
+  /** True for a shadow table of a virtual table. */
   readonly isShadow: boolean;
 }
 
@@ -125,7 +122,7 @@ async function readShapes(
     const info = answers[2 * index] ?? [];
     const key = answers[2 * index + 1] ?? [];
     const columns = info
-      // Hidden: of virtual tables, or generated.
+      // Skip generated columns and the hidden columns of virtual tables.
       .filter((row) => row[6] === 0n)
       .map((row) => ({
         name: text(row[1]),
@@ -149,7 +146,7 @@ async function readShapes(
   return shapes;
 }
 
-/** Statements are UTF-8, and SQLite would read a quoted name that it does not know as a string. */
+/** Rejects non-UTF-8 names. Statements are UTF-8, and SQLite reads an unknown quoted name as a string. */
 function refuseUnwritableNames(names: readonly string[]): void {
   const name = names.find(hasEscapedBytes);
   if (name === undefined) return;
@@ -170,7 +167,7 @@ function keyColumn(row: Row): KeyColumn {
   return { name: text(row[0]), collation: text(row[1]), isDescending: row[2] === 1n };
 }
 
-/** Of all indexes that are trees of their own. */
+/** Returns every index that has its own b-tree. */
 export async function readIndexes(side: DiffSide): Promise<readonly IndexShape[]> {
   const rows = await queryOne(
     side,

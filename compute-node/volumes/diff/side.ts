@@ -1,15 +1,12 @@
 /**
- * One of the two read points that are compared, as the comparison sees it: its pages, and SQLite over them.
- * Both show the same for ever.
+ * Defines one side of a comparison: a read point's pages, and SQL queries over them. Neither ever changes.
  */
 import type { SqlValue } from '../../engine/api.ts';
 
 export interface DiffSide {
-  /** In the order asked; null for a page that was never written there. */
+  /** Returns the pages in the requested order, with null for a page that was never written on this side. */
   readPages(pages: readonly number[]): Promise<readonly (Uint8Array | null)[]>;
-  /**
-   * Runs read-only statements, one after the other; the rows of each. Rejects with the first one's failure.
-   */
+  /** Runs read-only statements in order and returns the rows of each. Rejects with the first failure. */
   query(statements: readonly Query[]): Promise<readonly (readonly Row[])[]>;
 }
 

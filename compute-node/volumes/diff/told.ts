@@ -1,7 +1,7 @@
 /**
- * Differences, merges and rows brought back as JSON: what the administration interface answers. Integers
- * that a JSON number cannot hold exactly are `{"integer": "…"}`, blobs `{"blob": "base64"}`, reals that it
- * has no word for, or loses, `{"real": "Infinity"}`. Text that is not UTF-8 is
+ * Converts diffs, merges and row restores to the JSON of the admin API. An integer that a JSON number cannot
+ * hold exactly becomes `{"integer": "…"}`, and a blob becomes `{"blob": "base64"}`. A real that JSON cannot
+ * represent or would change becomes, for example, `{"real": "Infinity"}`. Text that is not UTF-8 becomes
  * `{"blob": "base64", "isText": true}`.
  */
 import type { SqlValue } from '../../engine/api.ts';
@@ -20,7 +20,7 @@ export type ToldValue =
 
 export type ToldRow = readonly ToldValue[];
 
-/** `user_version`, `application_id`, or `autoincrement` of a table. */
+/** A change of `user_version`, `application_id` or a table's `autoincrement` counter. */
 export interface ToldNumber extends Pick<NumberChange, 'name' | 'table'> {
   readonly before: ToldValue;
   readonly after: ToldValue;
@@ -33,7 +33,7 @@ export type ToldDiffEvent =
       readonly type: string;
       readonly name: string;
       readonly sql: string;
-      /** Of an altered one. */
+      /** The previous SQL of an altered object, otherwise null. */
       readonly before: string | null;
     }
   | ({ readonly kind: 'number' } & ToldNumber)
@@ -41,7 +41,7 @@ export type ToldDiffEvent =
       readonly kind: 'table';
       readonly table: string;
       readonly columns: readonly string[];
-      /** Empty: rows are told apart by rowid. */
+      /** The names of the primary key's columns. Empty if rows are identified by rowid. */
       readonly keyColumns: readonly string[];
     }
   | {

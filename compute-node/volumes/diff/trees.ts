@@ -1,7 +1,7 @@
 /**
- * Trees of one side, and which pages are in them. Whether a page belongs to a tree is found by looking for
- * one of the page's own keys there: the way down passes through the page, or the page is not part of it. What
- * a page's bytes look like proves nothing: freed pages keep theirs.
+ * Reads one side's b-trees and determines which pages belong to them. A page belongs to a tree if a search
+ * from the root for one of the page's own keys passes through it. A page's content alone proves nothing,
+ * because freed pages keep their bytes.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import {
@@ -31,13 +31,13 @@ export interface TreeEntry extends Payload {
 
 export interface Node {
   readonly children: readonly number[];
-  /** Rows of a leaf; of an index's interior page too. */
+  /** The rows of a leaf, or the entries of an index page, including an interior one. */
   readonly entries: readonly TreeEntry[];
   readonly childOf: (key: TreeKey) => number | null;
 }
 
 const NO_PAGE = new Uint8Array(4);
-/** No tree of SQLite is deeper. */
+/** SQLite's maximum b-tree depth. */
 const MAX_DEPTH = 20;
 
 export class TreeReader {
@@ -49,7 +49,7 @@ export class TreeReader {
     this.#side = side;
   }
 
-  /** The page as one of the tree; null when it cannot be. */
+  /** Parses the page as a node of `tree`. Returns null if it cannot be one. */
   async parse(tree: Tree, page: number, data: Uint8Array): Promise<Node | null> {
     if (tree.kind === 'rowid') return parseOfTable(page, data);
     const parsed = parseIndexPage(page, data);
@@ -71,7 +71,7 @@ export class TreeReader {
           entry.key as readonly RawValue[],
           tree.columns,
         );
-        // The entry itself lies on this page, not below it.
+        // The entry is on this page, not below it.
         if (compared === 0) return null;
         if (compared < 0) return parsed.children[index] ?? null;
       }
@@ -80,7 +80,7 @@ export class TreeReader {
     return { children: parsed.children, entries, childOf };
   }
 
-  /** Any key under the page; null when there is none. */
+  /** Returns any key in the page's subtree, or null if there is none. */
   async someKey(tree: Tree, page: number, data: Uint8Array): Promise<TreeKey | null> {
     let at = page;
     let bytes = data;
@@ -102,8 +102,8 @@ export class TreeReader {
   }
 
   /**
-   * Of the questions whether `page` lies on the way to `key` in `tree`, those that are answered yes, by
-   * index. All go down together, a level at a time.
+   * Returns the indexes of the questions whose `page` is on the path from the root of `tree` to `key`. All
+   * searches descend together, one level at a time.
    */
   async onTheWay(
     questions: readonly { readonly tree: Tree; readonly page: number; readonly key: TreeKey }[],
@@ -137,7 +137,7 @@ export class TreeReader {
     return found;
   }
 
-  /** The pages of each chain, first to last. All go on together, a page at a time. */
+  /** Returns the pages of each chain in order. All chains are followed together, one page at a time. */
   async pagesOf(chains: readonly OverflowChain[]): Promise<readonly (readonly number[])[]> {
     const found = chains.map((): number[] => []);
     let open = chains.map(({ firstPage }, index) => ({ index, at: firstPage }));
