@@ -120,6 +120,10 @@ export class HttpStreams {
     return entry;
   }
 
+  has(claim: BatonClaim): boolean {
+    return this.#entries.has(claim.stream);
+  }
+
   /**
    * The baton of the next turn. The stream can be taken with it after `rest`. `toRun`: a cursor's batch, which
    * runs after the baton is sent.

@@ -3,10 +3,12 @@
  * node, or a new one. Behind a load balancer each request may reach another node.
  *
  * A stream that is gone, and had nothing to lose, is replaced by a new one: libSQL's native client keeps sending
- * its last baton, even after an error.
+ * its last baton, even after an error. Any other stream that is gone is replaced when the client sends ROLLBACK,
+ * since that client has no other way to end its lost transaction.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../session/errors.ts';
+import { transactionWord } from '../session/transaction-word.ts';
 import { connector } from '../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
@@ -34,8 +36,9 @@ export async function takeStream(
   const { volume, caller, place } = call;
   if (!httpStreams.isReady) await httpStreams.getReady();
   const claim = read.baton == null ? null : httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
+  const endsTransaction = claim?.isReplaceable === false && beginsWithRollback(read);
   if (claim?.elsewhere === null) {
-    const taken = httpStreams.take(volume, claim);
+    const taken = endsTransaction && !httpStreams.has(claim) ? null : httpStreams.take(volume, claim);
     // The baton came with the last response, so the client has received that response.
     taken?.stream.acknowledge();
     if (taken !== null) return taken;
@@ -43,7 +46,8 @@ export async function takeStream(
     if (!caller.isPassedOn && (await passOn(context, call, claim.elsewhere, bytes, request, response)))
       return null;
     // A request is forwarded with another node's baton only to replace its stream at a labeled node.
-    if (!claim.isReplaceable || (caller.isPassedOn && place === null)) throw streamLost();
+    if (!(claim.isReplaceable || endsTransaction) || (caller.isPassedOn && place === null))
+      throw streamLost();
   }
   if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
@@ -52,7 +56,7 @@ export async function takeStream(
     client: caller,
   });
   const taken = httpStreams.open(volume, caller.subject, connect);
-  if (claim !== null) taken.stream.replaceAnother();
+  if (claim !== null) taken.stream.replaceAnother({ hadTransaction: endsTransaction });
   try {
     await taken.stream.open();
   } catch (error) {
@@ -84,6 +88,18 @@ async function passOn(
     if (error.mayHaveBegun) throw error.asUnknown();
     return false;
   }
+}
+
+/** Looks at the first statement of a cursor or a pipeline. The body has not been validated yet. */
+function beginsWithRollback(body: JsonObject): boolean {
+  type Statement = { readonly sql?: unknown };
+  type Request = Statement & {
+    readonly stmt?: Statement;
+    readonly batch?: { readonly steps?: readonly { readonly stmt?: Statement }[] };
+  };
+  const first = (Array.isArray(body.requests) ? body.requests[0] : body) as Request | null | undefined;
+  const sql = (first?.batch?.steps?.[0]?.stmt ?? first?.stmt ?? first)?.sql;
+  return typeof sql === 'string' && transactionWord(sql) === 'rollback';
 }
 
 function streamLost(): SessionError {

@@ -187,9 +187,19 @@ export class SessionStream {
   }
 
   /** Before the first request: this stream takes the place of one that is gone. */
-  replaceAnother(): void {
+  replaceAnother({ hadTransaction } = { hadTransaction: false }): void {
     this.#counts.forget();
     this.#needsStrongRead = true;
+    if (!hadTransaction) return;
+    this.#lost = new LostTransaction(
+      'TRANSACTION_LOST',
+      'the transaction was rolled back when its stream ended',
+    );
+    this.#lostState = new SessionError(
+      'STREAM_EXPIRED',
+      'the stream ended, and any temporary tables, PRAGMA settings and stored SQL are gone',
+      'create and set them again, then repeat the request',
+    );
   }
 
   /** Stops the running statement; it ends with SQLITE_INTERRUPT. */

@@ -212,6 +212,32 @@ describe('every compute node', () => {
     await expect(kept(volume)).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
   });
 
+  it('lets a native client roll back a transaction that died with it, and continue', async () => {
+    const volume = await newVolume();
+    const db = new Database(`${cluster.url(SECOND)}/${volume}/`);
+    const begin = { requests: [{ type: 'sequence', sql: 'PRAGMA foreign_keys = OFF; BEGIN' }] };
+    const pipeline = `${cluster.url(SECOND)}/${volume}/v2/pipeline`;
+    const { baton } = (await postJson(pipeline, begin)).body;
+    db.exec('BEGIN');
+    db.exec(insert(1));
+    await cluster.signal(SECOND, 'SIGKILL');
+    await cluster.startCompute(SECOND);
+    for (const text of [insert(2), 'COMMIT']) expect(() => db.exec(text)).toThrow('STREAM_EXPIRED');
+    db.exec('ROLLBACK');
+    db.exec(insert(3));
+    expect(await kept(volume)).toEqual([3]);
+    // A client that keeps its stream must learn that its PRAGMA is gone.
+    const requests = ['ROLLBACK', 'SELECT 1', 'SELECT 1'].map((text) => ({
+      type: 'execute',
+      stmt: { sql: text },
+    }));
+    expect((await postJson(pipeline, { baton, requests })).body.results).toMatchObject([
+      { type: 'ok' },
+      { error: { code: 'STREAM_EXPIRED' } },
+      { type: 'ok' },
+    ]);
+  });
+
   it('lets forwarded transactions end when it stops, and idle native clients continue after its restart', async () => {
     const volume = await newVolume();
     const db = new Database(`${cluster.url(SECOND)}/${volume}/`);
