@@ -164,7 +164,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   VOLUME_DROPPED: {
     status: 410,
     meaning: 'The volume was dropped.',
-    advice: 'Nothing leads back to it.',
+    advice: 'Only a backup can bring it back: `tidemark restore`.',
   },
   STATEMENT_OVER: {
     status: 410,

@@ -8,8 +8,11 @@ const TRANSACTION_CLOSED = 'TRANSACTION_CLOSED';
 /** The native `libsql` package quotes the server's response in its message. */
 const QUOTED_CODE = /code\\?"?: ?(?:Some\()?\\?"([A-Z_0-9]+)/;
 
-/** The native package expects a string where the protocol's `error` entry of a cursor has an object, and loses the code. */
-const UNPARSED_CURSOR_ERROR = 'Json(Error("invalid type: map, expected a string"';
+/**
+ * The native package loses the server's code in two cases: it keeps only the message of a failed script, and it
+ * expects a string where the protocol's `error` entry of a cursor has an object.
+ */
+const CODE_LOST_BY_CLIENT = /^Hrana\((Api\("(?!status=)|Json\(Error\("invalid type: map, expected a string)/;
 
 /** Returns the code that Tidemark sent, or null if the connection broke. */
 export function codeOf(error: unknown): string | null {
@@ -43,7 +46,7 @@ export function checkErrors(history: readonly Event[], errorsPage: string): stri
   return eventsOf(history, 'error').flatMap((error) => {
     const { client, code, message, fromMs } = error;
     const seen = `${client} at ${fromMs.toFixed()}: ${message}`;
-    if (message.includes(UNPARSED_CURSOR_ERROR)) return [];
+    if (CODE_LOST_BY_CLIENT.test(message)) return [];
     if (code === null)
       return outages.some((outage) => overlaps(outage, error)) ? [] : [`an error without a code: ${seen}`];
     if (/^(INTERNAL|CORRUPT|DATA_AT_RISK|SQLITE_(CORRUPT|IOERR|MISUSE|NOTADB)\w*)$/.test(code))
