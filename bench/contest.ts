@@ -3,6 +3,7 @@
  * several rounds, because a machine is not the same from one minute to the next; each figure is the median of
  * its rounds, and ratios are those of medians.
  */
+import { Histogram } from './histogram.ts';
 import { type Figures, type LoadResult, type Operation, runLoad } from './load.ts';
 import { figure } from './report.ts';
 import type { Chart, LoadSettings, Table } from './suite.ts';
@@ -26,6 +27,8 @@ export interface Placing {
   readonly contender: string;
   readonly clients: number;
   readonly median: Figures;
+  /** All rounds together, because one round rarely has enough samples for a p99.9. */
+  readonly pooled?: { readonly operations: number; readonly p999Ms: number; readonly maxMs: number };
 }
 
 export interface Standing extends Placing {
@@ -35,6 +38,22 @@ export interface Standing extends Placing {
 const WARM_UP_PHASES = 20;
 const MOST_WARM_UP_MS = 20_000;
 
+const PROGRESS_INTERVAL_MS = 3_000;
+/** A percentile is marked as rough when fewer samples than this lie above it. */
+const TAIL_SAMPLES = 10;
+
+export const ROUGH_NOTE =
+  '~ marks a rough figure: p99 needs 1,000 samples and p99.9 needs 10,000. Raise --seconds for more samples.';
+
+/** How reports show contenders. The JSON results keep the short names. */
+const LABELS: Readonly<Record<string, string>> = {
+  floor: 'Baseline (floor)',
+  'in process': 'Tidemark, in process',
+  WebSocket: 'Tidemark, WebSocket',
+  HTTP: 'Tidemark, HTTP',
+  '@libsql/client': 'Tidemark, @libsql/client',
+};
+
 const FIGURES = ['perSecond', 'p50Ms', 'p95Ms', 'p99Ms', 'p999Ms', 'maxMs'] as const;
 
 export interface ContestOptions {
@@ -42,24 +61,52 @@ export interface ContestOptions {
   readonly clients: readonly number[];
   readonly load: LoadSettings;
   readonly say: (text: string) => void;
+  /** A time of `performance.now()`. Rounds after the first are skipped if they would end later. */
+  readonly deadlineMs?: number;
+  /** The expected duration of what follows the contest, which is added to the estimate. */
+  readonly afterwardsMs?: number;
 }
 
-export async function contest({ contenders, clients, load, say }: ContestOptions): Promise<Standing[]> {
-  const standings = clients.flatMap((count) =>
-    contenders.map((contender) => ({ contender, clients: count, rounds: [] as LoadResult[] })),
+export async function contest(options: ContestOptions): Promise<Standing[]> {
+  const { contenders, clients, load, say, deadlineMs = Infinity, afterwardsMs = 0 } = options;
+  const entries = clients.flatMap((count) =>
+    contenders.map((contender) => ({ contender, count, rounds: [] as LoadResult[], pool: new Histogram() })),
   );
+  const startedMs = performance.now();
+  let turns = 0;
+  let saidMs = -Infinity;
+  const turnMs = (): number =>
+    turns === 0 ? load.warmUpMs + load.durationMs : (performance.now() - startedMs) / turns;
   for (let round = 0; round < load.rounds; round++) {
-    for (const { contender, clients: count, rounds } of standings) {
-      say(`${contender.name}, ${clientsText(count)}, round ${round + 1} of ${load.rounds}…`);
-      rounds.push(await measure(contender, count, load));
+    if (round > 0 && performance.now() + entries.length * turnMs() > deadlineMs) {
+      say(
+        `Stopping after round ${round} of ${load.rounds} to end on time; --rounds ${load.rounds} runs them all.`,
+      );
+      break;
+    }
+    for (const { contender, count, rounds, pool } of entries) {
+      if (performance.now() - saidMs >= PROGRESS_INTERVAL_MS) {
+        saidMs = performance.now();
+        const leftMs = (load.rounds * entries.length - turns) * turnMs() + afterwardsMs;
+        const turn = `${labelOf(contender.name)}, ${clientsText(count)}`;
+        say(`Round ${round + 1} of ${load.rounds}, ${durationText(leftMs)} left: ${turn}…`);
+      }
+      rounds.push(await measure(contender, count, load, pool));
+      turns += 1;
     }
   }
-  return standings.map(({ contender, clients: count, rounds }) => ({
-    contender: contender.name,
-    clients: count,
-    rounds,
-    median: mediansOf(rounds),
-  }));
+  return entries.map(({ contender, count, rounds, pool }) => {
+    // A round in which nothing finished has a throughput of zero, but no latency.
+    const answered = rounds.filter(({ operations }) => operations > 0);
+    const perSecond = median(rounds.map((result) => result.perSecond));
+    return {
+      contender: contender.name,
+      clients: count,
+      rounds,
+      median: { ...mediansOf(answered.length > 0 ? answered : rounds), perSecond },
+      pooled: { operations: pool.count, p999Ms: pool.percentileMs(0.999), maxMs: pool.maxMs },
+    };
+  });
 }
 
 /** One turn of one contender. */
@@ -67,10 +114,11 @@ export async function measure(
   contender: Contender,
   clients: number,
   { warmUpMs, durationMs }: Pick<LoadSettings, 'warmUpMs' | 'durationMs'>,
+  pool?: Histogram,
 ): Promise<LoadResult> {
   const crew = await contender.crew(clients);
   try {
-    return await runLoad({ operations: crew.operations, warmUpMs, durationMs });
+    return await runLoad({ operations: crew.operations, warmUpMs, durationMs, pool });
   } finally {
     await crew.close();
   }
@@ -85,7 +133,7 @@ export async function warmUp(
   clients: number,
   { load, say }: Pick<ContestOptions, 'load' | 'say'>,
 ): Promise<void> {
-  say(`${contender.name}: warming up…`);
+  say(`Warming up ${labelOf(contender.name)}…`);
   const durationMs = Math.min(WARM_UP_PHASES * load.durationMs, MOST_WARM_UP_MS);
   await measure(contender, clients, { warmUpMs: 0, durationMs });
 }
@@ -121,16 +169,50 @@ export function findStanding(
 }
 
 export function standingsTable(title: string, operation: string, standings: readonly Placing[]): Table {
+  const rows = standings.map((placing) => {
+    const { p50, p95, p99, p999, max } = latencyCells(placing);
+    const { contender, clients, median: found } = placing;
+    return [labelOf(contender), String(clients), figure(found.perSecond), p50, p95, p99, p999, max];
+  });
   return {
     title,
     head: ['', 'clients', `${operation}/s`, 'p50 ms', 'p95 ms', 'p99 ms', 'p99.9 ms', 'max ms'],
-    rows: standings.map(({ contender, clients, median: found }) => [
-      contender,
-      String(clients),
-      figure(found.perSecond),
-      ...[found.p50Ms, found.p95Ms, found.p99Ms, found.p999Ms, found.maxMs].map((ms) => ms.toFixed(2)),
-    ]),
+    rows,
+    ...(hasRoughFigure(rows) ? { note: ROUGH_NOTE } : {}),
   };
+}
+
+/** Adds lines to a table's note. */
+export function withNotes(table: Table, ...notes: readonly string[]): Table {
+  const lines = table.note === undefined ? notes : [...notes, table.note];
+  return lines.length === 0 ? table : { ...table, note: lines.join('\n') };
+}
+
+type LatencyCells = Readonly<Record<'p50' | 'p95' | 'p99' | 'p999' | 'max', string>>;
+
+/** Formats milliseconds. A tail percentile gets a `~` unless it is known to have enough samples. */
+export function latencyCells({ median: found, pooled }: Placing): LatencyCells {
+  const plain = (ms: number): string => (pooled?.operations === 0 ? '-' : ms.toFixed(2));
+  const tail = (ms: number, oneIn: number): string => {
+    const isRough =
+      pooled === undefined || (pooled.operations > 0 && pooled.operations < TAIL_SAMPLES * oneIn);
+    return `${isRough ? '~' : ''}${plain(ms)}`;
+  };
+  return {
+    p50: plain(found.p50Ms),
+    p95: plain(found.p95Ms),
+    p99: tail(found.p99Ms, 100),
+    p999: tail(pooled?.p999Ms ?? found.p999Ms, 1_000),
+    max: plain(pooled?.maxMs ?? found.maxMs),
+  };
+}
+
+export function hasRoughFigure(rows: Table['rows']): boolean {
+  return rows.some((row) => row.some((cell) => cell.startsWith('~')));
+}
+
+export function labelOf(contender: string): string {
+  return LABELS[contender] ?? contender;
 }
 
 /** Throughput, p50 and p99 over clients. */
@@ -142,19 +224,23 @@ export function standingsCharts(operation: string, standings: readonly Placing[]
     xLog: true,
     yLog: true,
     series: [...new Set(standings.map(({ contender }) => contender))].map((name) => ({
-      name,
+      name: labelOf(name),
       points: standings
         .filter(({ contender }) => contender === name)
         .map(({ clients, median: found }) => [clients, of(found)] as const),
     })),
   });
   return [
-    chart(`${operation} per second`, '/s', ({ perSecond }) => perSecond),
-    chart('half of them answered within', 'ms', ({ p50Ms }) => p50Ms),
-    chart('99 of 100 answered within', 'ms', ({ p99Ms }) => p99Ms),
+    chart(`Throughput, ${operation} per second`, '/s', ({ perSecond }) => perSecond),
+    chart('Median latency (p50)', 'ms', ({ p50Ms }) => p50Ms),
+    chart('Tail latency (p99)', 'ms', ({ p99Ms }) => p99Ms),
   ];
 }
 
-function clientsText(count: number): string {
+export function durationText(ms: number): string {
+  return ms < 120_000 ? `about ${Math.ceil(ms / 1_000)} s` : `about ${Math.round(ms / 60_000)} minutes`;
+}
+
+export function clientsText(count: number): string {
   return `${count} client${count === 1 ? '' : 's'}`;
 }

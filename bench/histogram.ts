@@ -1,10 +1,10 @@
 /**
- * Latencies in log-linear buckets, as HdrHistogram does: fixed memory, any range, each value off by less than
- * 1 % (64 buckets for each doubling). Percentiles come out as the upper end of their bucket: never better
- * than what was measured.
+ * Latencies in log-linear buckets, as in HdrHistogram: memory is fixed, and the error of a value is below 1%
+ * (128 buckets for each doubling). A percentile is the upper end of its bucket, so it is never better than
+ * what was measured.
  */
 
-const SUB_BUCKET_BITS = 6;
+const SUB_BUCKET_BITS = 8;
 const SUB_BUCKETS = 1 << SUB_BUCKET_BITS;
 /** 2^32 µs is more than an hour. */
 const MAX_EXPONENT = 32 - SUB_BUCKET_BITS;

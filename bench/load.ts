@@ -32,6 +32,8 @@ export interface LoadOptions {
   readonly operations: readonly Operation[];
   readonly warmUpMs: number;
   readonly durationMs: number;
+  /** Also receives the counted latencies, so that several runs can be pooled. */
+  readonly pool?: Histogram | undefined;
 }
 
 export async function runLoad(options: LoadOptions): Promise<LoadResult> {
@@ -57,6 +59,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
     }
   };
   await Promise.all(options.operations.map(client));
+  options.pool?.merge(histogram);
   const seconds = options.durationMs / 1_000;
   return {
     clients: options.operations.length,

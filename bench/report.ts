@@ -60,9 +60,9 @@ export function headText({ command, machine, commit }: Omit<BenchReport, 'suites
   const { cpu, cores, memoryGiB, node, os, loadBefore } = machine;
   const busy =
     loadBefore > cores / 2
-      ? `The machine was not quiet (load ${loadBefore}): figures are worse than it can do.\n`
+      ? `The machine is busy (load ${loadBefore}), so these figures will be worse than on an idle machine.\n`
       : '';
-  return `${command}\n${cpu}, ${cores} cores, ${memoryGiB} GiB, Node ${node}, ${os}, commit ${commit ?? 'unknown'}\n${busy}`;
+  return `${command}\n${cpu}, ${cores} cores, ${memoryGiB} GiB, Node ${node}, ${os}${commit === null ? '' : `, commit ${commit}`}\n${busy}`;
 }
 
 export function outcomeText({ tables, targets }: SuiteOutcome): string {
@@ -70,18 +70,26 @@ export function outcomeText({ tables, targets }: SuiteOutcome): string {
 }
 
 export function tableText({ title, head, rows, note }: Table): string {
-  return `${title}\n${textTable(head, rows)}${note === undefined ? '' : `  ${note}\n`}`;
+  return `${title}\n${textTable(head, rows)}${note === undefined ? '' : `${note.replace(/^/gm, '  ')}\n`}`;
 }
 
 export function targetsText(targets: readonly JudgedTarget[]): string {
-  return targets
-    .map(({ name, wanted, is, unit, found, isMet: met }) => {
-      const sign = is === 'at-most' ? '≤' : '≥';
-      const verdict = met === null ? 'not measured' : met ? 'met' : 'SHORT';
-      const figure = found === null ? '' : ` ${withUnit(found, unit)}`;
-      return `  ${name}:${figure} (wanted ${sign} ${withUnit(wanted, unit)}): ${verdict}\n`;
-    })
-    .join('');
+  return targets.map((target) => `  ${verdictText(target)}\n`).join('');
+}
+
+export function verdictText({ name, wanted, is, unit, found, compares, isMet: met }: JudgedTarget): string {
+  const bound = is === 'at-most' ? 'at most' : 'at least';
+  const verdict = met === true ? 'Met' : 'Missed';
+  if (compares !== undefined) {
+    const [subject, reference] = compares;
+    return found === null
+      ? `Not measured: ${subject} was not compared with ${reference}.`
+      : `${verdict}: ${subject} is ${figure(found)} times ${reference}; the target is ${bound} ${wanted}.`;
+  }
+  const goal = `the target is ${bound} ${withUnit(wanted, unit)}`;
+  return found === null
+    ? `Not measured: ${name}; ${goal}.`
+    : `${verdict}: the result for "${name}" is ${withUnit(found, unit)}; ${goal}.`;
 }
 
 /** What several suites found beside what was wanted, in one place. */
@@ -99,6 +107,10 @@ export function summaryLine({ suites }: BenchReport): string {
   const names = suites.map(({ suite }) => suite).join(', ');
   const failures = failed.length === 0 ? '' : `; failed: ${failed.join(', ')}`;
   return `bench ${names}: ${met} of ${measured.length} targets met${failures}\n`;
+}
+
+export function hasFailure({ suites }: BenchReport): boolean {
+  return suites.some(({ failure }) => failure !== null);
 }
 
 /** A target missed, or a suite that could not measure. */
@@ -130,6 +142,8 @@ function withUnit(value: number, unit: string): string {
 
 /** Of the checkout that is measured; null outside of one. */
 export function commitName(): string | null {
+  // Around an installed package, git would find the application's repository.
+  if (import.meta.url.includes('/node_modules/')) return null;
   try {
     const run = (...args: string[]): string =>
       execFileSync('git', args, {

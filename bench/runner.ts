@@ -4,6 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { isTidemarkError, messageAlone } from '../src/base/errors.ts';
 import { Ending } from './ending.ts';
 import { htmlPage } from './html/page.ts';
 import {
@@ -18,12 +19,13 @@ import {
   targetsSummary,
 } from './report.ts';
 import { type BenchHost, Stage } from './stage.ts';
-import type { LoadSettings, Suite, SuiteContext, SuiteOutcome } from './suite.ts';
+import type { LoadSettings, ShortLoad, Suite, SuiteContext, SuiteOutcome } from './suite.ts';
 
 export interface RunOptions {
   readonly suites: readonly Suite[];
   readonly isQuick: boolean;
   readonly load: LoadSettings;
+  readonly shortLoad?: ShortLoad | null;
   readonly peers: SuiteContext['peers'];
   readonly beside: SuiteContext['beside'];
   /** As it was typed. */
@@ -54,7 +56,7 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
     }
   } finally {
     // What was measured stands.
-    await shared?.end().catch((error: Error) => options.say(`the end was not clean: ${error.message}`));
+    await shared?.end().catch((error: Error) => options.say(`The cleanup failed: ${error.message}`));
   }
   const report: BenchReport = { ...head, suites };
   if (options.reportDirectory !== null) savePage(options.reportDirectory, report);
@@ -78,12 +80,12 @@ async function runSuite(suite: Suite, options: RunOptions, shared: Stage | null)
   try {
     found(await suite.run({ ...contextFor(options, stage, scratch, ending), found }));
   } catch (error) {
-    failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    failure = failureText(error);
   }
   try {
     await ending.run();
   } catch (error) {
-    failure ??= `when it ended: ${error instanceof Error ? error.message : String(error)}`;
+    failure ??= `the cleanup failed: ${failureText(error)}`;
   }
   if (failure !== null) options.write(`  FAILED: ${failure}\n`);
   return {
@@ -101,16 +103,24 @@ async function runSuite(suite: Suite, options: RunOptions, shared: Stage | null)
   };
 }
 
+function failureText(error: unknown): string {
+  if (isTidemarkError(error) && error.nextStep !== undefined) {
+    return `${messageAlone(error.message, error.nextStep)}. ${error.nextStep}`;
+  }
+  return error instanceof Error ? error.message : String(error);
+}
+
 function contextFor(
   options: RunOptions,
   stage: Stage,
   scratch: string,
   ending: Ending,
 ): Omit<SuiteContext, 'found'> {
-  const { isQuick, load, peers, beside, say } = options;
+  const { isQuick, load, shortLoad = null, peers, beside, say } = options;
   return {
     isQuick,
     load,
+    shortLoad,
     scratch,
     peers,
     beside,

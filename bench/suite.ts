@@ -26,7 +26,7 @@ export interface Table {
   readonly title: string;
   readonly head: readonly string[];
   readonly rows: readonly (readonly string[])[];
-  /** What a reader must know to read it right. */
+  /** Explains how to read the table. It may have several lines. */
   readonly note?: string;
 }
 
@@ -49,6 +49,8 @@ export interface SuiteContext {
   /** Short phases, small tables, and only what a target needs: the whole run in ten minutes. */
   readonly isQuick: boolean;
   readonly load: LoadSettings;
+  /** Replaces `load` in a suite that has a one-minute form. Null with --quick or --full. */
+  readonly shortLoad: ShortLoad | null;
   /** A directory of the suite's own, removed afterwards. */
   readonly scratch: string;
   /** What goes on, for whoever waits. */
@@ -83,6 +85,11 @@ export interface LoadSettings {
   readonly warmUpMs: number;
   /** How often each contender has its turn. */
   readonly rounds: number;
+}
+
+export interface ShortLoad extends LoadSettings {
+  /** Whether rounds may be skipped to end on time. False when flags set the amount of work. */
+  readonly isTimeLimited: boolean;
 }
 
 export interface ClusterOptions {

@@ -8,6 +8,8 @@ export interface Target {
   readonly unit: string;
   /** Null: not measured in this run, which counts as neither. */
   readonly found: number | null;
+  /** For a ratio: the two things that it compares, as the verdict names them. */
+  readonly compares?: readonly [subject: string, reference: string];
 }
 
 export function isMet(target: Target): boolean | null {

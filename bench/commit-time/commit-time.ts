@@ -4,18 +4,33 @@
  */
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
+import { clientsText } from '../contest.ts';
 import { runLoad } from '../load.ts';
-import type { SuiteContext, SuiteOutcome } from '../suite.ts';
+import type { LoadSettings, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { commitUpdate, connectWriters, openEmbedded, type TimedCommit } from '../ways/embedded.ts';
 import { PARTS, type TimeParts, timeParts } from './parts.ts';
 import { CommitWatch } from './watch.ts';
 
 const NAME = 'bench-commit-time';
+const WARM_UP_CLIENTS = 8;
+
+const LEGEND = [
+  'engine:  running the SQL, waiting for other writers, and returning the result',
+  'batch:   waiting to be sent, behind commits that are already in flight',
+  "network: the round trip to the fastest storage node, including the wait for that node's previous write",
+  "sync:    that node's journal write to disk",
+  'quorum:  waiting from the first acknowledgement until the fourth',
+].join('\n');
 
 interface Split {
   readonly clients: number;
   readonly commits: number;
   readonly parts: TimeParts;
+}
+
+/** The time that `commitTime` spends under load. */
+export function commitTimeMs({ warmUpMs, durationMs }: LoadSettings, clients: readonly number[]): number {
+  return 2 * durationMs + clients.length * (warmUpMs + durationMs);
 }
 
 export async function commitTime(
@@ -28,9 +43,18 @@ export async function commitTime(
   const { node } = volume;
   watch.follow(volume.log);
 
+  // This compute node is new, and its first commits would mostly measure V8's compiler.
+  const first = await connectWriters(volume, WARM_UP_CLIENTS);
+  await runLoad({
+    operations: first.map((connection) => async () => void (await commitUpdate(connection))),
+    warmUpMs: 0,
+    durationMs: 2 * context.load.durationMs,
+  });
+  for (const connection of first) await connection.close();
+
   const splits: Split[] = [];
   for (const count of clients) {
-    context.say(`where the time goes, ${count} clients…`);
+    context.say(`Measuring where the time goes, ${clientsText(count)}…`);
     const connections = await connectWriters(volume, count);
     const commits: TimedCommit[] = [];
     const operations = connections.map(
@@ -79,21 +103,19 @@ function outcome(splits: readonly Split[]): SuiteOutcome {
   return {
     tables: [
       {
-        title: 'Where the time of a commit goes, in process: means in ms',
-        head: ['clients', 'all', ...PARTS],
+        title: 'Where the time goes (Tidemark, in process; mean ms per commit)',
+        head: ['clients', 'total', ...PARTS],
         rows: splits.map(({ clients, parts }) => [
           String(clients),
           PARTS.reduce((sum, part) => sum + parts[part], 0).toFixed(2),
           ...PARTS.map((part) => parts[part].toFixed(2)),
         ]),
-        note:
-          'Engine: SQL, the wait for others that write, the answer. Batch: in the writer, behind what is on its way. Network: to the first storage node that holds it and ' +
-          'back, with its wait for the write before. Sync: a write of its journal. Quorum: from the first node to the fourth.',
+        note: LEGEND,
       },
     ],
     charts: [
       {
-        title: 'where the time of a commit goes',
+        title: 'Where the time of a Tidemark commit goes',
         xLabel: 'clients',
         yLabel: 'ms',
         xLog: true,

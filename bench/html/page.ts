@@ -1,5 +1,11 @@
 /** The report as one page that needs nothing else: no script, no font, no picture from elsewhere. */
-import { type BenchReport, figure, type JudgedTarget, type SuiteReport, summaryLine } from '../report.ts';
+import {
+  type BenchReport,
+  type JudgedTarget,
+  type SuiteReport,
+  summaryLine,
+  verdictText,
+} from '../report.ts';
 import type { Table } from '../suite.ts';
 import { chartSvg } from './chart.ts';
 import { escapeHtml } from './escape.ts';
@@ -10,16 +16,16 @@ export function htmlPage(report: BenchReport): string {
   const { cpu, cores, memoryGiB, node, os, loadBefore } = machine;
   const busy =
     loadBefore > cores / 2
-      ? `<p class="warn">The machine was not quiet when this began (load ${loadBefore} on ${cores} cores): figures are worse than it can do.</p>`
+      ? `<p class="warn">The machine was busy when the run began (load ${loadBefore} on ${cores} cores), so these figures are worse than on an idle machine.</p>`
       : '';
   const links = suites
     .map(({ suite }) => `<a href="#${escapeHtml(suite)}">${escapeHtml(suite)}</a>`)
     .join('');
   return (
     '<!doctype html><html lang="en"><head><meta charset="utf-8">' +
-    '<meta name="viewport" content="width=device-width,initial-scale=1"><title>Tidemark: measured</title>' +
-    `<style>${STYLE}</style></head><body><main><h1>Tidemark, measured</h1>` +
-    `<div class="soft">${escapeHtml(at.slice(0, 16).replace('T', ' '))} UTC · commit ${escapeHtml(commit ?? 'unknown')}<br>` +
+    '<meta name="viewport" content="width=device-width,initial-scale=1"><title>Tidemark benchmark report</title>' +
+    `<style>${STYLE}</style></head><body><main><h1>Tidemark benchmark report</h1>` +
+    `<div class="soft">${escapeHtml(at.slice(0, 16).replace('T', ' '))} UTC${commit === null ? '' : ` · commit ${escapeHtml(commit)}`}<br>` +
     `${escapeHtml(cpu)}, ${cores} cores, ${memoryGiB} GiB · Node ${escapeHtml(node)} · ${escapeHtml(os)}<br>` +
     `<code>${escapeHtml(command)}</code></div>${busy}<p>${escapeHtml(summaryLine(report))}</p><nav>${links}</nav>` +
     `${suites.map(suiteHtml).join('')}</main></body></html>\n`
@@ -45,23 +51,15 @@ function tableHtml({ title, head, rows, note }: Table): string {
   return (
     `<h3>${escapeHtml(title)}</h3><div class="scroll"><table>${cells('th', head)}` +
     `${rows.map((row) => cells('td', row)).join('')}</table></div>` +
-    (note === undefined ? '' : `<p class="soft">${escapeHtml(note)}</p>`)
+    (note === undefined ? '' : `<p class="soft note">${escapeHtml(note)}</p>`)
   );
 }
 
 function targetsHtml(targets: readonly JudgedTarget[]): string {
   if (targets.length === 0) return '';
-  const rows = targets.map(({ name, wanted, is, unit, found, isMet }) => {
-    const sign = is === 'at-most' ? '≤' : '≥';
-    const [verdict, look] =
-      isMet === null ? ['not measured', 'soft'] : isMet ? ['met', 'good'] : ['short', 'bad'];
-    return (
-      `<tr><td>${escapeHtml(name)}</td><td>${sign} ${escapeHtml(`${figure(wanted)} ${unit}`)}</td>` +
-      `<td>${found === null ? '' : escapeHtml(`${figure(found)} ${unit}`)}</td><td class="${look}">${verdict}</td></tr>`
-    );
+  const items = targets.map((target) => {
+    const look = target.isMet === null ? 'soft' : target.isMet ? 'good' : 'bad';
+    return `<li class="${look}">${escapeHtml(verdictText(target))}</li>`;
   });
-  return (
-    '<h3>Targets</h3><div class="scroll"><table class="targets">' +
-    `<tr><th>what</th><th>wanted</th><th>found</th><th></th></tr>${rows.join('')}</table></div>`
-  );
+  return `<h3>Targets</h3><ul>${items.join('')}</ul>`;
 }

@@ -25,5 +25,5 @@ circle{fill:var(--card);stroke:var(--c);stroke-width:2}circle:hover{fill:var(--c
 .scroll{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums;font-size:14px;background:var(--card)}
 th,td{padding:4px 14px;text-align:right;border-bottom:1px solid var(--rule);white-space:nowrap}
 th{font-weight:600;color:var(--soft)}th:first-child,td:first-child{text-align:left}
-.targets td:last-child{font-weight:600}.good{color:var(--good)}.bad{color:var(--bad)}pre{overflow-x:auto}
+.note{white-space:pre-line}.good{color:var(--good)}.bad{color:var(--bad)}pre{overflow-x:auto}
 `;

@@ -46,11 +46,11 @@ export async function postgresWay(
   if (context.peers === 'install' && programs() === null) await install(['postgresql'], context.say);
   const folder = programs();
   if (folder === null) {
-    context.say('PostgreSQL is not installed (--peers install does it): left out');
+    context.say('Skipping PostgreSQL, which is not installed (--peers install installs it).');
     return null;
   }
   const start = (lasting: Lasting): Promise<PostgresGroup> => {
-    lasting.say(`starting PostgreSQL and ${STANDBYS} standbys…`);
+    lasting.say(`Starting PostgreSQL and ${STANDBYS} standbys…`);
     return PostgresGroup.start(folder, lasting, route);
   };
   const group = await (route === undefined ? context.keep('PostgreSQL', start) : start(context));

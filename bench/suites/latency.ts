@@ -8,7 +8,7 @@
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { type BenchChild, startChild } from '../children/child.ts';
-import { contest, findStanding, type Standing, standingsTable, warmUp } from '../contest.ts';
+import { contest, findStanding, type Standing, standingsTable, warmUp, withNotes } from '../contest.ts';
 import { Metered } from '../metered.ts';
 import { ownStorageNodes } from '../own-cluster.ts';
 import { postgresWay } from '../peers/postgres.ts';
@@ -176,15 +176,15 @@ async function transactions(context: SuiteContext, ours: Measured, delays: Delay
 }
 
 function transactionsTable(roundTripMs: number, standings: readonly TransactionStanding[]): Table {
-  const { head, rows, title } = standingsTable(
+  const table = standingsTable(
     `Interactive write-only transactions, round trips of ${roundTripMs} ms more`,
     'transactions',
     standings,
   );
-  return {
-    title,
-    head: [...head, 'processor ms'],
-    rows: rows.map((row, i) => [...row, standings[i]!.processorMs?.toFixed(1) ?? '']),
-    note: 'Processor time of all processes for each transaction, clients included, the delay left out.',
-  };
+  const head = [...table.head, 'processor ms'];
+  const rows = table.rows.map((row, i) => [...row, standings[i]!.processorMs?.toFixed(1) ?? '']);
+  return withNotes(
+    { ...table, head, rows },
+    'CPU time per transaction covers all processes, including the clients, except the delay proxy.',
+  );
 }

@@ -2,9 +2,11 @@
  * The work per redo record and per acknowledgement, on one core, by tinybench: what a change of the code is
  * felt in first.
  */
+import { TidemarkError } from '../../src/base/errors.ts';
 import { logTasks } from '../micro/log-tasks.ts';
 import { quorumTasks } from '../micro/quorum-tasks.ts';
 import type { MicroResult, MicroTask } from '../micro/task.ts';
+import { installAdvice, isInstalled } from '../optional-package.ts';
 import type { Suite } from '../suite.ts';
 
 const QUICK_MS = 100;
@@ -14,6 +16,11 @@ export const micro: Suite = {
   name: 'micro',
   about: 'the work per redo record and per acknowledgement, on one core',
   run: async ({ isQuick, say }) => {
+    if (!isInstalled('tinybench')) {
+      throw new TidemarkError('UNSUPPORTED', 'this suite needs the package tinybench', {
+        nextStep: installAdvice('tinybench'),
+      });
+    }
     const results: MicroResult[] = [];
     for (const task of [...logTasks(), ...quorumTasks()]) {
       say(`${task.name}…`);
@@ -46,8 +53,6 @@ export const micro: Suite = {
 };
 
 async function measureTask(task: MicroTask, timeMs: number): Promise<MicroResult> {
-  // Not there where the package was installed without what is for development: then this suite fails, and the
-  // others run.
   const { Bench } = await import('tinybench');
   const bench = new Bench({ time: timeMs, warmupTime: timeMs / 3 });
   bench.add(task.name, () => {

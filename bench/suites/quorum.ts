@@ -1,121 +1,178 @@
 /**
- * One-row updates of about 100 bytes by primary key, each its own commit, acknowledged by four of six: by
- * every way in, beside the floor (six bare processes) and the peers that there are, over numbers of clients,
- * the contenders taking turns.
+ * Write-quorum latency: one-row updates of about 100 bytes by primary key, each in its own commit, which four
+ * of six storage nodes acknowledge. Tidemark takes turns with the baseline (bench/floor) and with the other
+ * systems that are installed. The default form ends within a minute; --full measures every contender.
  */
-import { commitTime } from '../commit-time/commit-time.ts';
+import { commitTime, commitTimeMs } from '../commit-time/commit-time.ts';
 import {
+  clientsText,
   type Contender,
   contest,
+  durationText,
   findStanding,
+  hasRoughFigure,
+  labelOf,
+  latencyCells,
+  measure,
+  ROUGH_NOTE,
   type Standing,
   standingsCharts,
   standingsTable,
+  withNotes,
 } from '../contest.ts';
 import { floorContender } from '../floor/floor.ts';
 import { openPutPeers, openSqlPeers } from '../peers/open.ts';
-import type { Suite, SuiteOutcome } from '../suite.ts';
-import { ratio } from '../target.ts';
+import { figure } from '../report.ts';
+import type { LoadSettings, Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
+import { ratio, type Target } from '../target.ts';
 import { openWays, WAYS } from '../ways/open.ts';
 import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
-/** As many as the target is about. */
-const PUT_CLIENTS = 64;
+/** The number of clients in the throughput targets. */
+const MANY_CLIENTS = 64;
+/** The default form's rounds end by this time, which leaves room for the breakdown and the shutdown. */
+const ROUNDS_END_MS = 47_000;
+const TIDEMARK_WARM_UP_MS = 2_500;
+const OTHER_WARM_UP_MS = 300;
+
+const BASELINE_NOTE =
+  'Baseline (floor): six bare processes that only append and sync, of which four must reply; no SQL, no database.';
+const POSTGRES_NOTE = 'PostgreSQL: a primary and five standbys, which also wait for four of six copies.';
+const SHORT_NOTE = 'This was a short run. --full runs longer, with more clients, protocols and systems.';
 
 export const quorum: Suite = {
   name: 'quorum',
-  about: 'commit latency and throughput of one-row updates, beside the floor and peers',
+  about: "Tidemark's write-quorum latency: one-row commits, each synced to disk on four of six storage nodes",
   run: async (context) => {
-    const floor = await floorContender(context);
-    const ways = await openWays(context, context.isQuick ? ['in process', 'WebSocket'] : WAYS);
-    const sqlPeers = await openSqlPeers(context);
-    const contenders: Contender[] = [floor];
-    const workload = updates('bench_quorum', 10_000);
-    for (const way of [...ways, ...sqlPeers]) {
-      await prepareWorkload(workload, way);
-      contenders.push(workloadContender(workload, way));
-    }
-    const clients = context.load.clients ?? (context.isQuick ? [1, 8, 64] : [1, 8, 32, 64, 256]);
-    const { load, say } = context;
-    const standings = await contest({ contenders, clients, load, say });
-    // Members that talk to each other all the time: the others are measured without them.
-    const putPeers = await openPutPeers(context);
+    const { shortLoad, isQuick, say } = context;
+    const deadlineMs = shortLoad?.isTimeLimited === true ? performance.now() + ROUNDS_END_MS : Infinity;
+    const isFull = !isQuick && shortLoad === null;
+    const load = shortLoad ?? context.load;
+    const clients = load.clients ?? (isFull ? [1, 8, 32, 64, 256] : [1, 8, 64]);
+    say(`Starting the cluster${deadlineMs < Infinity ? '; the whole run takes less than a minute' : ''}…`);
+    const contenders = await openContenders(context, isFull);
+    if (shortLoad !== null) await warmUpBriefly(contenders, load, say);
+    const { own } = await context.cluster();
+    const hasBreakdown = own !== null && !isQuick;
+    const afterwardsMs = hasBreakdown ? commitTimeMs(load, clients) : 0;
+    const standings = await contest({ contenders, clients, load, say, deadlineMs, afterwardsMs });
+
+    // The members of etcd and dqlite exchange messages all the time, so they start after the others' turns.
+    const putPeers = shortLoad === null || context.peers === 'install' ? await openPutPeers(context) : [];
     const puts =
       putPeers.length === 0
         ? []
         : await contest({
             contenders: [...contenders.filter(({ name }) => name === 'in process'), ...putPeers],
-            clients: load.clients ?? (context.isQuick ? [PUT_CLIENTS] : clients),
+            clients: load.clients ?? (isFull ? clients : [MANY_CLIENTS]),
             load,
             say,
+            afterwardsMs,
           });
-    const { own } = await context.cluster();
-    const notes = putPeers.flatMap(({ note }) => note?.() ?? []);
-    const outcome = compared(standings, puts, notes);
-    if (own === null || context.isQuick) return outcome;
-    context.found(outcome);
-    return commitTime(context, own.nodes, clients);
+
+    const [throughput, ...latencies] = standingsCharts('commits', standings);
+    const measured: SuiteOutcome = {
+      tables: [latencyTable(standings, shortLoad !== null), ...putTables(puts, putPeers)],
+      charts: [...latencies, throughput!],
+      targets: [],
+      results: { standings, puts },
+    };
+    // The tables are printed together, after all progress lines, and also if the breakdown fails.
+    try {
+      const breakdown = hasBreakdown ? [await commitTime({ ...context, load }, own.nodes, clients)] : [];
+      for (const outcome of [measured, ...breakdown]) context.found(outcome);
+    } catch (error) {
+      context.found(measured);
+      throw error;
+    }
+    return { tables: [], targets: targets(standings, puts), results: {} };
   },
 };
 
-function compared(
-  standings: readonly Standing[],
-  puts: readonly Standing[],
-  notes: readonly string[],
-): SuiteOutcome {
-  const at = (contender: string, clients: number) => findStanding(standings, contender, clients);
-  const putsOf = (contender: string) => findStanding(puts, contender, PUT_CLIENTS)?.perSecond;
-  const perSecond = (contender: string) => at(contender, 64)?.perSecond;
-  const atLeast = (name: string, wanted: number, found: number | null) =>
-    ({ name, wanted, is: 'at-least', unit: '×', found }) as const;
-  const atMost = (name: string, wanted: number, found: number | null) =>
-    ({ name, wanted, is: 'at-most', unit: '×', found }) as const;
+async function openContenders(context: SuiteContext, isFull: boolean): Promise<readonly Contender[]> {
+  const floor = await floorContender(context);
+  const ways = await openWays(context, isFull ? WAYS : ['in process', 'WebSocket']);
+  const peers = await openSqlPeers(context);
+  const workload = updates('bench_quorum', 10_000);
+  for (const way of [...ways, ...peers]) await prepareWorkload(workload, way);
+  return [...[...ways, ...peers].map((way) => workloadContender(workload, way)), floor];
+}
+
+/** A new Tidemark process is several times slower until V8 has compiled its hot paths. */
+async function warmUpBriefly(
+  contenders: readonly Contender[],
+  load: LoadSettings,
+  say: SuiteContext['say'],
+): Promise<void> {
+  const timeMs = ({ name }: Contender): number =>
+    Math.min(5 * load.durationMs, WAYS.some((way) => way === name) ? TIDEMARK_WARM_UP_MS : OTHER_WARM_UP_MS);
+  say(`Warming up for ${durationText(contenders.reduce((sum, one) => sum + timeMs(one), 0))}…`);
+  for (const contender of contenders) {
+    await measure(contender, MANY_CLIENTS, { warmUpMs: 0, durationMs: timeMs(contender) });
+  }
+}
+
+function latencyTable(standings: readonly Standing[], isShort: boolean): Table {
+  const rows = standings.map((standing) => {
+    const { p50, p99, p999 } = latencyCells(standing);
+    const { contender, clients, median, pooled } = standing;
+    const counts = [median.perSecond, pooled?.operations ?? 0].map(figure);
+    return [labelOf(contender), String(clients), p50, p99, p999, ...counts];
+  });
   return {
-    tables: [
-      standingsTable('One-row updates', 'commits', standings),
-      ...(puts.length === 0
-        ? []
-        : [
-            {
-              ...standingsTable('One-row updates, and puts', 'commits', puts),
-              ...(notes.length === 0 ? {} : { note: notes.join(' ') }),
-            },
-          ]),
-    ],
-    charts: standingsCharts('commits', standings),
-    targets: [
-      atMost(
-        "commit p50 at 1 client in process, to the floor's",
-        1.6,
-        ratio(at('in process', 1)?.p50Ms, at('floor', 1)?.p50Ms),
-      ),
-      atMost(
-        "commit p50 at 1 client over WebSocket, to the floor's",
-        2,
-        ratio(at('WebSocket', 1)?.p50Ms, at('floor', 1)?.p50Ms),
-      ),
-      atMost(
-        "commit p99 at 8 clients in process, to the floor's",
-        3,
-        ratio(at('in process', 8)?.p99Ms, at('floor', 8)?.p99Ms),
-      ),
-      atLeast(
-        "updates at 64 clients in process, to PostgreSQL's",
-        2,
-        ratio(perSecond('in process'), perSecond('PostgreSQL')),
-      ),
-      atLeast(
-        "updates at 64 clients over WebSocket, to PostgreSQL's",
-        1.2,
-        ratio(perSecond('WebSocket'), perSecond('PostgreSQL')),
-      ),
-      atLeast(
-        "updates at 64 clients in process, to etcd's puts",
-        2,
-        ratio(putsOf('in process'), putsOf('etcd')),
-      ),
-    ],
-    results: { standings, puts },
+    title: 'Write-quorum latency',
+    head: ['', 'clients', 'p50 ms', 'p99 ms', 'p99.9 ms', 'commits/s', 'samples'],
+    rows,
+    note: [
+      BASELINE_NOTE,
+      ...(standings.some(({ contender }) => contender === 'PostgreSQL') ? [POSTGRES_NOTE] : []),
+      ...(hasRoughFigure(rows) ? [ROUGH_NOTE] : []),
+      ...(isShort ? [SHORT_NOTE] : []),
+    ].join('\n'),
   };
+}
+
+function putTables(puts: readonly Standing[], peers: readonly Contender[]): readonly Table[] {
+  if (puts.length === 0) return [];
+  const table = standingsTable('One-row updates compared with key-value puts', 'commits', puts);
+  return [withNotes(table, ...peers.flatMap((peer) => peer.note?.() ?? []))];
+}
+
+function targets(standings: readonly Standing[], puts: readonly Standing[]): readonly Target[] {
+  const how = (way: string): string => (way === 'WebSocket' ? 'over WebSocket' : way);
+  const latency = (percentile: 'p50' | 'p99', clients: number, way: string, wanted: number): Target => {
+    // A latency of zero means that no commit finished.
+    const of = (name: string) => findStanding(standings, name, clients)?.[`${percentile}Ms`] || null;
+    const what = `${percentile} at ${clientsText(clients)} ${how(way)}`;
+    return {
+      name: `commit ${what}, to the floor's`,
+      compares: [`Tidemark's ${what}`, "the baseline's"],
+      wanted,
+      is: 'at-most',
+      unit: '×',
+      found: ratio(of(way), of('floor')),
+    };
+  };
+  const throughput = (way: string, peer: 'PostgreSQL' | 'etcd', wanted: number): Target => {
+    const of = (name: string) =>
+      findStanding(peer === 'etcd' ? puts : standings, name, MANY_CLIENTS)?.perSecond;
+    const what = `at ${MANY_CLIENTS} clients ${how(way)}`;
+    return {
+      name: `updates ${what}, to ${peer}'s${peer === 'etcd' ? ' puts' : ''}`,
+      compares: [`Tidemark's throughput ${what}`, `${peer}'s`],
+      wanted,
+      is: 'at-least',
+      unit: '×',
+      found: ratio(of(way), of(peer)),
+    };
+  };
+  return [
+    latency('p50', 1, 'in process', 1.6),
+    latency('p50', 1, 'WebSocket', 2),
+    latency('p99', 8, 'in process', 3),
+    throughput('in process', 'PostgreSQL', 2),
+    throughput('WebSocket', 'PostgreSQL', 1.2),
+    throughput('in process', 'etcd', 2),
+  ];
 }

@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { measureAbandonedReads } from '../abandoned-reads.ts';
 import { startChild } from '../children/child.ts';
 import type { ReleaseFigures, ReleaseSettings } from '../children/release.ts';
 import { median } from '../contest.ts';
@@ -59,6 +60,8 @@ export const readers: Suite = {
       rounds.push(await measureRound(connections, context));
     }
     for (const connection of connections) connection.close();
+    context.say('Disconnecting clients during their reads…');
+    context.found(await measureAbandonedReads(target));
     context.found(await measureLargeResults(context, own, target));
     const of = (field: keyof Round): number => median(rounds.map((round) => round[field]));
     const cores = Math.min(SCANS_AT_ONCE, availableParallelism());

@@ -1,5 +1,5 @@
 /** YCSB A to F, in process and over WebSocket. */
-import { contest, type Standing, standingsTable } from '../contest.ts';
+import { contest, type Standing, standingsTable, withNotes } from '../contest.ts';
 import type { Suite } from '../suite.ts';
 import { openWays } from '../ways/open.ts';
 import { MIXES, Ycsb } from '../workloads/ycsb.ts';
@@ -33,7 +33,7 @@ export const ycsb: Suite = {
     }
     const about = Object.entries(MIXES).map(([name, mix]) => `${name}: ${mix.about}`);
     return {
-      tables: [{ ...standingsTable('YCSB', 'operations', standings), note: `${about.join('; ')}.` }],
+      tables: [withNotes(standingsTable('YCSB', 'operations', standings), `${about.join('; ')}.`)],
       targets: [],
       results: standings,
     };

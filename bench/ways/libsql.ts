@@ -3,12 +3,11 @@
  * to be used.
  */
 import type { Client, ResultSet, Transaction } from '@libsql/client';
-import { TidemarkError } from '../../src/base/errors.ts';
 import type { WsTarget } from '../drivers/ws.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from './way.ts';
 
 export async function libsqlWay(target: WsTarget): Promise<SqlWay> {
-  const { createClient } = await loadLibrary();
+  const { createClient } = await import('@libsql/client');
   const path = target.volume === 'main' ? '' : `/${target.volume}`;
   const client = createClient({
     url: `${target.httpOrigin.replace(/^http/, 'ws')}${path}`,
@@ -21,17 +20,6 @@ export async function libsqlWay(target: WsTarget): Promise<SqlWay> {
     connect: async () => new LibsqlClient(client),
     close: async () => client.close(),
   };
-}
-
-async function loadLibrary(): Promise<typeof import('@libsql/client')> {
-  try {
-    return await import('@libsql/client');
-  } catch (cause) {
-    throw new TidemarkError('UNSUPPORTED', 'the package @libsql/client is not installed', {
-      cause,
-      nextStep: 'Run this from a checkout, after `npm ci`.',
-    });
-  }
 }
 
 /** For whatever has the interface of `@libsql/client`. */

@@ -5,6 +5,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { BenchCluster, SuiteContext } from '../suite.ts';
 import { warmUp } from '../contest.ts';
+import { installAdvice, isInstalled } from '../optional-package.ts';
 import { httpWay } from './http.ts';
 import { inProcessWay } from './in-process.ts';
 import { libsqlWay } from './libsql.ts';
@@ -27,6 +28,10 @@ export async function openWays(
   const ways: SqlWay[] = [];
   const possible = cluster.own === null ? names.filter((name) => name !== 'in process') : names;
   for (const name of possible.length === 0 ? (['WebSocket'] as const) : possible) {
+    if (name === '@libsql/client' && !isInstalled(name)) {
+      context.say(`Skipping ${name}, which is not installed. ${installAdvice(name)}`);
+      continue;
+    }
     const way = await context.keep(name, async (lasting) => {
       const opened = await openWay(name, cluster);
       if (opened !== null) lasting.closeLater(() => opened.close());

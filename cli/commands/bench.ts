@@ -1,12 +1,12 @@
 /**
- * `tidemark bench [SUITE…]`: measures a cluster; each suite gets one of its own, of real processes, unless
- * told where one runs. What is measured is in bench/; here are the flags, and who starts clusters.
+ * `tidemark bench [SUITE…]` measures a cluster. Each suite gets a new cluster of real processes unless --url
+ * names one. The measurements are in bench/; this file has the flags and starts the clusters.
  */
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { loadSuites, SUITE_NAMES } from '../../bench/registry.ts';
 import type { BenchHost, StartedCluster } from '../../bench/stage.ts';
-import type { ClusterOptions, LoadSettings, SuiteContext } from '../../bench/suite.ts';
+import type { ClusterOptions, LoadSettings, ShortLoad, SuiteContext } from '../../bench/suite.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseTarget } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -19,6 +19,7 @@ import { tlsVariables } from '../process/tls-settings.ts';
 interface BenchFlags {
   readonly only?: string;
   readonly quick?: boolean;
+  readonly full?: boolean;
   readonly seconds?: string;
   readonly warmUp?: string;
   readonly rounds?: string;
@@ -35,47 +36,52 @@ interface BenchFlags {
 
 const MIN_SECONDS = 0.05;
 const QUICK: Defaults = { durationMs: 1_000, warmUpMs: 300, rounds: 3 };
+const SHORT: Defaults = { durationMs: 600, warmUpMs: 100, rounds: 3 };
 const FULL: Defaults = { durationMs: 5_000, warmUpMs: 1_000, rounds: 3 };
 type Defaults = Pick<LoadSettings, 'durationMs' | 'warmUpMs' | 'rounds'>;
 
 export function addBenchCommand(program: Command, context: CliContext): void {
   program
     .command('bench')
-    .description('Measure a cluster: its own, or the one at --url. Ends with one summary line.')
-    .argument('[suites...]', `which, of: ${SUITE_NAMES.join(', ')}; default: all`)
-    .option('--only <LIST>', 'the same as naming them: A,B')
-    .option('--quick', 'short phases: everything that has a target, in ten minutes')
-    .option('--clients <LIST>', 'clients at once, one phase each, instead of the suites’ own')
-    .option('--seconds <N>', 'length of each phase')
-    .option('--warm-up <N>', 'seconds before counting begins')
-    .option('--rounds <N>', 'how often each contender has its turn; figures are medians')
+    .description('Benchmark a temporary cluster, or the one at --url. `bench quorum` takes under a minute.')
+    .argument('[suites...]', `any of: ${SUITE_NAMES.join(', ')}; default: all`)
+    .option('--only <LIST>', 'suites to run, separated by commas')
+    .option('--quick', 'use short phases; with no suite named, check the main targets in about 15 minutes')
+    .option('--full', 'run quorum with long phases, more clients and every contender, in about 15 minutes')
+    .option('--clients <LIST>', 'numbers of concurrent clients, such as 1,8,64')
+    .option('--seconds <N>', 'seconds in each measured phase')
+    .option('--warm-up <N>', 'unmeasured seconds before each phase')
+    .option('--rounds <N>', 'turns for each contender; figures are medians of the rounds')
     .option(
       '--storage-processes <N>',
-      'as of `tidemark up`; default 6, as on six machines: some suites stop single nodes',
+      'as for `tidemark up`; default: 6, because some suites stop single nodes',
     )
     .option('--url <URL>', 'measure this compute node instead')
-    .option('--auth-token <TOKEN>', 'token that it asks for (TIDEMARK_AUTH_TOKEN)')
+    .option('--auth-token <TOKEN>', 'token for --url (TIDEMARK_AUTH_TOKEN)')
     .option(
       '--peers <WHICH>',
-      'PostgreSQL, etcd and dqlite beside it: none, present, or install them first',
+      'compare with PostgreSQL, etcd and dqlite: none, present (those installed) or install',
       'present',
     )
-    .option('--beside <DIR>', 'a built checkout of another release, to be measured in turns with this one')
-    .option('--json <FILE>', 'write everything measured there')
-    .option('--report <DIR>', 'write a page with charts there')
-    .option('--check', 'exit code 1 when a figure falls short of its target')
+    .option('--beside <DIR>', 'compare with a built checkout of another release (readers suite)')
+    .option('--json <FILE>', 'write all results to this file')
+    .option('--report <DIR>', 'write an HTML report with charts to this directory')
+    .option('--check', 'exit with code 1 when a target is missed')
     .action((suites: string[], flags: BenchFlags) => runBench(suites, flags, context));
 }
 
 async function runBench(names: readonly string[], flags: BenchFlags, context: CliContext): Promise<void> {
+  if (flags.quick === true && flags.full === true) {
+    throw new TidemarkError('BAD_REQUEST', '--quick and --full exclude each other');
+  }
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
-  const [{ runSuites }, { hasShortfall, saveReport }] = await Promise.all([
+  const [{ runSuites }, { hasFailure, hasShortfall, saveReport }] = await Promise.all([
     import('../../bench/runner.ts'),
     import('../../bench/report.ts'),
   ]);
   const host = new CommandHost(flags, context);
-  // However it ends: nobody may read its output any more, too.
+  // The clusters must stop however the command ends, including on a closed output pipe.
   const onExit = (): void => host.kill();
   const onSignal = (): void => process.exit(EXIT_INTERRUPTED);
   process.once('exit', onExit);
@@ -85,7 +91,8 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
     const report = await runSuites({
       suites,
       isQuick: flags.quick === true,
-      load: loadSettings(flags),
+      load: loadSettings(flags, flags.quick === true ? QUICK : FULL),
+      shortLoad: shortLoad(flags),
       peers: peersOf(flags.peers),
       beside: flags.beside === undefined ? null : resolve(flags.beside),
       command: ['tidemark', ...process.argv.slice(2)].join(' '),
@@ -96,7 +103,8 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       reportDirectory: flags.report ?? null,
     });
     if (flags.json !== undefined) saveReport(flags.json, report);
-    if (flags.check === true && hasShortfall(report)) context.setExitCode(EXIT_FAILURE);
+    if (hasFailure(report) || (flags.check === true && hasShortfall(report)))
+      context.setExitCode(EXIT_FAILURE);
   } finally {
     process.removeListener('exit', onExit);
     process.removeListener('SIGINT', onSignal);
@@ -187,8 +195,14 @@ function pidOf(cluster: LocalCluster, name: string): number {
   });
 }
 
-function loadSettings(flags: BenchFlags): LoadSettings {
-  const defaults = flags.quick === true ? QUICK : FULL;
+function shortLoad(flags: BenchFlags): ShortLoad | null {
+  if (flags.quick === true || flags.full === true) return null;
+  const amounts = [flags.clients, flags.seconds, flags.warmUp, flags.rounds];
+  const isTimeLimited = flags.peers !== 'install' && amounts.every((flag) => flag === undefined);
+  return { ...loadSettings(flags, SHORT), isTimeLimited };
+}
+
+function loadSettings(flags: BenchFlags, defaults: Defaults): LoadSettings {
   return {
     clients: flags.clients === undefined ? null : clientList(flags.clients),
     durationMs:

@@ -1,4 +1,5 @@
 /** The benchmarks' own clients, and the benchmarks over them, against an in-memory engine. */
+import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -130,9 +131,9 @@ describe('the harness', () => {
     ]);
     expect(stopped).toBe(2);
     const [commits, selects] = report.suites;
-    const ways = ['WebSocket', 'HTTP', '@libsql/client'];
+    const ways = ['WebSocket', 'HTTP', '@libsql/client'].map((way) => `Tidemark, ${way}`);
     for (const [{ tables, charts }, contenders] of [
-      [commits!, ['floor', ...ways]],
+      [commits!, [...ways, 'Baseline (floor)']],
       [selects!, [...ways, '@libsql/client, empty server']],
     ] as const) {
       expect(tables[0]!.rows.map(([contender, clients]) => `${contender} ${clients}`)).toEqual(
@@ -140,6 +141,23 @@ describe('the harness', () => {
       );
       expect(charts![0]!.series[0]!.points.map(([clients]) => clients)).toEqual([1, 3]);
     }
+  });
+
+  it('leads the default quorum report with latency, and keeps the short names in the results', async () => {
+    const shortLoad = { ...load, clients: null, rounds: 1, isTimeLimited: false };
+    const report = await run(await loadSuites(['quorum'], false), { isQuick: false, shortLoad });
+    const { tables, results, failure } = report.suites[0]!;
+    expect(failure).toBeNull();
+    expect(tables[0]!.head.slice(1, 5)).toEqual(['clients', 'p50 ms', 'p99 ms', 'p99.9 ms']);
+    expect(results).toMatchObject({
+      standings: [1, 8, 64].flatMap((clients) => [
+        { contender: 'WebSocket', clients },
+        { contender: 'floor', clients },
+      ]),
+      puts: [],
+    });
+    expect(written).toContain('Baseline (floor): six bare processes');
+    expect(written).toContain("Tidemark's throughput at 64 clients in process was not compared with etcd's.");
   });
 
   it('says what fell short, what could not be measured and what failed, and goes on', async () => {
@@ -175,9 +193,11 @@ describe('the harness', () => {
     expect(report.suites[0]!.tables.map(({ title }) => title)).toEqual(['so far']);
     expect(report.suites[0]!.results).toEqual({ a: 1 });
     expect(report.suites[1]!.targets.map(({ isMet }) => isMet)).toEqual([true, false, null, true]);
-    expect(outcomeText(report.suites[1]!)).toContain('speed: 9 /s (wanted ≥ 10 /s): SHORT');
+    expect(outcomeText(report.suites[1]!)).toContain(
+      'Missed: the result for "speed" is 9 /s; the target is at least 10 /s.',
+    );
     expect(summaryLine(report)).toBe('bench failing, measuring: 2 of 3 targets met; failed: failing\n');
-    expect(written).toContain('FAILED: Error: went wrong');
+    expect(written).toContain('FAILED: went wrong\n');
     expect(hasShortfall(report)).toBe(true);
     expect(hasShortfall({ ...report, suites: [report.suites[0]!] })).toBe(true);
     const met = {
@@ -282,6 +302,20 @@ describe('the harness', () => {
   });
 });
 
+describe('the command', () => {
+  it('exits with code 1 and a message, without a stack trace, when a suite fails', async () => {
+    const main = join(import.meta.dirname, '../../dist/cli/main.js');
+    const { code, output } = await new Promise<{ code: unknown; output: string }>((resolve) => {
+      execFile(process.execPath, [main, 'bench', 'scan', '--url', server.url], (error, stdout, stderr) =>
+        resolve({ code: error?.code, output: stdout + stderr }),
+      );
+    });
+    expect(code).toBe(1);
+    expect(output).toMatch(/FAILED: a cold scan needs .*\. Leave out --url/);
+    expect(output).not.toMatch(/^\s+at /m);
+  });
+});
+
 describe('a contest', () => {
   it('lets contenders, and numbers of clients, take turns', async () => {
     const turns: string[] = [];
@@ -307,8 +341,11 @@ describe('a contest', () => {
       'b2',
     ]);
     for (const { rounds, median } of standings) {
-      const sorted = rounds.map(({ p50Ms }) => p50Ms).sort((x, y) => x - y);
-      expect(median.p50Ms).toBe(sorted[1]);
+      const sorted = rounds.map(({ perSecond }) => perSecond).sort((x, y) => x - y);
+      expect(median.perSecond).toBe(sorted[1]);
+      // On a busy machine, a round may end before any operation does.
+      const latencies = rounds.filter(({ operations }) => operations > 0).map(({ p50Ms }) => p50Ms);
+      expect(median.p50Ms).toBe(latencies.sort((x, y) => x - y)[latencies.length === 3 ? 1 : 0] ?? 0);
     }
   });
 });

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { bucketOf, Histogram, upperMicros } from '../../../bench/histogram.ts';
 
 describe('histogram', () => {
-  it('is off by less than 4 %, and never to the better', () => {
+  it('is off by less than 1%, and never to the better', () => {
     fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), { minLength: 1, maxLength: 300 }),
@@ -16,7 +16,7 @@ describe('histogram', () => {
           const exact = sorted[Math.max(1, Math.ceil(share * sorted.length)) - 1]! / 1_000;
           const found = histogram.percentileMs(share);
           expect(found).toBeGreaterThanOrEqual(exact);
-          expect(found).toBeLessThanOrEqual(exact * 1.04 + 0.000_001);
+          expect(found).toBeLessThanOrEqual(exact * 1.01 + 0.000_001);
         },
       ),
     );
