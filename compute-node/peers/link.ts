@@ -1,6 +1,6 @@
 /**
- * One compute node's way to another that holds volumes: connections for clients' programs, and feeds for
- * followers, all over one channel.
+ * The client end of a link to a primary. One channel carries both the connections for forwarded batches and
+ * the feeds for read replicas.
  */
 import type { Role } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -17,30 +17,30 @@ import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
 import { SilenceMeter } from './silence.ts';
 import { errorTold } from './told-errors.ts';
 
-/** Pause between signs of life, while nothing else is said. */
+/** The interval between keep-alive messages. */
 export const ALIVE_INTERVAL_MS = 250;
-/** Whoever has said nothing for so long is taken for gone. Storage nodes judge by the same measure. */
+/** A peer that is silent for this long is considered gone. Storage nodes use the same timeout. */
 export const SILENT_AFTER_MS = 1_500;
 
-/** What comes of a followed volume. */
+/** The callbacks through which a read replica receives its feed. */
 export interface FollowerHandlers {
   readonly onBegin: (start: FollowedStart) => void;
   readonly onChanged: (changed: PagesChanged) => void;
   readonly onManifest: (manifest: ManifestValue) => void;
-  /** Once, at the end. */
+  /** Called once, when the feed ends. */
   readonly onEnd: (reason: TidemarkError) => void;
 }
 
 export interface FollowedFeed {
   tellReadPoint(lsn: Lsn): void;
-  /** How far the volume is durable, asked after the call. null: the holder cannot say. */
+  /** Requests the VDL with a message sent after this call. Returns null if the primary cannot confirm it. */
   askNewest(): Promise<Lsn | null>;
   end(): void;
 }
 
-/** A volume that another compute node is to have. Both reject when it does not get it. */
+/** A planned failover to another compute node. Both promises reject if it does not get the volume. */
 export interface Taking {
-  /** Whoever asks for it there waits. */
+  /** Resolves once the other node makes requests for the volume wait for the failover. */
   readonly hasBegun: Promise<void>;
   readonly isOver: Promise<void>;
 }
@@ -77,18 +77,18 @@ export class PeerLink {
     this.#aliveTimer = timers.every(ALIVE_INTERVAL_MS, () => this.#onInterval());
   }
 
-  /** `onLost` is called when the other does not answer any more. Returns how to stop watching. */
+  /** Calls `onLost` when the other node stops responding. Returns a function to stop watching. */
   watch(onLost: () => void): () => void {
     this.#watchers.add(onLost);
     return () => this.#watchers.delete(onLost);
   }
 
-  /** What is forwarded over it, by connection. */
+  /** The batches that are being forwarded over this link, per connection. */
   get running(): readonly RunningPrograms[] {
     return [...this.#connections.values()].map(({ running }) => running);
   }
 
-  /** Does not wait: should the holder refuse it, its first program is told. */
+  /** Returns at once. If the primary refuses the connection, the first batch gets the error. */
   connect(volume: string, role: Role): EngineConnection {
     const connection = new RemoteConnection(this.#end, this.#nextNumber(), volume);
     if (this.#lost !== null) {
@@ -119,7 +119,7 @@ export class PeerLink {
     };
   }
 
-  /** The volume is to be the other's, as soon as this compute node (`from`) has let it go. */
+  /** Requests that the other node take the volume over as soon as this node (`from`) has released it. */
   take(volume: string, from: string): Taking {
     const question = this.#nextNumber();
     const taking: PendingTaking = { hasBegun: promised(), isOver: promised() };

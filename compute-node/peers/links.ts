@@ -1,13 +1,13 @@
-/** Links to other compute nodes, one to each, opened when somebody needs it. */
+/** The links to other compute nodes: one per node, opened on demand. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
 import type { RunningPrograms } from '../engine/running-programs.ts';
 import { PeerLink } from './link.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
 
-/** Nobody could be asked. */
+/** The error for a compute node that could not be reached. */
 export class PeerUnreachable extends TidemarkError {
-  /** At its address is nobody, or somebody else. False: it is not known. */
+  /** True if nothing, or a different process, listens at its address. False if its fate is unknown. */
   readonly hasEnded: boolean;
 
   constructor({ url }: Peer, hasEnded: boolean, cause: unknown) {
@@ -20,7 +20,7 @@ export class PeerUnreachable extends TidemarkError {
   }
 }
 
-/** Rejects PeerUnreachable. */
+/** Opens a channel to a compute node. Rejects with PeerUnreachable. */
 export type Dial = (peer: Peer) => Promise<PeerChannel<ToHolder, FromHolder>>;
 
 export class PeerLinks {
@@ -35,12 +35,12 @@ export class PeerLinks {
     this.#timers = timers;
   }
 
-  /** What clients of this compute node have under way at others. */
+  /** The batches that this node's clients are running on other compute nodes. */
   get running(): readonly RunningPrograms[] {
     return [...this.#opened].flatMap(({ running }) => running);
   }
 
-  /** Rejects PeerUnreachable. */
+  /** Returns the link to `peer`, opening it if necessary. Rejects with PeerUnreachable. */
   to(peer: Peer): Promise<PeerLink> {
     const known = this.#links.get(peer.computeId);
     if (known !== undefined) return known;
@@ -50,7 +50,7 @@ export class PeerLinks {
     return opening;
   }
 
-  /** As PeerLink's; of one that cannot be reached over a link, nothing is known. */
+  /** Works like `PeerLink.watch`, but never calls `onLost` if no link can be opened. */
   watch(peer: Peer, onLost: () => void): () => void {
     let stop: (() => void) | null = null;
     let isWanted = true;

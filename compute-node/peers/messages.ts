@@ -1,9 +1,9 @@
 /**
- * What compute nodes say to each other over a link. One has accepted a client's request and forwards it, or
- * follows a volume; the other holds the volume. Whoever is asked answers at once: a volume that it does not
- * hold is refused, never looked for, so that no request goes in circles.
+ * The messages that compute nodes exchange over a link. One node forwards its clients' requests or is a read
+ * replica; the other is the primary. The receiver responds at once. If it is not the volume's primary, it
+ * refuses instead of looking for the primary, so that requests cannot loop.
  *
- * Numbers name connections, programs, feeds and questions; whoever asks gives them, and uses none twice.
+ * Numbers identify connections, batches, feeds and requests. The requester assigns them and never reuses one.
  */
 import type { Role } from '../../src/access/roles.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
@@ -18,7 +18,7 @@ import type {
 } from '../engine/api.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
 
-/** Another compute node: one life of it, and where it is said to be. */
+/** Another compute node: one incarnation of it, and its advertised URL. */
 export interface Peer {
   readonly computeId: string;
   readonly url: string;
@@ -29,7 +29,7 @@ export type ForwardedProgram =
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string };
 
-/** Of a connection, as it is known where its client is. */
+/** A connection's state, as mirrored on the node that the client is connected to. */
 export interface ConnectionState {
   readonly isAutocommit: boolean;
   readonly hasState: boolean;
@@ -37,7 +37,7 @@ export interface ConnectionState {
   readonly holdsUpWriters: boolean;
 }
 
-/** Of a connection on which nothing has been done. */
+/** The state of an unused connection. */
 export const NOTHING_OPEN: ConnectionState = {
   isAutocommit: true,
   hasState: false,
@@ -52,7 +52,7 @@ export type ToldError =
       readonly code: ErrorCode;
       readonly message: string;
       readonly nextStep: string | null;
-      /** Why an outcome is unknown. */
+      /** The code of the underlying error, such as the reason for an unknown outcome. */
       readonly cause: ErrorCode | null;
     };
 
@@ -60,7 +60,7 @@ export type ProgramEnd =
   | { readonly kind: 'result'; readonly result: ProgramResult }
   | { readonly kind: 'description'; readonly description: StatementDescription }
   | { readonly kind: 'failed'; readonly error: ToldError }
-  /** Nothing of it was begun: it may run anywhere. `next`: who is to have the volume, if that is known. */
+  /** The batch did not start and may be retried anywhere. `next` is the next primary, if known. */
   | { readonly kind: 'refused'; readonly error: ToldError; readonly next: Peer | null };
 
 export type ToHolder =
@@ -68,7 +68,9 @@ export type ToHolder =
       readonly kind: 'connect';
       readonly connection: number;
       readonly volume: string;
-      /** What its client may do there. It is let in, and goes, where it came. */
+      /**
+       * The client's role on the volume. The forwarding node authenticates the client and enforces expiry.
+       */
       readonly role: Role;
     }
   | {
@@ -79,21 +81,21 @@ export type ToHolder =
       readonly consistency: RunOptions['consistency'];
       readonly minLsn: Lsn | null;
     }
-  /** The client has taken so many more events. */
+  /** The client has consumed this many more events. */
   | { readonly kind: 'taken'; readonly connection: number; readonly run: number; readonly events: number }
-  /** Nobody wants the rest of the program. */
+  /** Cancels the rest of the batch. */
   | { readonly kind: 'stop'; readonly connection: number; readonly run: number }
-  /** The statement that runs is to end. */
+  /** Interrupts the running statement. */
   | { readonly kind: 'interrupt'; readonly connection: number }
   | { readonly kind: 'renew'; readonly connection: number }
   | { readonly kind: 'disconnect'; readonly connection: number }
   | { readonly kind: 'follow'; readonly feed: number; readonly volume: string }
   | { readonly kind: 'unfollow'; readonly feed: number }
-  /** The follower reads there, or above. */
+  /** The read replica reads at or above this LSN. */
   | { readonly kind: 'read-point'; readonly feed: number; readonly lsn: Lsn }
-  /** How far is the volume durable, now? */
+  /** Requests the current VDL. */
   | { readonly kind: 'ask-newest'; readonly feed: number; readonly question: number }
-  /** The volume is to be yours, as soon as I have let it go. */
+  /** Requests that the receiver take the volume over as soon as the sender has released it. */
   | { readonly kind: 'take'; readonly question: number; readonly volume: string; readonly from: string }
   | { readonly kind: 'alive' };
 
@@ -111,37 +113,37 @@ export type FromHolder =
       readonly end: ProgramEnd;
       readonly state: ConnectionState;
     }
-  /** It has changed although no program of the client's has run. */
+  /** The connection's state changed while none of its batches was running. */
   | { readonly kind: 'state'; readonly connection: number; readonly state: ConnectionState }
   | { readonly kind: 'disconnected'; readonly connection: number }
-  /** Nobody here can tell what becomes of the connection's programs. */
+  /** The sender has abandoned the connection and will not report the outcome of its batches. */
   | { readonly kind: 'given-up'; readonly connection: number; readonly error: ToldError }
   | {
       readonly kind: 'feed-begins';
       readonly feed: number;
-      /** As its register has it. */
+      /** The manifest, encoded as in its register. */
       readonly manifest: Uint8Array;
       readonly vdl: Lsn;
-      /** By PG. */
+      /** Indexed by PG. */
       readonly requiredScls: readonly Lsn[];
     }
   | ({ readonly kind: 'changed'; readonly feed: number } & PagesChanged)
   | { readonly kind: 'manifest'; readonly feed: number; readonly manifest: Uint8Array }
   | { readonly kind: 'feed-ends'; readonly feed: number; readonly error: ToldError }
-  /** null: it cannot say, since it may hold the volume no more. */
+  /** `lsn` is null if the sender may no longer be the primary. */
   | { readonly kind: 'newest'; readonly question: number; readonly lsn: Lsn | null }
-  /** From now on whoever asks for the volume there waits for it. */
+  /** From now on, requests for the volume at the sender wait for the failover. */
   | { readonly kind: 'taking'; readonly question: number }
   | { readonly kind: 'taken'; readonly question: number; readonly error: ToldError | null }
   | { readonly kind: 'alive' };
 
-/** One direction of each kind of message, in order, until it is closed. */
+/** A two-way channel that delivers messages in order until it is closed. */
 export interface PeerChannel<Sent, Received> {
-  /** Both are called by whoever carries the messages; `closed` once, at the end, whoever ended it. */
+  /** The transport calls both callbacks. It calls `onClosed` once, regardless of which side closed. */
   onMessages: (messages: readonly Received[]) => void;
   onClosed: (why: string) => void;
   send(message: Sent): void;
-  /** Bytes that the other side has not taken yet. */
+  /** Bytes that are queued for sending. */
   readonly waitingBytes: number;
   /** Bytes that have arrived, also of a message that is not complete yet. Absent if messages arrive whole. */
   readonly receivedBytes?: number;

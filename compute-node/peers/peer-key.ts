@@ -1,18 +1,18 @@
 /**
- * How a compute node shows another that it belongs to the cluster: by a seal that only who knows the cluster's
- * secret can make, and that is good for that one process alone.
+ * A compute node proves to another that it belongs to the cluster with an HMAC. The HMAC is keyed with the
+ * cluster's secret and is valid for only one incarnation of the receiver.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
 
-/** Where links end. */
+/** The URL path of the link endpoint. */
 export const PEER_PATH = '/-/peer';
 const HEADER = 'tidemark-peer';
-/** Of a client's request that is passed on: who the client is, and until when (access/caller.ts). */
+/** The header of a proxied request that holds the client's identity and its expiry (access/caller.ts). */
 export const CLIENT = 'tidemark-client';
-/** Of a WebSocket that is passed on, before its client has shown a token: the address that it came from. */
+/** The header with the client's address, for a WebSocket that is proxied before a token was presented. */
 export const CLIENT_ADDRESS = 'tidemark-client-address';
-/** Of the answer to a request: which life of which compute node has given it, percent-encoded. */
+/** The response header that names the responding compute node's incarnation, percent-encoded. */
 export const ANSWERED_BY = 'tidemark-answered-by';
 
 export function peerHeaders(secret: string, life: string): Readonly<Record<string, string>> {
@@ -21,12 +21,12 @@ export function peerHeaders(secret: string, life: string): Readonly<Record<strin
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
 
-/** Whoever sent them says that it is a compute node. */
+/** Returns true if the sender claims to be a compute node. This does not verify the claim. */
 export function claimsToBePeer(headers: Headers): boolean {
   return headers[HEADER] !== undefined;
 }
 
-/** Throws UNAUTHORIZED. */
+/** Throws UNAUTHORIZED unless the headers carry the HMAC for this incarnation. */
 export function checkPeer(headers: Headers, secret: string, life: string): void {
   const shown = Buffer.from(String(headers[HEADER] ?? ''), 'base64url');
   const expected = sealFor(secret, life);

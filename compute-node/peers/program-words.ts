@@ -1,15 +1,15 @@
 /**
- * What a program is about, as its text tells before SQLite has seen it: whether any compute node can run it,
- * and whether something of it may last. Where the text leaves a doubt, it may.
+ * Classifies a batch by its text, before SQLite has seen it: whether any compute node can run it, and whether
+ * it may commit something. In case of doubt, it may commit.
  */
 import type { Condition, Step } from '../engine/api.ts';
 import { firstWords } from '../engine/sql-words.ts';
 import { kindOf, looksLikeRead } from '../engine/worker/sql-text.ts';
 
-/** What these say depends on what the connection has done, or was told. */
+/** The results of these functions and tables depend on the connection's history or settings. */
 const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|\bsqlite_(?:temp|stmt)/i;
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
-/** What follows may be a transaction of its own. */
+/** The statements after one of these may form a transaction of their own. */
 const ENDS_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 const ONLY_ENDS = /^\s*(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?[\s;]*$/i;
 
@@ -18,15 +18,15 @@ export type ProgramText =
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string };
 
-/** It reads, and says the same on every connection. */
+/** Returns true if the statement only reads and gives the same result on every connection. */
 export function isPlainRead(sql: string): boolean {
   if (!looksLikeRead(sql) || OWN_STATE.test(sql)) return false;
   return firstWords(sql, 1)[0] !== 'WITH' || !WRITES.test(sql);
 }
 
 /**
- * A whole read-only transaction of plain reads, as libSQL's clients send `batch(…, 'read')`: it is over with the
- * program, whichever step fails.
+ * Returns true for a complete read-only transaction of plain reads, as libSQL's clients send for `batch(…,
+ * 'read')`. The transaction ends with the batch, whichever step fails.
  */
 export function isReadBatch(steps: readonly Step[]): boolean {
   const [first, ...rest] = steps;
@@ -41,14 +41,14 @@ export function isReadBatch(steps: readonly Step[]): boolean {
   return rest.every(({ statement }) => isPlainRead(statement.sql));
 }
 
-/** Sent outside of a transaction, it only reads, and leaves none open. */
+/** Returns true if the batch, sent outside a transaction, only reads and leaves no transaction open. */
 export function isReadProgram(steps: readonly Step[]): boolean {
-  // `POST /` ends each of its programs with a ROLLBACK, for the case that a transaction is left open.
+  // `POST /` ends each batch with a ROLLBACK, in case a transaction was left open.
   const reads = (step: Step, i: number): boolean => isPlainRead(step.statement.sql) || (i > 0 && isEnd(step));
   return steps.every(reads) || isReadBatch(steps);
 }
 
-/** It is true whenever the step `commit` has left the transaction open. */
+/** Returns true if `condition` holds whenever the step `commit` has left the transaction open. */
 function holdsWhileOpen(condition: Condition, commit: number): boolean {
   if (condition.kind === 'and') return condition.conds.every((part) => holdsWhileOpen(part, commit));
   if (condition.kind !== 'not') return false;
@@ -60,7 +60,7 @@ function isEnd({ statement }: Step): boolean {
   return ONLY_ENDS.test(statement.sql);
 }
 
-/** `wasAutocommit`: no transaction was open when it began. */
+/** Returns true if the batch may commit. `wasAutocommit` means that it began outside a transaction. */
 export function mayCommit(program: ProgramText, wasAutocommit: boolean): boolean {
   if (program.kind === 'describe') return false;
   if (program.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(program.sql);

@@ -1,8 +1,8 @@
 /**
- * A client's connection to a volume that another compute node holds: its programs run there.
+ * A client's connection to a volume whose primary is another compute node. Its batches run there.
  *
- * What a program has done when the link breaks in its middle, nobody here knows: unless it only reads, or was
- * in a transaction that it did not come to commit, its outcome is unknown.
+ * If the link breaks during a batch, the outcome is unknown, unless the batch only reads or belongs to a
+ * transaction that it does not commit.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type {
@@ -28,13 +28,13 @@ import { errorTold } from './told-errors.ts';
 
 export interface RemoteEnd {
   send(message: ToHolder): void;
-  /** It is closed, and the holder knows. */
+  /** Called once the connection has ended and the primary needs no further message. */
   onClosed(connection: RemoteConnection): void;
 }
 
-/** Nothing of the program was begun: whoever holds the volume now may run it. */
+/** The error for a batch that did not start, so that it can be retried at the current primary. */
 export class NotBegun extends TidemarkError {
-  /** null: that is not known. */
+  /** The next primary, or null if it is unknown. */
   readonly next: Peer | null;
 
   constructor(cause: Error, next: Peer | null = null) {
@@ -59,13 +59,13 @@ interface RemoteRun {
   readonly events: ProgramEvent[];
   isGiving: boolean;
   end: ProgramEnd | null;
-  /** The client's own; the holder is told to stop. */
+  /** A failure on the client's side, after which the primary is requested to stop the batch. */
   failure: { readonly error: unknown } | null;
 }
 
 export class RemoteConnection implements EngineConnection {
   readonly id: number;
-  /** What its client has under way, to be ended here as well as at the holder. */
+  /** The client's running batches, so that they can be cancelled here as well as at the primary. */
   readonly running: RunningPrograms;
   readonly #link: RemoteEnd;
   readonly #runs = new Map<number, RemoteRun>();
@@ -133,7 +133,7 @@ export class RemoteConnection implements EngineConnection {
     return this.#closing;
   }
 
-  // From the holder.
+  // Messages from the primary.
 
   onMessage(message: ToConnection): void {
     switch (message.kind) {
@@ -163,7 +163,7 @@ export class RemoteConnection implements EngineConnection {
     }
   }
 
-  /** The holder will not say any more of it. A transaction that was open stays known as one. */
+  /** Ends the connection when no more messages will arrive. An open transaction is still reported as open. */
   onLinkLost(reason: TidemarkError): void {
     if (this.#ended !== null) return;
     this.#ended = reason;
@@ -225,7 +225,7 @@ export class RemoteConnection implements EngineConnection {
     return finished;
   }
 
-  /** It ends once the holder has stopped it; what was not given out is dropped. */
+  /** Drops the undelivered events. The batch settles once the primary has stopped it. */
   #fail(id: number, error: unknown): void {
     const run = this.#runs.get(id);
     if (run === undefined || run.failure !== null) return;
@@ -234,7 +234,7 @@ export class RemoteConnection implements EngineConnection {
     if (this.#ended === null) this.#link.send({ kind: 'stop', connection: this.id, run: id });
   }
 
-  /** Event by event, as the client takes them; the end comes after the last one. */
+  /** Delivers the events as fast as the client consumes them, and then the end of the batch. */
   async #give(id: number, run: RemoteRun): Promise<void> {
     if (run.isGiving) return;
     run.isGiving = true;
@@ -272,7 +272,7 @@ function settle({ program, wasAutocommit, failure, resolve, reject }: RemoteRun,
   else reject(mayCommit(program, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
 }
 
-/** That says more than why its client did not want it any more. */
+/** An unknown outcome takes precedence over the reason why the client cancelled the batch. */
 function isUnknown({ error }: Extract<ProgramEnd, { kind: 'failed' }>): boolean {
   return error.kind === 'tidemark' && error.code === 'OUTCOME_UNKNOWN';
 }

@@ -1,4 +1,4 @@
-/** A connection to a volume that is open here, for a client of another compute node. */
+/** The primary's end of a connection for a client of another compute node. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import { type EngineConnection, type ProgramEvent, SqlFailure } from '../engine/api.ts';
@@ -13,9 +13,9 @@ import {
 } from './messages.ts';
 import { tellError } from './told-errors.ts';
 
-/** Events on their way that the client has not taken; those with rows have some 64 KiB. */
+/** The limit on events sent but not yet consumed by the client. An event with rows has about 64 KiB. */
 const MAX_UNTAKEN_EVENTS = 16;
-/** How often somebody who rests in a write transaction is held against those who want to write. */
+/** How often an idle write transaction is checked for blocking other writers. */
 const LOOK_MS = 250;
 
 interface ServedRun {
@@ -28,10 +28,10 @@ type RunRequest = Extract<ToHolder, { kind: 'run' }>;
 
 export interface ServedConnectionOptions {
   readonly id: number;
-  /** Rejects where the volume is not open here. */
+  /** Rejects if the volume is not open here. */
   readonly opening: Promise<EngineConnection>;
   readonly send: (message: FromHolder) => void;
-  /** Once the volume is not open here any more; null: that is not known. */
+  /** Returns the next primary after the volume was closed here, or null if it is unknown. */
   readonly nextHolder: () => Peer | null;
   readonly timers: Timers;
   readonly onBug: ((error: unknown) => void) | undefined;
@@ -105,7 +105,7 @@ export class ServedConnection {
     this.#connection?.renew();
   }
 
-  /** Its client is to look for another holder, whatever becomes of what runs here. */
+  /** Makes the forwarding node look for another primary, regardless of the batches still running here. */
   giveUp(reason: TidemarkError): void {
     if (this.#isClosed) return;
     this.#send({ kind: 'given-up', connection: this.#id, error: tellError(reason) });
@@ -189,8 +189,8 @@ export class ServedConnection {
 }
 
 /**
- * Whoever holds the volume now can run the program as if it had never been here. (One that has committed does
- * not end with DEPOSED: its outcome is unknown.)
+ * Returns true if the batch had no effect, so that the current primary can retry it. A batch that has
+ * committed ends with an unknown outcome, never with DEPOSED.
  */
 function isNothingDone(error: unknown, { isAutocommit }: EngineConnection, hadEnded: boolean): boolean {
   return (

@@ -1,4 +1,4 @@
-/** What the followers of a volume that is open here hear of it: one feed, however many they are. */
+/** The feed that a primary sends to a volume's read replicas. All replicas share one feed. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { encodeManifest } from '../../src/register/codec.ts';
@@ -8,14 +8,14 @@ import type { AdministeredLog } from '../log/volume-log.ts';
 import type { FromHolder } from './messages.ts';
 import { tellError } from './told-errors.ts';
 
-/** A follower that takes no more of its feed begins anew. */
+/** A read replica with more unsent data than this is cut off and has to start again. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
-/** Longer than followers are silent about where they read. */
+/** How long a replica's read point is retained. This exceeds the interval between its reports. */
 const HOLD_MS = 30_000;
 
 export interface Follower {
   readonly feed: number;
-  /** Told apart from the others, to hold its read point. */
+  /** A unique id, under which the replica's read point is retained. */
   readonly id: string;
   readonly waitingBytes: () => number;
   readonly send: (message: FromHolder) => void;
@@ -64,7 +64,7 @@ export class ServedFeed {
     this.#tellManifest();
   }
 
-  /** Resolves with how far the volume is durable, once it is proven that nobody else could have written. */
+  /** Returns the VDL after confirming that no other node could have written, or null if that fails. */
   async newest(): Promise<Lsn | null> {
     const { vdl } = this.#log;
     return this.#log.confirmReadable().then(
@@ -85,7 +85,7 @@ export class ServedFeed {
     }
   }
 
-  /** What they hear next begins where they do. */
+  /** Starts new replicas at the LSN from which the feed's next message continues. */
   #beginNewcomers(vdl: Lsn): void {
     if (this.#newcomers.size === 0 || !this.#changes.hasStarted(vdl)) return;
     const at = this.#changes.toldLsn;

@@ -1,8 +1,8 @@
 /**
- * One other compute node, as the one sees it that holds volumes: its clients' connections, its followers.
+ * The primary's end of a link from another compute node, with that node's connections and read replicas.
  *
- * Who holds a volume and cannot prove it for a while gives them up: the volume may have another holder, which
- * they can reach. So it does with all that belongs to a compute node from which nothing comes any more.
+ * A primary that cannot confirm its epoch for a while drops the volume's connections and feeds, because the
+ * other node may be able to reach a new primary. It also drops everything on a link that has gone silent.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
@@ -16,7 +16,10 @@ import { type Follower, ServedFeed } from './served-feed.ts';
 import { SilenceMeter } from './silence.ts';
 import { tellError } from './told-errors.ts';
 
-/** Of one volume: each costs the holder a message whenever VDL moves. Further compute nodes forward their reads. */
+/**
+ * The limit on read replicas per volume. Each costs the primary a message whenever VDL advances. Further
+ * compute nodes forward their reads.
+ */
 export const MAX_FOLLOWERS = 15;
 
 export interface HeldVolume {
@@ -24,15 +27,17 @@ export interface HeldVolume {
   readonly engine: Engine;
 }
 
-/** Volumes that this compute node holds. */
+/** The volumes for which this compute node is the primary. */
 export interface HeldVolumes {
-  /** null: not this one. */
+  /** Returns null if this node is not the volume's primary. */
   peek(name: string): Promise<HeldVolume> | null;
-  /** The volume is to be here once its holder has let it go; whoever asks for it waits when this resolves. */
+  /**
+   * Takes the volume over after `holder` releases it. Resolves once requests for the volume wait for that.
+   */
   takeFrom(name: string, holder: string): Promise<{ readonly opening: Promise<unknown> }>;
 }
 
-/** The feeds of this compute node's volumes; each lasts as long as somebody follows. */
+/** The feeds of this compute node's volumes. Each exists as long as it has a read replica. */
 export class ServedFeeds {
   readonly #feeds = new Map<AdministeredLog, ServedFeed>();
 
@@ -51,12 +56,12 @@ export class ServedFeeds {
 }
 
 export interface ServedLinkOptions {
-  /** Tells this link's followers from others'. */
+  /** Distinguishes this link's read replicas from those of other links. */
   readonly id: string;
   readonly channel: PeerChannel<FromHolder, ToHolder>;
   readonly volumes: HeldVolumes;
   readonly feeds: ServedFeeds;
-  /** Who is to have a volume that was open here; null: that is not known. */
+  /** Returns the next primary of a volume that was open here, or null if it is unknown. */
   readonly nextHolder: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
@@ -64,11 +69,11 @@ export interface ServedLinkOptions {
   readonly onBug?: (error: unknown) => void;
 }
 
-/** Of a volume that is used over this link: how long its holder has been waiting for a proof of being it. */
+/** Tracks how long the primary has waited to confirm its epoch, for a volume that this link uses. */
 interface Proof {
   isAwaited: boolean;
   awaitedMs: number;
-  /** At the last look during that wait; null: there was none. */
+  /** The VCL at the previous check during this wait, or null before the first check. */
   vcl: Lsn | null;
 }
 
@@ -81,7 +86,7 @@ export class ServedLink {
   readonly #options: ServedLinkOptions;
   readonly #connections = new Map<number, ServedConnection>();
   readonly #following = new Map<number, Following>();
-  /** What connections and followers need, by their numbers. */
+  /** The log that each connection and feed uses, by its number. */
   readonly #used = new Map<number, AdministeredLog>();
   readonly #proofs = new WeakMap<AdministeredLog, Proof>();
   readonly #aliveTimer: Timer;
@@ -180,7 +185,7 @@ export class ServedLink {
     const proof = this.#proofs.get(log) ?? { isAwaited: false, awaitedMs: 0, vcl: null };
     this.#proofs.set(log, proof);
     if (proof.isAwaited) {
-      // The proof may stand in line behind a large transaction. While a quorum takes that, it is reached.
+      // The confirmation may be queued behind a large transaction. While VCL advances, a quorum is reachable.
       const { vcl } = log.status();
       const hasMoved = proof.vcl !== null && vcl > proof.vcl;
       proof.vcl = vcl;

@@ -1,4 +1,4 @@
-/** Errors on their way between compute nodes: what a client is told does not depend on whom it speaks to. */
+/** Serializes errors between compute nodes, so that a client gets the same error from any node. */
 import { type ErrorCode, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { SqlFailure } from '../engine/api.ts';
 import type { ToldError } from './messages.ts';
