@@ -1,4 +1,4 @@
-/** What a compute node (node.ts) is opened with. */
+/** The options for opening a compute node (node.ts). */
 import type { Logger } from '../src/adapters/logger.ts';
 import type { Tls } from '../src/adapters/tls/tls.ts';
 import type { ProcessLevel } from '../src/level/process-level.ts';
@@ -10,23 +10,23 @@ import type { Dial } from './peers/links.ts';
 
 export interface ComputeNodeOptions {
   /**
-   * Stable over restarts: a restarted node takes its volumes back at once, another one is refused while this
-   * one lives.
+   * The node's name, stable across restarts. A restarted node takes its volumes back at once, whereas a node
+   * with another name is refused while this one is alive.
    */
   readonly computeId: string;
-  /** Where clients reach this node; told to others that ask for its volumes. */
+  /** The URL at which clients reach this node. Other nodes receive it when they look up its volumes. */
   readonly advertiseUrl: string;
   readonly nodes: readonly ClusterNode[];
-  /** Towards storage nodes and other compute nodes. Absent: plain. */
+  /** TLS for connections to storage nodes and other compute nodes. Without it they are unencrypted. */
   readonly tls?: Tls | null;
-  /** The way to a storage node; absent: gRPC. Benchmarks look at what goes over it. */
+  /** Creates the client for a storage node (default: gRPC). Benchmarks use it to observe the traffic. */
   readonly connect?: (node: ClusterNode, level: ProcessLevel) => StorageNodeClient;
   /**
-   * The way to other compute nodes, by what shows them that this one belongs to the cluster. Absent: this one
-   * serves only what it holds.
+   * Creates the dialer for other compute nodes, given the credentials that prove cluster membership. Without
+   * it, this node serves only the volumes for which it is the primary.
    */
   readonly dialBy?: (secret: () => Promise<string>, tls: Tls | null, logger: Logger) => Dial;
-  /** What it was started for, where that matters: clients can ask for such nodes. */
+  /** An optional label for the node's purpose. Clients can request a node by its label. */
   readonly label?: string;
   /** The built engine worker. */
   readonly workerUrl: URL;
@@ -35,17 +35,17 @@ export interface ComputeNodeOptions {
   readonly maxOpenVolumes: number;
   /** See OpenVolumesOptions. */
   readonly idleCloseMs?: number;
-  /** Statements that take so long are logged. Absent: none is. */
+  /** Statements that take at least this long are logged. By default none are. */
   readonly slowStatementMs?: number;
-  /** Pages of one protection group and history window of volumes made here. */
+  /** The protection group size in pages, and the history window, of the volumes that this node creates. */
   readonly pgPages: number;
   readonly windowMs: number;
   /**
-   * Raise the cluster's level by itself, once every process knows a higher one: older releases cannot go on
-   * with the data then.
+   * Raises the cluster's level automatically once every process supports a higher one. Older releases cannot
+   * use the data after that.
    */
   readonly isLevelRaised?: boolean;
-  /** Absent: no backups are made. */
+  /** Backups are disabled if this is absent. */
   readonly backup?: BackupConfig;
   readonly logger: Logger;
 }

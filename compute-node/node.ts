@@ -1,7 +1,7 @@
 /**
- * A compute node without its protocol server: connections to the storage nodes, the directory of volumes,
- * heartbeats, and the volumes open here. `start.ts` puts the protocol in front of it; a program that wants no
- * protocol between uses it as it is.
+ * A compute node without its protocol server: the connections to the storage nodes, the volume directory,
+ * heartbeats, and the open volumes. `server/start.ts` puts the protocol server in front of it. An application
+ * that embeds Tidemark uses it directly.
  */
 import { nodeClock } from '../src/adapters/clock.ts';
 import { nodeCrc32 } from '../src/adapters/crc32.ts';
@@ -64,9 +64,9 @@ import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
 import { MOVED, whileMoving } from './cluster/io/while-moving.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
-/** Of a connection for questions to another compute node: it ends here long before it does there. */
+/** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
 const IDLE_CONNECTION_MS = 4_000;
-/** How long the end waits for a backup's store, before the volumes are closed and again after. */
+/** How long shutdown waits for backup uploads, once before the volumes are closed and once after. */
 const LAST_UPLOADS_MS = 2_000;
 
 export class ComputeNode {
@@ -85,29 +85,29 @@ export class ComputeNode {
   readonly #computeNodes: ComputeNodes;
   readonly #eraser: PageEraser;
   readonly life: string;
-  /** For other compute nodes. */
+  /** The entry point for links from other compute nodes. */
   readonly peerDoor: PeerDoor;
   #secret: Promise<string> | null = null;
   readonly #credentials: Credentials;
   /** Lists, adds, empties and replaces storage nodes. */
   readonly operations: NodeOperations;
-  /** What the statements that run here take. */
+  /** Statistics on the statements that run on this node. */
   readonly insights: Insights;
-  /** Of others, for those who look at the cluster. */
+  /** Cached responses of other nodes, for status requests. */
   readonly remembered = new Remembered(nodeClock, nodeTimers);
-  /** Long ones, begun here. */
+  /** The long-running operations that were started on this node. */
   readonly underWay: OperationsUnderWay;
   readonly timelines: TimelinesOnNode;
-  /** Makes new volumes of pages: imports, restores. */
+  /** Bulk-loads new volumes from pages, for imports and restores. */
   readonly filler: VolumeFillerOnNode;
-  /** Compares, merges, and brings rows back. */
+  /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
-  /** null: none are made. */
+  /** The backup state, or null if backups are disabled. */
   readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
 
   /**
-   * Connects to the storage nodes and joins their cluster (makes it, the first time). Rejects NO_QUORUM,
-   * WRONG_CLUSTER.
+   * Connects to the storage nodes and joins their cluster, creating it on first use. Rejects with NO_QUORUM
+   * or WRONG_CLUSTER.
    */
   static async open(options: ComputeNodeOptions): Promise<ComputeNode> {
     const destination =
@@ -270,7 +270,7 @@ export class ComputeNode {
     this.differences = new Differences(context, this.timelines);
   }
 
-  /** The volume's members, at the compute node that holds it; opened here when none does. */
+  /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
   members(name: string): Promise<MembersAccess> {
     return whileMoving({ clock: nodeClock, timers: nodeTimers }, MOVED, async () => {
       try {
@@ -290,34 +290,35 @@ export class ComputeNode {
   }
 
   /**
-   * The volume, taken over first when it is not open here. Rejects VOLUME_NOT_FOUND, VOLUME_HELD, NO_QUORUM …
+   * Returns the volume, after taking it over if it is not open here. Rejects with VOLUME_NOT_FOUND,
+   * VOLUME_HELD or NO_QUORUM, among others.
    */
   volume(name: string): Promise<OpenedVolume> {
     return this.#volumes.get(name);
   }
 
   /**
-   * Where the volume's programs run: here, or at the compute node that holds it. Rejects VOLUME_NOT_FOUND,
-   * NO_QUORUM …
+   * Opens a connection that routes each batch to this node or to the volume's primary. Rejects with
+   * VOLUME_NOT_FOUND or NO_QUORUM, among others.
    */
   connect(name: string, how?: HowRouted): Promise<EngineConnection> {
     return RoutedConnection.open(this.#places, nodeClock, name, how);
   }
 
-  /** A connection to a point in time, which calls `connect` again if that is closed to make room. */
+  /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */
   reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection> {
     return RoutedConnection.open(onlyHere(connect), nodeClock, name);
   }
 
   /**
-   * A database file for some volume's engine, checked and brought to our format. To be closed. Rejects
-   * NOT_A_DATABASE, CORRUPT, UNSUPPORTED.
+   * Checks a database file and converts it to Tidemark's format for an import. The caller closes the result.
+   * Rejects with NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
    */
   openImport(file: ImportFile): Promise<ImportSource> {
     return openImport(file, this.#options.workerUrl);
   }
 
-  /** The volume is not open here any more when this resolves; who uses it is told the reason. */
+  /** Closes the volume on this node. Its users receive `reason`. */
   closeHere(name: string, reason: TidemarkError): Promise<void> {
     return this.#volumes.end(name, reason);
   }
@@ -332,7 +333,7 @@ export class ComputeNode {
     return { name: created.name, volume: created.volume };
   }
 
-  /** Makes the volume unless it exists; two that try at once both succeed. */
+  /** Creates the volume unless it exists. Concurrent calls all succeed. */
   async ensureVolume(name: string): Promise<void> {
     if ((await this.#directory.lookup(name)) !== null) return;
     await this.createVolume(name).catch((error: unknown) => {
@@ -361,23 +362,23 @@ export class ComputeNode {
     return this.#links.appendsSent;
   }
 
-  /** Volumes open here, without asking anyone. */
+  /** Returns the volumes that are open here, without contacting other nodes. */
   opened(): readonly OpenedVolume[] {
     return this.#volumes.opened();
   }
 
-  /** What clients have under way here, by volume and moment, and at other compute nodes. */
+  /** The batches that clients are running: locally, per volume and point in time, and on other nodes. */
   get running(): readonly RunningPrograms[] {
     const engines = [...this.#volumes.opened(), ...this.#volumes.openedPasts()];
     return [...engines.map(({ engine }) => engine.running), ...this.#peers.running];
   }
 
-  /** Of the whole cluster. */
+  /** The level of the whole cluster. */
   get level(): ClusterLevel {
     return this.#directory.level;
   }
 
-  /** What takes a thread and memory here. */
+  /** The number of SQL engines on this node, each of which uses a thread and memory. */
   get engines(): { readonly volumes: number; readonly moments: number; readonly spare: number } {
     return {
       volumes: this.#volumes.opened().length,
@@ -390,7 +391,7 @@ export class ComputeNode {
     return readStatus(this.#directory, this.#nodes.clients, this.opened(), this.remembered);
   }
 
-  /** From memory. `own`: of this compute node alone. */
+  /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
   async pulse(name: string, { own }: { readonly own: boolean }): Promise<Pulse> {
     const pulse = ownPulse(name, {
       computeId: this.#options.computeId,
@@ -405,7 +406,7 @@ export class ComputeNode {
     return (await pulseOfHolder(name, search)) ?? pulse;
   }
 
-  /** A full scrub of all storage nodes, or one; of all volumes, or one. */
+  /** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */
   async *scrub(
     volume: string | null,
     nodeId: NodeId | null,
@@ -437,12 +438,14 @@ export class ComputeNode {
     return { computeId, url: advertiseUrl, label, volumes: [...held, ...followed] };
   }
 
-  /** `onLost` is called when the other compute node is gone, also without a word. Returns how to stop. */
+  /**
+   * Calls `onLost` when the other compute node is gone, even silently. Returns a function to stop watching.
+   */
   watch({ life, url }: { readonly life: string; readonly url: string }, onLost: () => void): () => void {
     return this.#peers.watch({ computeId: life, url }, onLost);
   }
 
-  /** The other compute nodes' answers. A question must not make them ask on. */
+  /** Sends a request to all other compute nodes. The request must not make them query further nodes. */
   async askOthers(
     question: Omit<Question, 'credentials'>,
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
@@ -453,7 +456,7 @@ export class ComputeNode {
     );
   }
 
-  /** Those that were started for it; null: this one is among them. */
+  /** Returns the other compute nodes with this label, or null if this node has it. */
   async findLabelled(
     wanted: string,
   ): Promise<readonly { readonly life: string; readonly url: string }[] | null> {
@@ -466,14 +469,14 @@ export class ComputeNode {
   }
 
   /**
-   * The volume, held here, moves to another compute node; its clients notice a pause. `to`: its id; null:
-   * whichever answers. Rejects UNAVAILABLE, BAD_REQUEST.
+   * Performs a planned failover from this node, the primary, to the compute node with the id `to`, or to any
+   * that responds if `to` is null. Clients notice a pause. Rejects with UNAVAILABLE or BAD_REQUEST.
    */
   failOver(name: string, to: string | null): Promise<MovedVolume> {
     return this.#failovers.move(name, to);
   }
 
-  /** Before it is closed: what is open here moves to other compute nodes, where there are any. */
+  /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
   async leave(): Promise<void> {
     await this.backup?.volumes.stop(0);
     await this.#failovers.leave();
@@ -505,7 +508,7 @@ export class ComputeNode {
     return this.#secret;
   }
 
-  /** Hardens what was handed over (bounded), gives leases back, disconnects. */
+  /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
     await this.filler.close();

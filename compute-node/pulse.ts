@@ -1,6 +1,7 @@
 /**
- * How a volume is right now, for whoever looks every second: from memory, so that it is told at once, under load and
- * without a quorum. Only its holder knows all of it; another compute node asks that one, for a moment.
+ * A volume's live status, for clients that poll every second. It comes from memory, so it is fast even under
+ * load or without a quorum. Only the primary has all of it; other compute nodes query the primary with a
+ * short timeout.
  */
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError } from '../src/base/errors.ts';
@@ -13,23 +14,23 @@ import type { VolumeLog } from './log/volume-log.ts';
 import type { WriteObstacle } from './log/write-obstacle.ts';
 import type { Peer } from './peers/messages.ts';
 
-/** Whoever looks every second has more from an incomplete answer than from a late one. */
+/** For a client that polls every second, an incomplete response is better than a late one. */
 const ASK_TIMEOUT_MS = 400;
 
 export interface Pulse {
   readonly volume: string;
-  /** Of the compute node whose memory this is. */
+  /** The compute node that produced this status. */
   readonly computeId: string;
-  /** What it has of the volume; null: it is open nowhere, as far as is known here. */
+  /** That node's role for the volume, or null if it knows of no node that has the volume open. */
   readonly role: 'holder' | 'follower' | null;
-  /** NO_LSN: not known. */
+  /** NO_LSN if the VDL is unknown. */
   readonly vdl: Lsn;
-  /** Only the holder knows of more than what is durable. */
+  /** The newest LSN. It equals `vdl` except on the primary, which alone knows of records not yet durable. */
   readonly headLsn: Lsn;
   readonly readLease: boolean;
-  /** Why no write can begin, where that is known. */
+  /** The reason why no write can begin, if one is known. */
   readonly obstacle: Pick<WriteObstacle, 'code' | 'why' | 'nextStep'> | null;
-  /** Of a volume that is not held there nothing is under way to them. */
+  /** The storage nodes. Lag and latency are measured only on the primary. */
   readonly nodes: readonly {
     readonly nodeId: string;
     readonly az: string;
@@ -43,9 +44,9 @@ export interface PulseSources {
   readonly computeId: string;
   readonly cluster: Pick<ClusterValue, 'nodes'>;
   readonly isConnected: (node: NodeId) => boolean;
-  /** Null: not held here. */
+  /** The volume's log if this node is the primary, otherwise null. */
   readonly held: VolumeLog | null;
-  /** Null: not read here either. */
+  /** The volume's log if this node is a read replica, otherwise null. */
   readonly followed: VolumeLog | null;
 }
 
@@ -84,13 +85,13 @@ export function ownPulse(volume: string, sources: PulseSources): Pulse {
 }
 
 export interface HolderSearch {
-  /** As it was found last; null: that is not known. */
+  /** The last known primary, or null if none is known. */
   readonly holder: Peer | null;
   readonly others: Pick<ComputeNodes, 'others'>;
   readonly credentials: Credentials;
 }
 
-/** The holder's word; null: nobody says in time that he is that. */
+/** Returns the primary's status, or null if no primary responds in time. */
 export async function pulseOfHolder(
   volume: string,
   { holder, others, credentials }: HolderSearch,
@@ -109,7 +110,7 @@ export async function pulseOfHolder(
   const search = async (): Promise<Pulse | null> => {
     const known = holder === null ? null : await ask(holder);
     if (known !== null) return known;
-    // Who they are stands in a register, which may be out of reach.
+    // The list of compute nodes is in a register, which may be unreachable.
     const listed = await others.others().catch(() => []);
     const told = await Promise.all(listed.map(({ life, url }) => ask({ computeId: life, url })));
     return told.find((pulse) => pulse !== null) ?? null;

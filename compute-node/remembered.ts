@@ -1,11 +1,12 @@
 /**
- * Answers of others, as they were last: whoever looks at a cluster again and again, most of all when parts of it are gone,
- * is told at once. What answered soon before is waited for; what did not is asked again behind its last answer.
+ * Caches the responses of other nodes, so that status polling stays fast even when part of the cluster is
+ * down. A request that was fast last time is awaited. One that was slow is sent again, and the cached
+ * response is returned unless the new one arrives quickly.
  */
 import type { Clock, Timers } from '../src/env/env.ts';
 import { pause } from './cluster/io/pause.ts';
 
-/** Together with all else that a status takes it is to be there within a tenth of a second. */
+/** Chosen so that a whole status request finishes within 100 ms. */
 const SOON_MS = 60;
 
 interface Question {
@@ -24,7 +25,7 @@ export class Remembered {
     this.#timers = timers;
   }
 
-  /** `key` names the question: always the same one. Rejects as `ask` does, unless there was an answer before. */
+  /** `key` must always identify the same request. Rejects as `ask` does, unless a cached response is used. */
   async ask<T>(key: string, ask: () => Promise<T>): Promise<T> {
     let question = this.#questions.get(key);
     if (question === undefined) {
@@ -56,7 +57,7 @@ export class Remembered {
       },
     );
     question.asking = asking;
-    // Whoever waited may be gone.
+    // The callers may have stopped waiting.
     asking.catch(() => undefined);
     return asking;
   }

@@ -1,4 +1,4 @@
-/** What a compute node tells of itself and the cluster: its volumes, and every storage node as it answers now. */
+/** A compute node's status report: its volumes, and the current response of every storage node. */
 import { type StartProgress, startProgressOf } from '../src/adapters/grpc/starting-server.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import type { NodeId } from '../src/log/lsn.ts';
@@ -30,14 +30,14 @@ interface StorageNodeStatus {
   readonly address: string;
   readonly reachable: boolean;
   readonly error: string | null;
-  /** There while the node reads its store, before it can be reached for anything else. */
+  /** Set while the node is loading its store and cannot serve other requests yet. */
   readonly starting: StartProgress | null;
   readonly status: StatusReply | null;
 }
 
 const STATUS_TIMEOUT_MS = 1_500;
 
-/** Without a quorum only the volumes open here are named. */
+/** Reads the status. Without a quorum it lists only the volumes that are open here. */
 export async function readStatus(
   directory: VolumeDirectory,
   clients: StorageNodeClients,

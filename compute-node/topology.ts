@@ -1,4 +1,4 @@
-/** Which compute nodes there are, which volumes each holds, and which it follows. */
+/** Lists the compute nodes, and the volumes for which each is the primary or a read replica. */
 import { nodeTimers } from '../src/adapters/timers.ts';
 import { isTidemarkError } from '../src/base/errors.ts';
 import type { Lsn } from '../src/log/lsn.ts';
@@ -12,11 +12,11 @@ const ASK_TIMEOUT_MS = 1_000;
 export interface VolumeAtNode {
   readonly name: string;
   readonly role: 'holder' | 'follower';
-  /** How far it is durable, as that compute node knows. */
+  /** The volume's VDL as that compute node knows it. */
   readonly vdl: Lsn;
 }
 
-/** What a compute node says of itself. */
+/** What a compute node reports about itself. */
 export interface OwnTopology {
   readonly computeId: string;
   readonly url: string;
@@ -25,12 +25,12 @@ export interface OwnTopology {
 }
 
 export interface TopologyNode extends OwnTopology {
-  /** False: it has entered itself in the list of the cluster, and does not answer. */
+  /** False if the node is registered in the cluster but does not respond. */
   readonly reachable: boolean;
 }
 
 export interface Topology {
-  /** The one that was asked comes first. */
+  /** The node that received the request comes first. */
   readonly nodes: readonly TopologyNode[];
 }
 
@@ -39,7 +39,7 @@ export async function readTopology(
   others: ComputeNodes,
   credentials: Credentials,
 ): Promise<Topology> {
-  // Without a quorum this one can still speak for itself, and whoever asks wants to know soon.
+  // Without a quorum this node can still report on itself, and the caller needs a quick response.
   const late = pause(nodeTimers, ASK_TIMEOUT_MS).then(() => []);
   const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
     if (!isTidemarkError(error)) throw error;
