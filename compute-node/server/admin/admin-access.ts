@@ -1,4 +1,4 @@
-/** Who may administer what: each route says what it takes (src/access/needs.ts). */
+/** Authorizes admin requests. Each route declares the roles that it requires in src/access/needs.ts. */
 import type { IncomingMessage } from 'node:http';
 import { covers, EVERY_VOLUME, type Grant, type Role, ROLES, roleAt } from '../../../src/access/roles.ts';
 import type { AccessClient } from '../access/caller.ts';
@@ -6,7 +6,7 @@ import { requireCluster, requireVolume } from '../access/require.ts';
 import type { AdminCall } from './admin-call.ts';
 import { readJson } from './admin-http.ts';
 
-/** Throws FORBIDDEN. */
+/** Throws FORBIDDEN unless the client has the roles that the route requires. */
 export async function requireRoles(
   client: AccessClient,
   { need, name, search }: AdminCall,
@@ -28,28 +28,28 @@ function requireNamed(
 ): void {
   for (const [field, role] of Object.entries(roles)) {
     const volume = named[field];
-    // What it would mean without, only the route knows.
+    // Only the route knows what a missing volume means, so require the role on all volumes.
     if (typeof volume === 'string' && volume !== '') requireVolume(client, role, volume);
     else requireCluster(client, role);
   }
 }
 
 export interface ToldRights {
-  /** As the audit log names it. */
+  /** The client's name in the audit log. */
   readonly name: string;
-  /** The highest that it has, on the volume that was asked about or anywhere; null: none. */
+  /** The client's highest role on the requested volume, or on any if none was given. Null if it has none. */
   readonly role: Role | null;
-  /** Names and patterns of those that it may read; null: all. */
+  /** The names and patterns of the volumes that the client may read, or null for all. */
   readonly volumes: readonly string[] | null;
   readonly grants: readonly Grant[];
   readonly canWrite: boolean;
-  /** The cluster. */
+  /** True if the client may administer the whole cluster. */
   readonly canAdminister: boolean;
-  /** null: never. */
+  /** Null if the token never expires. */
   readonly expiresAt: string | null;
 }
 
-/** `volume` null: anywhere. */
+/** Returns the client's rights on `volume`, or on any volume if that is null. */
 export function rightsOf({ name, grants, expiresAtMs }: AccessClient, volume: string | null): ToldRights {
   const role =
     volume === null

@@ -1,4 +1,4 @@
-/** What only the compute node can do that holds the volume, asked of any: the whole request is passed on to it. */
+/** Proxies admin requests that only a volume's primary can handle to that primary. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -8,23 +8,24 @@ import type { JsonObject } from '../hrana/json-read.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/pass-on.ts';
 
-/** Rejects NodeGone. `body`: null where it is still to come from the client. */
+/** Proxies the request. `body` is null to stream it from the client. Rejects with NodeGone. */
 export type PassOn = (to: Pick<ClusterMember, 'life' | 'url'>, body: Uint8Array | null) => Promise<void>;
 
 export interface AdminExchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** null: there are no other compute nodes. */
+  /** Null if there are no other compute nodes. */
   readonly passOn: PassOn | null;
 }
 
-/** How long a volume may have a holder that does not answer. */
+/** How long to retry while the volume moves or its primary does not respond. */
 const HOLDER_TIMEOUT_MS = 15_000;
 const RETRY_MS = 100;
 
 /**
- * `body`: as `work` has read it, null where it reads for itself. Rejects what `work` does; VOLUME_HELD only
- * where the request cannot be passed on. Work that meets a failover before it has responded runs again.
+ * Runs `work`, and proxies the request if another node is the primary. `body` is the parsed body, or null if
+ * `work` reads it itself. Work that meets a failover before it has responded is retried. Rejects as `work`
+ * does, but with VOLUME_HELD only if the request cannot be proxied.
  */
 export async function atHolder(
   { request, response, passOn }: AdminExchange,
@@ -50,7 +51,7 @@ export async function atHolder(
       } catch (failure) {
         if (!(failure instanceof NodeGone)) throw failure;
         if (failure.mayHaveBegun) throw wentAway(failure, request);
-        // Its signs of life last a moment longer than itself.
+        // Storage nodes report a dead primary as alive until its last heartbeat has aged.
         const isSpent = body === null && request.readableDidRead;
         if (isSpent || performance.now() >= untilMs) throw error;
         await sleep(RETRY_MS);

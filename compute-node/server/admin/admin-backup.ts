@@ -1,4 +1,4 @@
-/** The part of the administration interface that is about backups: how far they are, trials, restores, keys. */
+/** The admin routes for backups: status, trial restores, restores and keys. */
 import type { ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { parseMoment } from '../../../src/timeline/moment.ts';
@@ -17,12 +17,12 @@ import { bad, flagField, textField } from './admin-http.ts';
 
 const ASK_TIMEOUT_MS = 1_500;
 
-/** For other compute nodes. */
+/** Returns the backup status of this node's own volumes, which other compute nodes request. */
 export function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly VolumeBackupStatus[] } {
   return { volumes: backup?.volumes.held.map(statusOfHeld) ?? [] };
 }
 
-/** From the memory of all compute nodes; the store is not asked. Rejects NO_BACKUP. */
+/** Collects the status from all compute nodes' memory, without reading the store. Rejects with NO_BACKUP. */
 export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
   const { destination, volumes } = backupOf(node);
   const question = { path: '/-/backup?own=true', body: null, timeoutMs: ASK_TIMEOUT_MS };
@@ -46,12 +46,12 @@ export async function backedUpTimes(node: ComputeNode, name: string): Promise<Ti
   );
 }
 
-/** As the store lists them, dropped volumes and those of other clusters too. */
+/** Lists the backups in the store, including those of dropped volumes and of other clusters. */
 export async function listBackups(node: ComputeNode): Promise<readonly BackupSummary[]> {
   return (await backupOf(node).destination.archive.survey(null)).map(summaryOf);
 }
 
-/** Rejects VOLUME_HELD. */
+/** Runs a trial restore. Rejects with VOLUME_HELD if another node is the primary. */
 export function verifyBackup(node: ComputeNode, name: string): Promise<Verification> {
   return backupOf(node).volumes.verify(name);
 }
@@ -62,12 +62,12 @@ export function retireBackupKeys(node: ComputeNode, body: JsonObject): Promise<v
   return backupOf(node).destination.retireKeys(textField(body, 'newest'), retire.map(String));
 }
 
-/** Uploads what is durable by now. Rejects VOLUME_HELD. */
+/** Uploads everything that is durable now. Rejects with VOLUME_HELD if another node is the primary. */
 export async function flushBackup(node: ComputeNode, name: string): Promise<{ readonly isCurrent: boolean }> {
   return { isCurrent: await backupOf(node).volumes.catchUp(name) };
 }
 
-/** From this node's own store. Rejects VOLUME_HELD when another one has the empty volume to fill. */
+/** Restores from this node's store. Rejects with VOLUME_HELD if the target's primary is another node. */
 export async function restoreBackup(
   node: ComputeNode,
   body: JsonObject,

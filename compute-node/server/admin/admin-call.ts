@@ -1,17 +1,17 @@
-/** A request of the administration, taken apart. */
+/** Parses an admin request into its route, names and parameters. */
 import type { IncomingMessage } from 'node:http';
 import { type AdminRoute, adminRoute, type Need } from '../../../src/access/needs.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { normalizeTarget, queryOf } from '../transport/request-target.ts';
 
 export interface AdminCall {
-  /** As it came. */
+  /** The request's path, without the query. */
   readonly path: string;
-  /** Method and path, without what they are about: `DELETE volumes/NAME/snapshots/NAME`. */
+  /** The method and path, with placeholders for names: `DELETE volumes/NAME/snapshots/NAME`. */
   readonly route: AdminRoute;
-  /** What it takes. */
+  /** The roles that the route requires. */
   readonly need: Need;
-  /** What it is about; empty where the path names nothing. */
+  /** The first name in the path, or empty if there is none. */
   readonly name: string;
   /** The second name in the path. */
   readonly part: string;
@@ -19,7 +19,7 @@ export interface AdminCall {
   readonly search: URLSearchParams;
 }
 
-/** Throws BAD_REQUEST, for what is not among the routes (src/access/needs.ts) as well. */
+/** Throws BAD_REQUEST if the request is malformed or matches no route in src/access/needs.ts. */
 export function readCall(request: IncomingMessage): AdminCall {
   const target = normalizeTarget(request.url ?? '/');
   const pathname = target.replace(/\?.*$/s, '');

@@ -1,7 +1,7 @@
 /**
- * The part of the administration interface that compares, merges, and brings rows back. A diff comes as one
- * JSON object per line (diff/told.ts), the last one `{"kind": "end", …}`; or, when asked for, as a changeset
- * of SQLite's sessions.
+ * The admin routes for diffs, merges and restoring rows. A diff is sent as one JSON object per line
+ * (volumes/diff/told.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
+ * extension.
  */
 import type { ServerResponse } from 'node:http';
 import type { AccessClient } from '../access/caller.ts';
@@ -60,15 +60,15 @@ async function* toldEvents(
   response: ServerResponse,
 ): AsyncGenerator<ToldDiffEvent | RestOfTable> {
   for await (const event of firstRows(node.differences.compare(wish), rowsPerTable)) {
-    // Nobody reads them any more.
+    // The client has disconnected.
     if (response.destroyed) return;
     yield event.kind === 'rest' ? event : toldDiffEvent(event);
   }
 }
 
 /**
- * What no changeset can tell is counted in headers: changes of the schema, and of rows whose key is NULL in
- * part.
+ * Sends the diff as a changeset. Headers count what a changeset cannot express: schema changes, and rows
+ * whose key contains NULL.
  */
 async function tellChangeset(node: ComputeNode, wish: DiffWish, response: ServerResponse): Promise<void> {
   const writer = new ChangesetWriter();
@@ -76,7 +76,7 @@ async function tellChangeset(node: ComputeNode, wish: DiffWish, response: Server
   let rows = 0;
   for await (const event of node.differences.compare(wish)) {
     if (event.kind === 'schema') schemaChanges += 1;
-    // Rows of a table that is gone go with it.
+    // The rows of a dropped table need no changes of their own.
     if (event.kind !== 'row' || event.table.shapes[1] === null) continue;
     rows += 1;
     writer.add(event.table, event.change);

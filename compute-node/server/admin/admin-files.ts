@@ -1,7 +1,6 @@
 /**
- * Whole database files, in and out. What is sent is received and checked before anything is made or written:
- * a file that cannot be imported leaves nothing behind, and one that arrives broken leaves the volume as it
- * was.
+ * Imports and exports whole database files. An upload is received and checked before anything is created or
+ * written, so a file that is unusable or arrives damaged leaves no trace.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
@@ -64,7 +63,7 @@ async function exportSource(
   return { engine, lsn: log.vdl, release: () => {} };
 }
 
-/** A database's size stands in its header, bytes 28 to 31, in pages. */
+/** Reads the database's size from its header, where bytes 28 to 31 hold the number of pages. */
 function databaseBytes(firstChunk: Uint8Array): number {
   return (
     new DataView(firstChunk.buffer, firstChunk.byteOffset, firstChunk.byteLength).getUint32(28) *
@@ -72,7 +71,7 @@ function databaseBytes(firstChunk: Uint8Array): number {
   );
 }
 
-/** The file is received whole, and looked at, before anything is written. */
+/** Imports an uploaded file. It is received completely and checked before anything is written. */
 export async function importDatabase(
   node: ComputeNode,
   name: string,
@@ -111,15 +110,15 @@ export async function importDatabase(
 
 export interface LoadedInto {
   readonly name: string;
-  /** And empty. */
+  /** True if the volume already exists, in which case it is empty. */
   readonly isThere: boolean;
-  /** undefined: as the volume has it, or a new one would. */
+  /** If undefined, the volume keeps its setting, and a new one gets the default. */
   readonly foreignKeys: boolean | undefined;
-  /** Whoever asked for it and is gone would not know that a new volume is there: then nothing is left of it. */
+  /** Aborts a bulk load when the client disconnects, since it would not know that the volume exists. */
   readonly signal: AbortSignal;
 }
 
-/** By filling where that is possible, else through the log. */
+/** Loads the database by bulk load if possible, and otherwise through the log. */
 export async function loadDatabase(
   node: ComputeNode,
   { name, isThere, foreignKeys, signal }: LoadedInto,
@@ -157,7 +156,7 @@ export function closingOf(response: ServerResponse): AbortSignal {
   return closing.signal;
 }
 
-/** A line for each step, and one for the end, whatever that is. What fails before the first has a status. */
+/** Streams a line per step and a final line with the outcome. An earlier failure gets an error status. */
 export async function tellProgress(
   operation: OperationUnderWay,
   response: ServerResponse,
@@ -177,14 +176,14 @@ export async function tellProgress(
   } catch (error) {
     operation.end(error);
     if (response.headersSent) line({ error: errorBody(error) });
-    // For the audit log, and for a client that has had no line yet.
+    // Rethrow for the audit log, and for the error response if no line was sent yet.
     throw error;
   } finally {
     if (response.headersSent) response.end();
   }
 }
 
-/** Before a large file comes for nothing. False: there is no such volume yet. */
+/** Throws NOT_EMPTY before a large file is sent in vain. Returns false if the volume does not exist. */
 export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promise<boolean> {
   checkVolumeName(name);
   if (!(await node.volumes()).some((volume) => volume.name === name)) return false;
@@ -201,7 +200,7 @@ export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promis
   });
 }
 
-/** What stops an import once its file is accepted is no fault of the file: the same can be tried again. */
+/** Adds to the error that an empty volume remains. The file was accepted, so the import can be retried. */
 function withEmptyVolume(error: unknown, name: string): unknown {
   if (!isTidemarkError(error) || error.code === 'OUTCOME_UNKNOWN') return error;
   return new TidemarkError(error.code, error.message, {

@@ -1,4 +1,4 @@
-/** The part of the administration interface that shows a volume's past: its timeline, and its commits one by one. */
+/** The admin routes for a volume's history: its commits, and resolving a point in time. */
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parseMoment } from '../../../src/timeline/moment.ts';
@@ -35,7 +35,7 @@ export async function readMoment(
 ): Promise<ToldMoment> {
   const at = search.get('at');
   const moment = at === null ? null : parseMoment(at);
-  // Another compute node wants the holder's own word; asking on for it could go in circles.
+  // Another compute node wants the primary's own response. Forwarding the request could cause a loop.
   if (headers[MEANT_HEADER] !== undefined || search.has('ago-from'))
     return timelines.resolveHeld(volume, moment, search.get('ago-from') === 'second' ? 'second' : 'instant');
   const { point, committedAtMicros, requiredScls } = await timelines.resolve(volume, moment);

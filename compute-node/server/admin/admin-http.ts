@@ -1,6 +1,5 @@
 /**
- * What every part of the administration interface needs of HTTP: JSON in, JSON out. Errors are thrown, and
- * the server answers them.
+ * HTTP and JSON helpers for the admin routes. They throw errors, which the server turns into responses.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -13,7 +12,7 @@ const MAX_JSON_BYTES = 64 * 1024;
 
 const bodies = new WeakMap<IncomingMessage, Promise<JsonObject>>();
 
-/** The same for all who ask: a body comes once. */
+/** Reads the JSON body. The result is cached, because a body can be read only once. */
 export function readJson(request: IncomingMessage): Promise<JsonObject> {
   const known = bodies.get(request);
   if (known !== undefined) return known;
@@ -22,31 +21,34 @@ export function readJson(request: IncomingMessage): Promise<JsonObject> {
   return body;
 }
 
-/** What was read of it; null: nobody has. */
+/** Returns the cached body, or null if it was never read. */
 export function knownJson(request: IncomingMessage): Promise<JsonObject> | null {
   return bodies.get(request) ?? null;
 }
 
-/** A text that must be there. */
+/** Returns a required text field. */
 export function textField(body: JsonObject, name: string): string {
   const value = body[name];
   if (value === undefined || value === '') throw bad(`the body must be JSON with a text "${name}"`);
   return asText(value, name);
 }
 
-/** true or false; undefined where it is not given. */
+/** Returns a boolean field, or undefined if it is absent. */
 export function flagField(body: JsonObject, name: string): boolean | undefined {
   const value = body[name];
   if (value === undefined || typeof value === 'boolean') return value;
   throw bad(`"${name}" must be true or false`);
 }
 
-/** False if absent or null. A value such as "true" is refused: read as false, it would turn a dry run into a real one. */
+/**
+ * False if absent or null. A value such as "true" is refused: read as false, it would turn a dry run into a
+ * real one.
+ */
 export function isFlagSet(body: JsonObject, name: string): boolean {
   return body[name] !== null && flagField(body, name) === true;
 }
 
-/** true or false; undefined where it is not given. */
+/** Returns a boolean query parameter, or undefined if it is absent. */
 export function flagParameter(query: URLSearchParams, name: string): boolean | undefined {
   const value = query.get(name);
   if (value === null) return undefined;
@@ -54,7 +56,7 @@ export function flagParameter(query: URLSearchParams, name: string): boolean | u
   throw bad(`"${name}" must be true or false`);
 }
 
-/** A whole number from 0 on; undefined where it is not given. */
+/** Returns a non-negative integer field, or undefined if it is absent. */
 export function countField(body: JsonObject, name: string): number | undefined {
   const value = body[name];
   if (value === undefined) return undefined;
@@ -73,14 +75,14 @@ export function sendJson(response: ServerResponse, status: number, body: unknown
   );
 }
 
-/** For answers that are under way, and tell what went wrong in a line of their own. */
+/** Returns the error object for a streamed response, which reports a failure in a line of its own. */
 export function errorBody(error: unknown): hrana.HranaErrorBody {
   return hrana.errorBody(reportError(error));
 }
 
 /**
- * One JSON object per line, as they come, no faster than the client takes them. What fails before the first
- * line has a status of its own; after it, a line. Rejects either way: a bug is to be noted.
+ * Streams one JSON object per line, with backpressure. A failure before the first line gets an error status,
+ * and a later one gets an error line. It rejects in both cases, so that a bug is logged.
  */
 export async function sendLines(response: ServerResponse, lines: AsyncIterable<unknown>): Promise<void> {
   const send = async (line: unknown): Promise<void> => {
@@ -107,7 +109,7 @@ export function drained(response: ServerResponse): Promise<void> {
     };
     response.on('drain', done);
     response.on('close', done);
-    // It may have been closed before anyone listened.
+    // The response may have closed before the listeners were added.
     if (response.destroyed) done();
   });
 }

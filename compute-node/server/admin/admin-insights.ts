@@ -1,4 +1,4 @@
-/** What statements take and wait for, over the last hour, of all compute nodes that answer soon. */
+/** Collects the last hour's statement durations and waits from all compute nodes that respond in time. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MINUTE_MS } from '../../insights/insights.ts';
 import {
@@ -33,7 +33,7 @@ export async function readInsights(
   });
   const question = { path: `/-/insights?${query}`, body: null, timeoutMs: ASK_TIMEOUT_MS };
   const asking = node.askOthers(question).catch(() => []);
-  // Without a quorum it takes long to learn who the others are.
+  // Without a quorum, listing the other compute nodes takes a long time.
   const told = await Promise.race([asking, sleep(ASK_TIMEOUT_MS, [], { ref: false })]);
   const others = told.flatMap((answer) =>
     answer.status === 'fulfilled' ? [answer.value as ToldInsights] : [],

@@ -1,7 +1,7 @@
 /**
- * The part of the administration interface that is about storage nodes and the members of volumes. Long
- * operations answer with one JSON object per line: what moves where, and at last `{"done": true, …}` or
- * `{"error": …}`. Who hangs up ends only the watching: a change that a volume's writer has begun goes on.
+ * The admin routes for storage nodes and volume membership. Long operations stream one JSON object per line:
+ * the segment moves, and finally `{"done": true, …}` or `{"error": …}`. If the client disconnects, a
+ * membership change that a primary has already begun still continues.
  */
 import type { ServerResponse } from 'node:http';
 import { parseNodeId, parseNodeList } from '../../../src/register/node-list.ts';

@@ -1,4 +1,4 @@
-/** Long operations as others see them: progress that is told to whoever asked for it is noted on its way. */
+/** Records the progress of long operations as it streams to the requester, so that others can see it too. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ComputeNode } from '../../node.ts';
@@ -39,13 +39,13 @@ export async function* noted(
   }
 }
 
-/** Of all compute nodes that answer soon, the newest first. */
+/** Lists the operations of all compute nodes that respond in time, newest first. */
 export async function operationsEverywhere(
   node: Pick<ComputeNode, 'underWay' | 'askOthers'>,
 ): Promise<readonly OperationStatus[]> {
   const question = { path: '/-/operations?own=true', body: null, timeoutMs: ASK_TIMEOUT_MS };
   const asking = node.askOthers(question).catch(() => []);
-  // Without a quorum it takes long to learn who the others are.
+  // Without a quorum, listing the other compute nodes takes a long time.
   const told = await Promise.race([asking, sleep(ASK_TIMEOUT_MS, [], { ref: false })]);
   const others = told.flatMap((answer) =>
     answer.status === 'fulfilled'

@@ -1,4 +1,4 @@
-/** What clients have under way at this compute node, and its end by an operator. */
+/** The admin routes that list and kill running statements. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import {
@@ -9,20 +9,20 @@ import {
 
 import type { ComputeNode } from '../../node.ts';
 
-/** SQLite looks up often; a page that does not come, or one long function, may keep it from that. */
+/** SQLite checks for interrupts often, but a stalled page read or one long function call can delay that. */
 const END_TIMEOUT_MS = 2_000;
 
 export interface KilledStatement extends RunningStatement {
-  /** False: it was told to end, and has not yet. */
+  /** False if the statement was interrupted but has not ended yet. */
   readonly ended: boolean;
 }
 
-/** The oldest first. */
+/** Lists the running statements, oldest first. */
 export function runningStatements(engines: readonly RunningPrograms[]): readonly RunningStatement[] {
   return engines.flatMap((running) => running.list()).sort((a, b) => b.ageMs - a.ageMs);
 }
 
-/** Throws STATEMENT_NOT_FOUND, STATEMENT_OVER. */
+/** Kills a statement on this node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
 export async function killStatement(
   engines: readonly RunningPrograms[],
   id: string,
@@ -46,7 +46,7 @@ export async function killStatement(
       });
 }
 
-/** Here, or at whichever compute node it runs. Rejects STATEMENT_NOT_FOUND, STATEMENT_OVER. */
+/** Kills a statement on any compute node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
 export async function killAnywhere(
   node: Pick<ComputeNode, 'running' | 'askOthers'>,
   id: string,

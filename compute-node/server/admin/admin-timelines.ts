@@ -1,18 +1,18 @@
 /**
- * The part of the administration interface that is about timelines. `WHEN` is a moment as people write it
- * (src/timeline/moment.ts); a source is `VOLUME` or `VOLUME@WHEN`.
+ * The admin routes for timelines. `WHEN` is a point in time as users write it (src/timeline/moment.ts). A
+ * source is `VOLUME` or `VOLUME@WHEN`.
  *
- *   GET    /-/tree                               {volumes: [VolumeNode]}: every volume, whom it was cloned from, what it takes
- *   POST   /-/clones                             {source, name} → 201
- *   DELETE /-/volumes/NAME[?force=true]          drops it; force: although it is open
- *   POST   /-/volumes/NAME/backtrack             {to: WHEN} → where it is now, and the bookmark that leads back
- *   GET    /-/volumes/NAME/snapshots             {snapshots: […]}
- *   POST   /-/volumes/NAME/snapshots             {name, at?: WHEN} → 201
- *   DELETE /-/volumes/NAME/snapshots/SNAPSHOT
- *   GET    /-/volumes/NAME/settings              {name, foreignKeys}
- *   PUT    /-/volumes/NAME/settings              {foreignKeys?: boolean}
- *   GET    /-/volumes/NAME/window                how far back it can be read
- *   PUT    /-/volumes/NAME/window                {windowMs}
+ *   GET    /-/tree                              {volumes: [VolumeNode]}, with each one's parent and size
+ *   POST   /-/clones                            {source, name} → 201
+ *   DELETE /-/volumes/NAME[?force=true]         drops the volume; with force, even if it is in use
+ *   POST   /-/volumes/NAME/backtrack            {to: WHEN} → the new position and the undo bookmark
+ *   GET    /-/volumes/NAME/snapshots            {snapshots: […]}
+ *   POST   /-/volumes/NAME/snapshots            {name, at?: WHEN} → 201
+ *   DELETE /-/volumes/NAME/snapshots/SNAPSHOT   drops the snapshot
+ *   GET    /-/volumes/NAME/settings             {name, foreignKeys}
+ *   PUT    /-/volumes/NAME/settings             {foreignKeys?: boolean}
+ *   GET    /-/volumes/NAME/window               how far back the volume can be read
+ *   PUT    /-/volumes/NAME/window               {windowMs}
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -27,7 +27,7 @@ import type { HistoryWindow, ResolvedMoment, Timelines } from '../../volumes/tim
 
 const WINDOW_TIMEOUT_MS = 1_500;
 
-/** Answers when the request is about timelines. False: it is not. */
+/** Handles a timeline route, or returns false for any other route. */
 export async function answerTimelines(
   timelines: Timelines,
   { route, name: volume, part, search }: AdminCall,
@@ -95,7 +95,8 @@ export async function answerTimelines(
 }
 
 /**
- * Of volumes open here. One that does not answer in time is left out: a status is asked for when things fail.
+ * Returns the history windows of open volumes. It omits those that take too long, because the status must
+ * also work during an outage.
  */
 export async function windowsOf(
   timelines: Pick<Timelines, 'window'>,
@@ -109,7 +110,7 @@ export async function windowsOf(
   return Object.fromEntries(windows.filter(([, window]) => window !== null));
 }
 
-/** Whoever resolved it may know more than others are to depend on. */
+/** Copies only the public fields, so that clients cannot come to depend on internal ones. */
 function momentBody({ name, point, committedAtMicros }: ResolvedMoment): ResolvedMoment {
   const { volume, run, lsn } = point;
   return { name, point: { volume, run, lsn }, committedAtMicros };

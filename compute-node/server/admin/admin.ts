@@ -1,46 +1,55 @@
 /**
- * The administration interface of a compute node, under `/-/` (no volume can have that name): what the
- * `tidemark` command calls. JSON in and out; an error is `{code, message, nextStep}` with the status of
- * error-codes.ts.
+ * A compute node's admin API, which the `tidemark` command calls. It is under `/-/`, since no volume can be
+ * named `-`. Bodies are JSON. An error is `{code, message, nextStep}` with the status from error-codes.ts.
+ * `?own=true` limits a request to the receiving node, which is how compute nodes query each other.
+ * admin-timelines.ts lists the routes for timelines.
  *
- *   GET  /-/me                         {role, volumes, canWrite, canAdminister, …}: what the client may do; ?volume=NAME: there
- *   GET  /-/status                     the cluster as this compute node sees it
- *   GET  /-/pulse?volume=NAME          how far it is durable, and how its storage nodes keep up, from memory; ?own=true: of this compute node alone
- *   GET  /-/insights?volume=NAME       {load, statements, metrics}: what statements take and wait for, by pattern; ?from=MS&to=MS
- *   GET  /-/topology                   {nodes: [{computeId, url, label, reachable, volumes: [{name, role, vdl}]}]}: who holds and who follows what;
- *                                      ?own=true: of this compute node alone, asked by the others
- *   POST /-/volumes/NAME/failover      {to?: "COMPUTE-ID"}: the volume moves to another compute node, without an error for its clients
- *   GET  /-/statements                 {statements: [{id, volume, ageMs, waitsFor, sql}]}: what runs here, the oldest first
- *   POST /-/statements/ID/kill         {} → {id, …, ended}: false where it is still coming to its end
- *   GET  /-/volumes                    {volumes: [{name, volume}]}
- *   POST /-/volumes                    {name, pgPages?, foreignKeys?} → 201
- *   GET  /-/volumes/NAME/database      the whole database as a SQLite file; of NAME@WHEN as it was
- *   PUT  /-/volumes/NAME/database      a SQLite file into an empty volume (made when missing); progress as NDJSON lines; ?partial=true leaves out
- *                                      virtual tables that cannot be used here, ?file=NAME is what errors call the file, ?foreign-keys=false
- *   GET  /-/volumes/NAME/members       {pgs, changes}: the nodes that keep it, and who is to follow
- *   POST /-/volumes/NAME/members       {pg, members} proposes six, {pg, revert: true} takes that back, {registers: […]} moves its registers
- *   GET  /-/volumes/NAME/timeline      {runs, clones}: the stretches in which it was written, and what goes on from them
- *   GET  /-/volumes/NAME/commits       {commits: [{lsn, committedAtMicros}], more}, the newest first; ?before=LSN&limit=N&at=WHEN
- *   GET  /-/volumes/NAME/moment?at=WHEN   {volume, run, lsn, …}: the read point; for other compute nodes only of a volume open here
- *   POST /-/volumes/NAME/settings      {}: they have changed; told by other compute nodes
- *   and what is about timelines (admin-timelines.ts)
- *   GET  /-/level                      {level, highest, possible, hindrances}: what the cluster's processes understand of each other
- *   POST /-/level                      {} raises it as far as all of them know; there is no way back
- *   GET  /-/nodes                      {nodes: […]}
- *   POST /-/nodes                      {node: "NODE=AZ@HOST:PORT"} → 201
- *   POST /-/nodes/NODE/drain           {} or {cancel: true}; progress as NDJSON lines
- *   POST /-/nodes/NODE/replace         {by: "NODE", revert?: true}; progress as NDJSON lines
- *   GET  /-/operations                 {operations: […]}: long ones, of all compute nodes, as they go on and how they ended; ?own=true: of this one
- *   POST /-/diff                       {from, to, table?, format?, rowsPerTable?}: VOLUME or VOLUME@WHEN each; NDJSON lines, or a changeset
- *   POST /-/merge                      {from, into, base?, policy?: "abort" | "ours" | "theirs", dryRun?}
- *   POST /-/restore-rows               {from: "VOLUME@WHEN", select, overwrite?, dryRun?}
- *   GET  /-/backup                     {url, keepMs, masterKey, volumes}: how far backups are; ?own=true: of what is held here
- *   GET  /-/backups                    {backups: […]}: all that the store has
- *   POST /-/volumes/NAME/backup        {} → {isCurrent}: uploads what is durable now
- *   POST /-/volumes/NAME/verify-backup {} → {atMicros, problem}: a trial restore
- *   POST /-/restores                   {volume, at?, id?, name}; progress as NDJSON lines
- *   POST /-/backup-keys                {newest, retire: […]}: those master keys open the backup no more
- *   POST /-/scrub                      {volume?: "NAME", node?: "NODE"}; progress as NDJSON lines
+ *   GET  /-/me                          {role, volumes, canWrite, canAdminister, …}: the client's rights;
+ *                                       ?volume=NAME for one volume
+ *   GET  /-/status                      the cluster as this compute node sees it
+ *   GET  /-/pulse?volume=NAME           the live status from memory: VDL and storage node lag; ?own=true
+ *   GET  /-/insights?volume=NAME        {load, statements, metrics}: durations and waits by statement
+ *                                       pattern; ?from=MS&to=MS
+ *   GET  /-/topology                    {nodes: [{computeId, url, label, reachable, volumes: [{name, role,
+ *                                       vdl}]}]}: primaries and read replicas; ?own=true
+ *   POST /-/volumes/NAME/failover       {to?: "COMPUTE-ID"}: a planned failover, without client errors
+ *   GET  /-/statements                  {statements: [{id, volume, ageMs, waitsFor, sql}]}: those running
+ *                                       here, oldest first
+ *   POST /-/statements/ID/kill          {} → {id, …, ended}; `ended` is false while it is still stopping
+ *   GET  /-/volumes                     {volumes: [{name, volume}]}
+ *   POST /-/volumes                     {name, pgPages?, foreignKeys?} → 201
+ *   GET  /-/volumes/NAME/database       exports a SQLite file; NAME@WHEN exports a point in time
+ *   PUT  /-/volumes/NAME/database       imports a SQLite file into an empty or new volume, with NDJSON
+ *                                       progress; ?partial=true skips unsupported virtual tables; ?file=NAME
+ *                                       names the file in errors; ?foreign-keys=false
+ *   GET  /-/volumes/NAME/members        {pgs, changes}: the current members and the proposed ones
+ *   POST /-/volumes/NAME/members        {pg, members} proposes six, {pg, revert: true} withdraws that,
+ *                                       {registers: […]} moves the volume's registers
+ *   GET  /-/volumes/NAME/timeline       {runs, clones}: the volume's runs and the clones that branch off
+ *   GET  /-/volumes/NAME/commits        {commits: [{lsn, committedAtMicros}], more}, newest first;
+ *                                       ?before=LSN&limit=N&at=WHEN
+ *   GET  /-/volumes/NAME/moment?at=WHEN {volume, run, lsn, …}: the read point; another compute node gets it
+ *                                       only if the volume is open here
+ *   POST /-/volumes/NAME/settings       {}: another compute node reports that the settings have changed
+ *   GET  /-/level                       {level, highest, possible, hindrances}: the compatibility level
+ *   POST /-/level                       {} irreversibly raises it as far as all processes support
+ *   GET  /-/nodes                       {nodes: […]}
+ *   POST /-/nodes                       {node: "NODE=AZ@HOST:PORT"} → 201
+ *   POST /-/nodes/NODE/drain            {} or {cancel: true}; NDJSON progress
+ *   POST /-/nodes/NODE/replace          {by: "NODE", revert?: true}; NDJSON progress
+ *   GET  /-/operations                  {operations: […]}: progress and outcomes of long operations on all
+ *                                       compute nodes; ?own=true
+ *   POST /-/diff                        {from, to, table?, format?, rowsPerTable?}, where each side is VOLUME
+ *                                       or VOLUME@WHEN → NDJSON or a changeset
+ *   POST /-/merge                       {from, into, base?, policy?: "abort" | "ours" | "theirs", dryRun?}
+ *   POST /-/restore-rows                {from: "VOLUME@WHEN", select, overwrite?, dryRun?}
+ *   GET  /-/backup                      {url, keepMs, masterKey, volumes}: backup progress; ?own=true
+ *   GET  /-/backups                     {backups: […]}: everything in the store
+ *   POST /-/volumes/NAME/backup         {} → {isCurrent}: uploads what is durable now
+ *   POST /-/volumes/NAME/verify-backup  {} → {atMicros, problem}: a trial restore
+ *   POST /-/restores                    {volume, at?, id?, name}; NDJSON progress
+ *   POST /-/backup-keys                 {newest, retire: […]}: retired master keys no longer open the backup
+ *   POST /-/scrub                       {volume?: "NAME", node?: "NODE"}; NDJSON progress
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
@@ -73,7 +82,7 @@ import { killAnywhere, killStatement, runningStatements } from './admin-statemen
 import { answerTimelines, windowsOf } from './admin-timelines.ts';
 import type { ComputeNode } from '../../node.ts';
 
-/** `passOn`: to other compute nodes; null: there are none. */
+/** `passOn` proxies the request to another compute node. It is null if there are none. */
 export type AdminHandler = (
   request: IncomingMessage,
   response: ServerResponse,
@@ -81,17 +90,17 @@ export type AdminHandler = (
   client?: AccessClient,
 ) => Promise<void>;
 
-/** Who answers: stands at the head of every status. */
+/** Identifies the responding node at the top of every status. */
 export interface Identity {
   readonly computeId: string;
   readonly version: string;
   readonly url: string;
   readonly uptimeMs: number;
-  /** About this compute node's settings for tokens. */
+  /** Warnings about this compute node's token settings. */
   readonly authWarnings?: readonly string[];
 }
 
-/** What it throws is the server's to answer. */
+/** Returns the handler of the admin API. The server turns its exceptions into error responses. */
 export function adminHandler(node: ComputeNode, identity: Identity): AdminHandler {
   return (request, response, passOn = null, client = ANYBODY) =>
     answer(node, identity, { request, response, passOn }, client);
