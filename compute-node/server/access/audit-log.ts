@@ -1,33 +1,33 @@
 /**
- * Who has done what: one line of JSON for each act, in a file that is exchanged when it has grown. Writing happens
- * behind the acts and holds up none: what the disk does not take in time is dropped, and the next line that it
- * takes says how many are missing.
+ * The audit log: one JSON line per action, in a file that is rotated by size. Writes are asynchronous and
+ * never delay an action. If the disk falls too far behind, records are dropped, and a later line says how
+ * many.
  */
 import { type FileHandle, open, rename } from 'node:fs/promises';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
 
 export interface Act {
-  /** As its token names the client; null: it was not let in. */
+  /** The client's name from its token, or null if it was not authenticated. */
   readonly client: string | null;
-  /** The address it came from. */
+  /** The client's address. */
   readonly from: string | null;
   readonly volumes: readonly string[];
-  /** `INSERT`, `POST /-/clones`. */
+  /** The action, such as `INSERT` or `POST /-/clones`. */
   readonly act: string;
-  /** `ok`, or the code of what went wrong. */
+  /** `ok`, or the error code. */
   readonly outcome: string;
-  /** Only where they are asked for. */
+  /** The statement's text, if `hasTexts` is set. */
   readonly sql?: string;
 }
 
 export interface AuditLogOptions {
   readonly path: string;
-  /** Then the file becomes PATH.1, that one PATH.2 …, and the last one goes. */
+  /** At this size the file becomes PATH.1, PATH.1 becomes PATH.2, and so on. The oldest is deleted. */
   readonly maxFileBytes: number;
-  /** Texts of statements, as they were sent. Values of parameters are never written. */
+  /** Includes the text of statements as it was sent. Parameter values are never written. */
   readonly hasTexts: boolean;
-  /** Of lines that the disk has not taken yet; absent: 16 MiB. */
+  /** The limit on lines not yet written to disk. The default is 16 MiB. */
   readonly maxWaitingBytes?: number;
   readonly logger: Logger;
 }
@@ -48,7 +48,7 @@ export class AuditLog {
   #isTroubled = false;
   #isClosed = false;
 
-  /** Rejects what the system says of a file that cannot be written. */
+  /** Rejects with the operating system's error if the file cannot be opened for writing. */
   static async open(options: AuditLogOptions): Promise<AuditLog> {
     const file = await openFile(options.path);
     return new AuditLog(options, file, (await file.stat()).size);
@@ -73,7 +73,7 @@ export class AuditLog {
     this.#writing ??= this.#write();
   }
 
-  /** Writes what is waiting, unless the disk refuses. */
+  /** Writes the pending lines, unless the disk fails. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#writing;
@@ -84,7 +84,7 @@ export class AuditLog {
 
   /** Never rejects. */
   async #write(): Promise<void> {
-    // Acts of one moment go together.
+    // Batch the records of one event loop iteration.
     await new Promise((resolve) => setImmediate(resolve));
     while (this.#waiting.length > 0) {
       const lines = this.#waiting;
@@ -118,7 +118,7 @@ export class AuditLog {
     try {
       await this.#file.appendFile(bytes);
     } catch (error) {
-      // Half of it would stand there twice.
+      // Remove a partial write, which the retry would otherwise duplicate.
       await this.#file.truncate(before).catch(() => undefined);
       throw error;
     }
@@ -140,7 +140,7 @@ export class AuditLog {
   }
 }
 
-/** It names who has done what: nobody else's business. */
+/** Only the owner may read the file, because it reveals what each client did. */
 function openFile(path: string): Promise<FileHandle> {
   return open(path, 'a', 0o600);
 }

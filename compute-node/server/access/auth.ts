@@ -1,6 +1,6 @@
 /**
- * Who may come: whoever shows the administrator's token, compared in constant time, or a signed one. Where
- * neither is set up, everybody may.
+ * Authenticates clients by the administrator's token, which is compared in constant time, or by a signed
+ * token. If neither is configured, all clients are admitted.
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { EVERYTHING } from '../../../src/access/roles.ts';
@@ -14,7 +14,7 @@ export class Auth {
   readonly #administrator: AccessClient;
   readonly #tokens: Pick<Tokens, 'check' | 'watchKey'> | null;
 
-  /** `token`: the administrator's; null: there is none. Throws BAD_REQUEST for one that no header can carry. */
+  /** `token` is the administrator's, if any. Throws BAD_REQUEST if it is not valid in an HTTP header. */
   constructor(token: string | null, tokens: Pick<Tokens, 'check' | 'watchKey'> | null = null) {
     if (token !== null && !/^[!-~]+$/.test(token)) {
       throw new TidemarkError(
@@ -28,7 +28,7 @@ export class Auth {
     this.#digest = token === null ? null : digest(token);
     this.#tokens = tokens;
     this.#administrator = {
-      // Tells nothing about the token.
+      // The digest reveals nothing about the token.
       subject: token === null ? '' : digest(`subject ${token}`).toString('base64url'),
       name: 'administrator',
       grants: EVERYTHING,
@@ -45,14 +45,14 @@ export class Auth {
     return this.#tokens?.watchKey(client, onRemoved) ?? null;
   }
 
-  /** `header`: the value of Authorization. Throws, or rejects, UNAUTHORIZED. */
+  /** Checks the value of the Authorization header. Throws or rejects with UNAUTHORIZED. */
   checkHeader(header: string | undefined): AccessClient | Promise<AccessClient> {
     if (!this.isRequired) return ANYBODY;
     const match = /^Bearer +(\S+)$/i.exec(header ?? '');
     return this.checkToken(match?.[1]);
   }
 
-  /** Throws, or rejects, UNAUTHORIZED. */
+  /** Returns the token's client. Throws or rejects with UNAUTHORIZED. */
   checkToken(token: string | undefined | null): AccessClient | Promise<AccessClient> {
     if (!this.isRequired) return ANYBODY;
     if (token == null) {
@@ -72,7 +72,7 @@ export class Auth {
   }
 }
 
-/** Digests have one length, whatever the token's: comparing them tells nothing about it. */
+/** Digests have a fixed length, so comparing them reveals nothing about the token. */
 function digest(token: string): Buffer {
   return createHash('sha256').update(token).digest();
 }

@@ -1,37 +1,37 @@
-/** Who a request comes from, once that is known and let in. */
+/** The identity of an authenticated client. */
 import { EVERYTHING, type Grant } from '../../../src/access/roles.ts';
 
 export interface AccessClient {
   /**
-   * Whoever has it may go on with what it has begun: the same for all who show the same token, or a newer one of
-   * the same subject and rights. Empty where no token is needed.
+   * The identity that may continue a client's streams. It is equal for the same token, and for a newer token
+   * with the same subject and rights. It is empty if no token is required.
    */
   readonly subject: string;
-  /** As the audit log names it. */
+  /** The client's name in the audit log. */
   readonly name: string;
   readonly grants: readonly Grant[];
-  /** When its token ends; null: never. */
+  /** When the token expires, or null if it never does. */
   readonly expiresAtMs: number | null;
 }
 
 export interface Caller extends AccessClient {
-  /** The address that it has come from; null: that is not known any more. */
+  /** The client's address, or null if it is unknown. */
   readonly from: string | null;
-  /** Another compute node passes it on, which has let the client in. It is not passed on again. */
+  /** True if another compute node authenticated and proxied the request. SQL is not proxied again. */
   readonly isPassedOn: boolean;
 }
 
-/** Where no token is needed. */
+/** The client of a server that requires no token. */
 export const ANYBODY: AccessClient = { subject: '', name: 'anybody', grants: EVERYTHING, expiresAtMs: null };
 
 type ToldClient = AccessClient & Pick<Caller, 'from'>;
 
-/** As compute nodes tell each other, in a header. */
+/** Encodes a client for the header of a proxied request. */
 export function tellClient({ subject, name, grants, expiresAtMs, from }: ToldClient): string {
   return Buffer.from(JSON.stringify({ subject, name, grants, expiresAtMs, from })).toString('base64url');
 }
 
-/** `text` came from a compute node of the cluster. */
+/** Decodes that header without validation, so `text` must come from a verified compute node. */
 export function toldClient(text: string): ToldClient {
   return JSON.parse(Buffer.from(text, 'base64url').toString()) as ToldClient;
 }

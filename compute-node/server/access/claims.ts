@@ -1,13 +1,13 @@
 /**
- * What a token says of its client's rights, in the claims that libSQL's server reads:
+ * Converts between grants and the token claims that libSQL's server reads:
  *
- *   p   {"ro": {"ns": ["app"]}, "rw": {"ns": […]}}: by what it may do, on which volumes; where it is there, it counts alone
- *   id  one volume; absent: all
- *   a   "ro" or "rw" (default) there
+ *   p   {"ro": {"ns": ["app"]}, "rw": {"ns": […]}}: the volumes per role. It overrides `id` and `a`.
+ *   id  one volume; all volumes if absent
+ *   a   the role on that volume: "ro" or "rw" (default)
  *
- * libSQL knows two roles: `ro` reads, `rw` changes the schema, too. Beside them stand `write`, `branch` and `admin`
- * here, which its server passes over. Volumes may be patterns. (`roa` and `rwa` say that one may ATTACH; here they
- * mean the rest of what they say.)
+ * libSQL has two roles: `ro` reads, and `rw` also writes and changes the schema. Tidemark adds `write`,
+ * `branch` and `admin`, which libSQL's server ignores. Volumes may be patterns. In libSQL, `roa` and `rwa`
+ * also allow ATTACH; here they equal `ro` and `rw`.
  */
 import { EVERY_VOLUME, type Grant, isVolumePattern, type Role } from '../../../src/access/roles.ts';
 
@@ -41,7 +41,7 @@ export function claimsOf(grants: readonly Grant[]): {
   return { p };
 }
 
-/** It says something about rights. */
+/** Returns true if the token has any claim about rights. */
 export function hasRights({ p, id, a }: Claims): boolean {
   return p != null || id != null || a != null;
 }
@@ -51,12 +51,12 @@ export function namesApplication({ aud, azp, client_id: clientId }: Claims): boo
   return aud !== undefined || azp !== undefined || clientId !== undefined;
 }
 
-/** null: the claims are not what they should be. */
+/** Returns the grants in the claims, or null if the claims are malformed. */
 export function grantsOf({ p, id, a }: Claims): readonly Grant[] | null {
   if (p != null) return isObject(p) ? scopesOf(p) : null;
   const role = a == null ? 'schema' : ROLE_OF.get(String(a));
   if (role === undefined || (id != null && typeof id !== 'string')) return null;
-  // No volume here has another name.
+  // An invalid name cannot match any volume.
   if (id != null && !isVolumePattern(id)) return [];
   return [{ volumes: (id as string | null | undefined) ?? EVERY_VOLUME, role }];
 }

@@ -1,17 +1,17 @@
 /**
- * Where the keys for tokens come from: a file that is read again when it has changed, or an address that publishes
- * a key set. If it is unreadable or malformed, the previous keys stay in force, with a warning. If it was
- * emptied, no key does.
+ * Where the keys for tokens come from: a file that is read again when it has changed, or an address that
+ * publishes a key set. If it is unreadable or malformed, the previous keys stay in force, with a warning. If
+ * it was emptied, no key does.
  */
 import { readFile, stat } from 'node:fs/promises';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { isKeySetText, NoKeys, parseTokenKeys, type TokenKey } from './token-keys.ts';
 
-/** Files are looked at so often: watching for changes misses some, where folders are mounted or links exchanged. */
+/** How often a key file is polled. File watching misses changes on mounted folders and swapped symlinks. */
 const LOOK_MS = 1_000;
 const FETCH_EVERY_MS = 5 * 60_000;
-/** Somebody shows a token by a key that is not known here: it may be new. */
+/** The minimum interval between the fetches that tokens with an unknown, possibly new, key trigger. */
 const FETCH_AGAIN_AFTER_MS = 10_000;
 const FETCH_TIMEOUT_MS = 5_000;
 
@@ -37,7 +37,10 @@ export class KeySource {
   #emptySinceMs: number | null = null;
   readonly #listeners: (() => void)[] = [];
 
-  /** `place`: a path, or http(s)://. Rejects BAD_REQUEST for a file that has no keys; an address may be silent now. */
+  /**
+   * `place` is a path or an HTTP(S) URL. Rejects with BAD_REQUEST if a file has no keys. A URL may be
+   * unreachable at first.
+   */
   static async open(place: string, logger: Logger): Promise<KeySource> {
     const source = new KeySource(place, logger);
     if (source.#isFetched) await source.#look();
@@ -57,7 +60,7 @@ export class KeySource {
     return this.#keys;
   }
 
-  /** Another one with other keys. */
+  /** A number that increases whenever the keys are replaced. */
   get version(): number {
     return this.#version;
   }
@@ -76,7 +79,7 @@ export class KeySource {
     this.#listeners.push(listener);
   }
 
-  /** None of the keys has signed a token: true when there are others now. */
+  /** Reloads the keys after none of them verified a token. Returns true if they have changed. */
   async hasNewer(): Promise<boolean> {
     const { version } = this;
     if (!this.#isFetched || performance.now() - this.#triedAtMs >= FETCH_AGAIN_AFTER_MS) await this.#look();
@@ -109,7 +112,7 @@ export class KeySource {
       const seen = `${mtimeMs} ${size} ${ino}`;
       if (seen === this.#seen && this.#emptySinceMs === null) return;
       if (seen !== this.#seen) this.#emptySinceMs = null;
-      // Told once, whatever comes of it.
+      // Mark this version as seen first, so that a problem with it is reported only once.
       this.#seen = seen;
       text = await readFile(this.#place, 'utf8');
     } catch (cause) {

@@ -1,11 +1,11 @@
 /**
- * Which web pages may use this compute node. A browser lets any page send requests to whatever its user can
- * reach, 127.0.0.1 among it, and names the page's origin in `Origin`. Programs send none, and are free to
- * come.
+ * Decides which web pages may use this compute node. A browser lets any page send requests to any address
+ * that its user can reach, including 127.0.0.1, and names the page's origin in `Origin`. Other clients send
+ * no origin and are allowed.
  *
- * Where no token protects the volumes, `Host` is looked at as well: a page may have its own name lead to
- * 127.0.0.1 (DNS rebinding), and is then of the same origin as this server to the browser. An address, or a
- * name that no public name server can give, cannot be such a page's.
+ * If no token protects the volumes, `Host` is checked too. A page can make its own domain resolve to
+ * 127.0.0.1 (DNS rebinding), so that the browser treats this server as the same origin. An IP address, or a
+ * name that public DNS cannot resolve, cannot belong to such a page.
  */
 import type { IncomingMessage } from 'node:http';
 import { isIPv4 } from 'node:net';
@@ -15,18 +15,18 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { SessionError } from '../../session/errors.ts';
 
 export interface OriginRules {
-  /** Clients must show a token: it protects the volumes, whatever page uses them. */
+  /** True if clients must present a token, which protects the volumes regardless of the page. */
   readonly hasToken: boolean;
-  /** The address or name it listens on. */
+  /** The address or name that the server listens on. */
   readonly host: string;
-  /** Where others reach it, when that is not where it listens: behind a proxy, by a name. */
+  /** The server's external URL if it differs from the listening address, for example behind a proxy. */
   readonly advertiseUrl: string | null;
-  /** Their pages may use the volumes (`parseOrigins`); `*`: all may. */
+  /** The origins whose pages may use the volumes (see `parseOrigins`). `*` allows all. */
   readonly allowed: readonly string[];
 }
 
 const ANY = '*';
-/** Of files, and of frames that are kept apart from every site. */
+/** The origin of local files and sandboxed frames. */
 const NO_ORIGIN = 'null';
 const LOOPBACK_PAGE = /^https?:\/\/(?:(?:[a-z0-9-]+\.)*localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?$/;
 const PRIVATE_NAME = /^\[.*\]$|^[^.]*$|\.(?:localhost|local|internal|lan|home\.arpa|svc)$/;
@@ -37,7 +37,7 @@ export class Origins {
   readonly #allowed: ReadonlySet<string>;
   readonly #names: ReadonlySet<string>;
 
-  /** Throws BAD_REQUEST. */
+  /** Throws BAD_REQUEST if `advertiseUrl` has no origin. */
   constructor({ hasToken, host, advertiseUrl, allowed }: OriginRules) {
     this.#hasToken = hasToken;
     this.#own = advertiseUrl === null ? null : originOf(advertiseUrl);
@@ -47,13 +47,13 @@ export class Origins {
     this.#names = new Set(names.map((name) => name.toLowerCase()));
   }
 
-  /** Throws FORBIDDEN. */
+  /** Throws FORBIDDEN if the request comes from a page that may not use the volumes. */
   checkVolumeRequest(request: IncomingMessage): void {
     if (this.#hasToken || this.#allowed.has(ANY) || isOfProgram(request)) return;
     const { host, origin } = request.headers;
     this.#checkHost(request);
     if (origin === undefined || this.#isOwn(origin, host)) return;
-    // Whoever serves pages on the user's own machine could come without a browser.
+    // A process that serves pages on the user's own machine could connect without a browser anyway.
     if (LOOPBACK_PAGE.test(origin) || this.#allowed.has(origin)) return;
     throw new SessionError(
       'FORBIDDEN',
@@ -64,7 +64,7 @@ export class Origins {
     );
   }
 
-  /** Throws FORBIDDEN. Pages of other origins have no business here, with or without a token. */
+  /** Throws FORBIDDEN for pages of any other origin, with or without a token. */
   checkAdminRequest(request: IncomingMessage): void {
     if (isOfProgram(request)) return;
     const { host, origin } = request.headers;
@@ -97,8 +97,8 @@ export class Origins {
 }
 
 /**
- * Browsers name an origin, if only `null`, with every WebSocket and every method but these two, to the page's
- * own server as well.
+ * Returns true if the request cannot come from a browser. Browsers send an origin, at least `null`, with
+ * every WebSocket and every method except GET and HEAD, even to the page's own server.
  */
 function isOfProgram({ method, headers }: IncomingMessage): boolean {
   const isPlainRead = (method === 'GET' || method === 'HEAD') && headers.upgrade === undefined;
@@ -106,21 +106,21 @@ function isOfProgram({ method, headers }: IncomingMessage): boolean {
 }
 
 /**
- * An image or a link of a foreign page names no origin; browsers tell on whose behalf they ask all the same,
- * of servers on this machine and over HTTPS. `none`: their user has typed the address.
+ * An image or link on another site sends no origin, but browsers still send `Sec-Fetch-Site` to local and
+ * HTTPS servers. `none` means that the user typed the address.
  */
 function isOfOtherSite({ headers }: IncomingMessage): boolean {
   const site = headers['sec-fetch-site'];
   return site !== undefined && site !== 'same-origin' && site !== 'none';
 }
 
-/** Comma-separated, as in `https://app.example.com,http://intranet:3000`. Throws BAD_REQUEST. */
+/** Parses a list such as `https://app.example.com,http://intranet:3000`. Throws BAD_REQUEST. */
 export function parseOrigins(text: string): readonly string[] {
   const origins = text.split(',').map((origin) => origin.trim());
   return origins.filter((origin) => origin !== '').map((origin) => (origin === ANY ? ANY : originOf(origin)));
 }
 
-/** As browsers write it: lower case, no default port, no path. */
+/** Returns the origin as browsers write it: in lower case, without a default port or a path. */
 function originOf(url: string): string {
   const { protocol, host } = URL.canParse(url) ? new URL(url) : { protocol: '', host: '' };
   if (host !== '') return `${protocol}//${host}`;

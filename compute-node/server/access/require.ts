@@ -1,4 +1,4 @@
-/** Whether a client's roles go as far as what it asks for (src/access/needs.ts). */
+/** Checks that a client has the role that a request requires (src/access/needs.ts). */
 import { covers, EVERY_VOLUME, type Role, roleAt } from '../../../src/access/roles.ts';
 import { splitMoment } from '../../../src/timeline/moment.ts';
 import { noRole } from '../../session/errors.ts';
@@ -6,14 +6,14 @@ import type { AccessClient } from './caller.ts';
 
 type Grants = Pick<AccessClient, 'grants'>;
 
-/** `volume`: NAME or NAME@WHEN. Throws FORBIDDEN. */
+/** Throws FORBIDDEN unless the client has the role on `volume`, which is NAME or NAME@WHEN. */
 export function requireVolume({ grants }: Grants, needed: Role, volume: string): void {
   const { name } = splitMoment(volume);
   const has = roleAt(grants, name);
   if (!covers(has, needed)) throw noRole(needed, name, has);
 }
 
-/** On all volumes. Throws FORBIDDEN. */
+/** Throws FORBIDDEN unless the client has the role on all volumes. */
 export function requireCluster({ grants }: Grants, needed: Role): void {
   const has = roleAt(grants, EVERY_VOLUME);
   if (!covers(has, needed)) throw noRole(needed, EVERY_VOLUME, has);

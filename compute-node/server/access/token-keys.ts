@@ -1,19 +1,19 @@
 /**
- * The public keys that tokens are checked with, as people keep them: PEM, several in one file if need be; a JSON
- * Web Key Set; or, as libSQL's server takes it, the 32 bytes of an Ed25519 key in base64.
+ * Parses the public keys that verify tokens. The formats are PEM (one or more keys), a JSON Web Key Set, and,
+ * as libSQL's server accepts, the 32 bytes of an Ed25519 key in base64.
  */
 import { createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import { TidemarkError } from '../../../src/base/errors.ts';
 
 export interface TokenKey {
-  /** Tokens may name the key by it. */
+  /** The key id (`kid`), by which a token can select the key. */
   readonly id: string | null;
-  /** By which the key signs. */
+  /** The signature algorithms that the key supports. */
   readonly algorithms: readonly string[];
   readonly key: KeyObject;
   /**
-   * Of a key set, as identity providers publish them: it signs for other programs, too. A token that says nothing
-   * of rights here gives none.
+   * True for a key from a key set. Identity providers sign for other applications with the same keys, so a
+   * token without claims about rights grants none.
    */
   readonly isShared: boolean;
 }
@@ -57,7 +57,7 @@ function keySet(text: string): readonly TokenKey[] {
     throw bad('it is no JSON', cause);
   }
   if (!Array.isArray(keys)) throw bad('it has no list "keys"');
-  // Others stand in such sets for other programs.
+  // Skip unusable keys, since a set may contain keys for other applications.
   const found = keys.flatMap((jwk: JsonWebKey | null) => {
     if (typeof jwk !== 'object' || jwk === null || (jwk.use ?? 'sig') !== 'sig') return [];
     if (jwk.d !== undefined) throw privateKey();

@@ -1,4 +1,4 @@
-/** Signed tokens: JSON Web Tokens by keys that the operator has given, with the claims of claims.ts. */
+/** Verifies JSON Web Tokens against the operator's keys. claims.ts describes their claims. */
 import { createHash } from 'node:crypto';
 import type { JWTPayload } from 'jose';
 import { SessionError } from '../../session/errors.ts';
@@ -10,7 +10,7 @@ import type { TokenKey } from './token-keys.ts';
 
 /** How far clocks may differ. */
 const CLOCK_TOLERANCE_S = 5;
-/** Checked ones, which come again with every request. */
+/** The size of the cache of verified tokens. Clients repeat their token in every request. */
 const MAX_KNOWN = 10_000;
 /** The last time that a Date can hold. */
 const MAX_TIME_MS = 8.64e15;
@@ -31,7 +31,7 @@ export class Tokens {
   readonly #watches = new Set<KeyWatch>();
   #knownVersion = 0;
 
-  /** The library is loaded where tokens are used. */
+  /** Loads the JWT library lazily, so that nodes without signed tokens do not load it. */
   static async open(source: KeySource, expected: ExpectedClaims = {}): Promise<Tokens> {
     return new Tokens(source, await import('jose'), expected);
   }
@@ -54,8 +54,8 @@ export class Tokens {
   }
 
   /**
-   * Calls `onRemoved` when the key that signed the client's token is removed, and throws UNAUTHORIZED if it is
-   * gone already. Returns a function that stops watching, or null if the client has no signed token.
+   * Calls `onRemoved` when the key that signed the client's token is removed, and throws UNAUTHORIZED if it
+   * is gone already. Returns a function that stops watching, or null if the client has no signed token.
    */
   watchKey(client: AccessClient, onRemoved: (error: SessionError) => void): (() => void) | null {
     const key = this.#signers.get(client);
@@ -70,7 +70,7 @@ export class Tokens {
     return this.#source.keys.some((known) => known === signer || known.key.equals(signer.key));
   }
 
-  /** At once for a token that came before. Throws, or rejects, UNAUTHORIZED. */
+  /** Verifies a token, synchronously if it is cached. Throws or rejects with UNAUTHORIZED. */
   check(token: string): AccessClient | Promise<AccessClient> {
     if (this.#knownVersion !== this.#source.version) {
       this.#known.clear();
@@ -101,7 +101,7 @@ export class Tokens {
     return client;
   }
 
-  /** null: no key here has signed it. */
+  /** Returns null if none of the keys has signed the token. */
   async #verify(token: string): Promise<{ readonly payload: JWTPayload; readonly key: TokenKey } | null> {
     const { decodeProtectedHeader, jwtVerify, errors } = this.#jose;
     const { authAudience: audience, authIssuer: issuer } = this.#expected;
@@ -151,7 +151,7 @@ function clientOf(payload: JWTPayload, isShared: boolean, digest: string): Acces
   const grants = (isShared || namesApplication(payload)) && !hasRights(payload) ? [] : grantsOf(payload);
   if (grants === null) throw refused('the claims "p", "id" and "a" of the token are not as they should be');
   const { sub, exp } = payload;
-  // Without a subject nobody can tell whether another token is of the same client.
+  // Without a `sub` claim, two tokens cannot be known to belong to the same client.
   const subject = createHash('sha256').update(JSON.stringify([sub ?? digest, grants]));
   return {
     subject: subject.digest('base64url'),
