@@ -1,6 +1,6 @@
 /**
- * Collects a program's events into the result of an `execute` or `batch` request. Bounded: a result that
- * grows past the limit of one response, or of all responses of the process, stops its program and fails; a
+ * Collects a batch's events into the result of an `execute` or `batch` request. If the result exceeds the
+ * limit for one response, or for all responses of the process, the batch is stopped and the request fails. A
  * cursor has no such limit.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -13,13 +13,13 @@ import type { ResponseAccount } from './response-budget.ts';
 export interface CollectOptions {
   readonly account: ResponseAccount;
   readonly maxBytes: number;
-  /** Stops the program whose result is refused. */
+  /** Stops the batch when its result is too large. */
   readonly stop: () => void;
 }
 
 /**
- * Why a program failed that was stopped for `reason`; null: it was not. What such a program had committed
- * stays, and must not be hidden by the reason: its client would repeat it.
+ * Returns the error for a batch that was stopped for `reason` (null if it was not stopped). An unknown
+ * outcome is preserved: if `reason` hid a possible commit, the client would repeat it.
  */
 export function failureOf(reason: SessionError | null, error: unknown): unknown {
   if (reason === null) return error;
@@ -29,10 +29,10 @@ export function failureOf(reason: SessionError | null, error: unknown): unknown 
 export class ResultCollector<T extends Part> {
   readonly #encoding: ResultEncoding<T>;
   readonly #options: CollectOptions;
-  /** By step; holes: skipped, or never come to. */
+  /** Indexed by step, with holes for steps that were skipped or not reached. */
   readonly #results: T[] = [];
   readonly #errors: T[] = [];
-  /** Of the step under way. */
+  /** The result of the current step. */
   #result: ResultWriter<T> | null = null;
   #doneBytes = 0;
   #firstFailure: SqlFailure | null = null;
@@ -79,20 +79,20 @@ export class ResultCollector<T extends Part> {
     this.#hasWritten = false;
   };
 
-  /** The result of a program of one step. `isAutocommit`: how the program has left its connection. */
+  /** Returns the result of a single-step batch. `isAutocommit` is the connection's state after the batch. */
   stmtResult(isAutocommit: boolean): T {
     this.#throwRefusal(isAutocommit);
     if (this.#firstFailure !== null) throw this.#firstFailure;
     return this.#results[0] ?? this.#end(NOTHING_DONE);
   }
 
-  /** Of a program of `stepCount` steps. */
+  /** Returns the result of a batch of `stepCount` steps. */
   batchResult(stepCount: number, isAutocommit: boolean): T {
     this.#throwRefusal(isAutocommit);
     return this.#encoding.batch(this.#results, this.#errors, stepCount);
   }
 
-  /** The program may have ended before it could be stopped. */
+  /** Throws if the result was too large. The batch may have finished before it could be stopped. */
   #throwRefusal(isAutocommit: boolean): void {
     const refusal = this.#refusal;
     if (refusal === null) return;

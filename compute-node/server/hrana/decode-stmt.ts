@@ -1,4 +1,4 @@
-/** Hrana's `Stmt`, `Batch` and `BatchCond` → the engine's statements, steps and conditions. */
+/** Decodes Hrana's `Stmt`, `Batch` and `BatchCond` into the engine's statements, steps and conditions. */
 import type { Condition, SqlValue, Statement, Step } from '../../engine/api.ts';
 import type { StoredSql } from '../../session/stored-sql.ts';
 import { decodeValue } from './decode-value.ts';
@@ -14,7 +14,7 @@ export interface DecodeContext {
 
 const NOTHING: readonly never[] = [];
 
-/** Exactly one of `sql` and `sql_id`. */
+/** Returns the SQL text. The object must have exactly one of `sql` and `sql_id`. */
 export function decodeSql(object: JsonObject, context: DecodeContext): string {
   const { sql, sql_id: sqlId } = object;
   if (sqlId == null) {
@@ -110,7 +110,7 @@ function decodeCondition(json: unknown, steps: number, context: DecodeContext, d
   }
 }
 
-/** Says where in the message it was, on the way out. */
+/** Prefixes a MalformedError with its location in the message. */
 function located(error: unknown, where: string): unknown {
   return error instanceof MalformedError
     ? new MalformedError(`${where}: ${error.message}`, error.nextStep)

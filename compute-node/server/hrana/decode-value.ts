@@ -1,6 +1,6 @@
 /**
- * Hrana's `Value` → SqlValue, the same value or none. Integers are strings (64 bits), blobs base64 in
- * either alphabet, with or without padding, floats finite.
+ * Decodes Hrana's `Value` into an SqlValue exactly, or throws. Integers are 64-bit strings, floats are
+ * finite, and blobs are base64 in either alphabet, with or without padding.
  */
 import type { SqlValue } from '../../engine/api.ts';
 import { asObject, asText, mismatch } from './json-read.ts';
@@ -37,7 +37,7 @@ export function decodeValue(json: unknown): SqlValue {
 }
 
 export function decodeInteger(value: unknown): bigint {
-  // Protobuf has them as they are.
+  // The Protobuf reader already produces bigints.
   if (typeof value === 'bigint') return value;
   // Some clients send small integers as numbers; nothing is lost by taking them.
   if (typeof value === 'number' && Number.isSafeInteger(value)) return BigInt(value);
@@ -50,7 +50,7 @@ export function decodeInteger(value: unknown): bigint {
   );
 }
 
-/** Null: it is none, or does not fit. */
+/** Returns null if `digits` is not an integer or does not fit in 64 bits. */
 export function int64(digits: string): bigint | null {
   if (!INTEGER.test(digits)) return null;
   const integer = BigInt(digits);
@@ -65,7 +65,7 @@ export function decodeBlob(base64: unknown): Uint8Array {
   if (base64 instanceof Uint8Array) return base64;
   if (typeof base64 !== 'string') throw mismatch('the base64 of a blob', 'a string', base64);
   const bytes = Buffer.from(base64, 'base64');
-  // Buffer skips what it cannot read: what it made must account for every character.
+  // Buffer skips invalid characters, so check that the output accounts for every character.
   const digits = base64.endsWith('==')
     ? base64.length - 2
     : base64.endsWith('=')
@@ -82,7 +82,7 @@ export function decodeBlob(base64: unknown): Uint8Array {
   return bytes;
 }
 
-/** Bits beyond the last byte are zero, or something was cut off. */
+/** Returns true if the bits after the last byte are zero. Otherwise the input was truncated. */
 function endsWhole(base64: string, digits: number, bytes: Buffer): boolean {
   const lastDigits = digits % 4;
   if (lastDigits === 0) return true;

@@ -1,6 +1,6 @@
 /**
- * JSON texts of Hrana's results, from the engine's events. Fields that Hrana does not know (statistics,
- * commits, offsets) come last; clients ignore them.
+ * Encodes the engine's events as the JSON of Hrana's results. Fields that Hrana does not define (statistics,
+ * commit LSNs, offsets) come last, and clients ignore them.
  */
 import type { Column, ProgramEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep, reportSqlError } from '../../session/errors.ts';
@@ -30,7 +30,7 @@ export function encodeStmtResult(columns: string, rows: Text, end: StepEnd): Tex
   return text`{"cols":${columns},"rows":[${rows}],${encodeStepEnd(end)}}`;
 }
 
-/** An error as every answer has it. Programs know its next step by either name. */
+/** The error object of every response. The next step appears under two names, since clients use both. */
 export interface HranaErrorBody {
   readonly message: string;
   readonly code: string;
@@ -63,7 +63,7 @@ export function encodeDescription(description: StatementDescription): string {
   );
 }
 
-/** Hrana 3 cursor entries of one event, each given to `emit`. */
+/** Calls `emit` for each Hrana 3 cursor entry of one event. */
 export function encodeCursorEntries(event: ProgramEvent, emit: (entry: string) => void): void {
   switch (event.kind) {
     case 'step-begin':
@@ -84,8 +84,8 @@ export function encodeCursorEntries(event: ProgramEvent, emit: (entry: string) =
 }
 
 /**
- * Parts of one text: each made by itself would stay the tree of pieces it was put together from, several times
- * as large, for as long as it waits to be fetched.
+ * Emits the entries as slices of one flat string. Built separately, each would remain a rope of concatenated
+ * pieces, several times as large, until it is fetched.
  */
 function encodeRowEntries(rows: readonly (readonly SqlValue[])[], emit: (entry: string) => void): void {
   let all = '';

@@ -1,6 +1,6 @@
 /**
- * SqlValue → the JSON text of Hrana's `Value`, written by hand: this runs once per value of every result.
- * Blobs go without padding, as libSQL's own server writes them.
+ * Encodes an SqlValue as the JSON of Hrana's `Value`. It avoids generic serialization because it runs for
+ * every value of every result. Blobs have no padding, as in libSQL's server.
  */
 import type { SqlValue } from '../../engine/api.ts';
 
@@ -13,8 +13,8 @@ export function encodeValue(value: SqlValue): string {
 }
 
 /**
- * Always with a fraction or an exponent, so that readers who tell them from integers read a float. JSON has
- * no infinities; 1e999 is valid JSON that reads as one. NaN does not come out of SQLite: it is NULL there.
+ * Always writes a fraction or an exponent, so that parsers that distinguish integers read a float. JSON has
+ * no infinity, but 1e999 is valid and parses as one. SQLite never returns NaN, which it turns into NULL.
  */
 export function encodeFloat(value: number): string {
   if (!Number.isInteger(value)) return Number.isFinite(value) ? `${value}` : value > 0 ? '1e999' : '-1e999';

@@ -1,7 +1,6 @@
 /**
- * The two ways in which Hrana is written, JSON and Protobuf, behind one interface: whoever performs
- * requests says what the answer is, an `Encoding` makes a `Part` of it. Requests are objects as JSON has
- * them, in either.
+ * One interface for Hrana's two encodings, JSON and Protobuf. A request handler produces an `Answer`, and an
+ * `Encoding` turns it into a `Part`. Both encodings decode requests into the objects of the JSON form.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { Column, ProgramEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
@@ -9,29 +8,29 @@ import type { ErrorReport } from '../../session/errors.ts';
 import type { JsonObject } from './json-read.ts';
 import type { WaitingEntries } from './waiting-entries.ts';
 
-/** A piece of an answer, as long as it will be when it is sent. */
+/** An encoded part of a response, with the length that it will have when sent. */
 export interface Part {
   readonly length: number;
 }
 
-/** What is sent. Large answers come in pieces, which are never put together. */
+/** A response body. A large one consists of pieces, which are never concatenated. */
 export type Body = string | Uint8Array | { readonly pieces: readonly Uint8Array[] };
 
-/** A statement's result while its rows come. */
+/** Builds a statement's result as its rows arrive. */
 export interface ResultWriter<T> extends Part {
   add(rows: readonly (readonly SqlValue[])[]): void;
   end(end: StepEnd): T;
 }
 
-/** To one request, over HTTP and WebSocket alike. */
+/** The response to one request, over either HTTP or WebSocket. */
 export type Answer<T> =
   | { readonly type: 'execute' | 'batch' | 'describe'; readonly result: T }
   | { readonly type: 'get_autocommit'; readonly isAutocommit: boolean }
-  /** One of `entries` may stand for several. */
+  /** One element of `entries` may hold several entries. */
   | { readonly type: 'fetch_cursor'; readonly entries: readonly T[]; readonly done: boolean }
   | { readonly type: PlainAnswer };
 
-/** It says that the request was carried out, and nothing else. */
+/** The response types that only confirm success. */
 export type PlainAnswer =
   | 'sequence'
   | 'store_sql'
@@ -44,36 +43,36 @@ export type PlainAnswer =
 
 export interface ResultEncoding<T extends Part> {
   result(columns: readonly Column[]): ResultWriter<T>;
-  /** By step; holes: skipped, or never come to. */
+  /** Both arrays are indexed by step, with holes for steps that were skipped or not reached. */
   batch(results: readonly T[], errors: readonly T[], stepCount: number): T;
   description(description: StatementDescription): T;
   error(error: ErrorReport): T;
-  /** Entries of a cursor that tell of one event, each given to `emit`. */
+  /** Calls `emit` for each cursor entry of one event. */
   entries(event: ProgramEvent, emit: (entry: T) => void): void;
-  /** One event's entries, until they are fetched. */
+  /** Buffers one event's entries until they are fetched. */
   waiting(entries: readonly T[]): WaitingEntries<T>;
-  /** The entry that ends a cursor whose whole program failed. */
+  /** Returns the entry that ends a cursor whose whole batch failed. */
   lastEntry(error: ErrorReport): T;
 }
 
 export interface HttpEncoding<T extends Part> extends ResultEncoding<T> {
   readonly contentType: string;
   readonly cursorType: string;
-  /** `body`: of a request to the pipeline, or for a cursor. Throw BAD_REQUEST. */
+  /** These decode the body of a pipeline or cursor request. Both throw BAD_REQUEST. */
   readPipeline(body: Buffer): JsonObject;
   readCursorRequest(body: Buffer): JsonObject;
   answered(answer: Answer<T>): T;
   failed(error: ErrorReport): T;
   pipeline(baton: string | null, results: readonly T[], lsn: Lsn): Body;
-  /** What a cursor begins with, before its entries. */
+  /** Returns the start of a cursor's response, which precedes the entries. */
   cursorHead(baton: string): string | Uint8Array;
   cursorEntries(entries: readonly T[]): Body;
 }
 
 export interface WsEncoding<T extends Part> extends ResultEncoding<T> {
-  /** Of its frames. */
+  /** True if the encoding uses binary frames. */
   readonly isBinary: boolean;
-  /** Throws BAD_REQUEST. */
+  /** Decodes a client's message. Throws BAD_REQUEST. */
   readMessage(data: Buffer): JsonObject;
   helloOk(): string | Uint8Array;
   helloError(error: ErrorReport): string | Uint8Array;

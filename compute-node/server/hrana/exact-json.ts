@@ -1,17 +1,16 @@
 /**
- * JSON whose numbers are somebody's data. `JSON.parse` makes a double of each: integers beyond 2^53 come
- * out as others, and nobody can tell `1.0` from `1` any more. Here a number that a double may not hold as
- * it was written stays in its digits.
+ * Parses JSON without changing its numbers. `JSON.parse` turns each into a double, which rounds integers
+ * beyond 2^53 and makes `1.0` equal to `1`. Here, a number that a double might not preserve keeps its digits.
  */
 import { MalformedError } from './protocol-error.ts';
 
-/** Any integer of so many digits is a double, exactly. */
+/** A double represents any integer with this many digits exactly. */
 const SAFE_DIGITS = 15;
-/** Texts without any of these, in numbers or elsewhere, have no number but short integers. */
+/** A text without any of these patterns contains no numbers other than short integers. */
 const MAY_CHANGE = /\d{16}|\d[.eE]|-0/;
 const NUMBER = /[-+.\deE]+/y;
 const SPACE = /[ \t\r\n]*/y;
-/** Far more than any message needs; each level takes some of the stack. */
+/** This is far deeper than any message needs. Each level uses stack space. */
 const MAX_DEPTH = 500;
 
 export class JsonNumber {
@@ -22,13 +21,13 @@ export class JsonNumber {
   }
 }
 
-/** Throws SyntaxError as `JSON.parse` does, and BAD_REQUEST for what is nested too deep. */
+/** Throws SyntaxError as `JSON.parse` does, and BAD_REQUEST if the text is nested too deeply. */
 export function parseExactJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   return MAY_CHANGE.test(text) ? new ExactReader(text).value(0) : value;
 }
 
-/** Of a text that is known to be JSON. */
+/** Reads a text that is already known to be valid JSON. */
 class ExactReader {
   readonly #text: string;
   #at = 0;
@@ -60,7 +59,7 @@ class ExactReader {
     }
   }
 
-  /** The next character that is no space; it is not taken. */
+  /** Skips whitespace and returns the next character without consuming it. */
   #next(): string | undefined {
     this.#take(SPACE);
     return this.#text[this.#at];
@@ -74,7 +73,7 @@ class ExactReader {
   }
 
   #object(depth: number): unknown {
-    // Without a prototype: `__proto__` is a name like any other.
+    // The object has no prototype, so that `__proto__` is an ordinary key.
     const object = Object.create(null) as Record<string, unknown>;
     this.#at += 1;
     while (this.#next() !== '}') {
@@ -109,7 +108,7 @@ class ExactReader {
     return JSON.parse(text.slice(start, this.#at)) as string;
   }
 
-  /** After an odd number of backslashes. */
+  /** Returns true if the character follows an odd number of backslashes. */
   #isEscaped(at: number): boolean {
     let first = at;
     while (this.#text[first - 1] === '\\') first -= 1;

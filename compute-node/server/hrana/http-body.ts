@@ -1,4 +1,4 @@
-/** Reads request bodies, bounded: as they came, decompressed, as text, as JSON. */
+/** Reads request bodies up to a size limit, decompresses them, and parses them as JSON. */
 import type { IncomingMessage } from 'node:http';
 import { promisify } from 'node:util';
 import { brotliDecompress, gunzip, inflate, inflateRaw } from 'node:zlib';
@@ -17,11 +17,11 @@ const DECOMPRESS: Readonly<Record<string, Decompress>> = {
   gzip: gunzipped,
   'x-gzip': gunzipped,
   br: promisify(brotliDecompress),
-  // Without the header that belongs to it, as some clients send it.
+  // Some clients send raw deflate data without the zlib header.
   deflate: (body, options) => ((body[0] ?? 0) % 16 === 8 ? inflated : inflatedRaw)(body, options),
 };
 
-/** `parse`: as `parseJson` takes it. Throws TOO_LARGE, BAD_REQUEST, UNSUPPORTED. */
+/** `parse` is passed to `parseJson`. Throws TOO_LARGE, BAD_REQUEST or UNSUPPORTED. */
 export async function readJsonBody(
   request: IncomingMessage,
   maxBytes: number,
@@ -30,7 +30,7 @@ export async function readJsonBody(
   return parseJsonBytes(await readBody(request, maxBytes), parse);
 }
 
-/** Throws TOO_LARGE as soon as it is known, whatever is still to come; BAD_REQUEST, UNSUPPORTED. */
+/** Throws BAD_REQUEST, UNSUPPORTED, or TOO_LARGE. The last does not wait for the rest of the body. */
 export async function readBody(request: IncomingMessage, maxBytes: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding']?.trim().toLowerCase() ?? 'identity';
   if (encoding === 'identity' || encoding === '') return receive(request, maxBytes);

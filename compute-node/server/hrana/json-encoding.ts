@@ -1,4 +1,4 @@
-/** Hrana in JSON, made by hand: this runs for every row of every result. */
+/** Hrana's JSON encoding. It builds strings directly, because it runs for every row of every result. */
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { Column, SqlValue, StepEnd } from '../../engine/api.ts';
 import {
@@ -14,7 +14,7 @@ import { parseJsonBytes } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';
 import { ListedEntries, PackedEntries } from './waiting-entries.ts';
 
-/** Fewer cost less as they are. */
+/** Below this many entries, packing costs more than it saves. */
 const PACKED_FROM_ENTRIES = 64;
 
 class JsonResult implements ResultWriter<Text> {
@@ -44,7 +44,7 @@ class JsonResult implements ResultWriter<Text> {
   }
 }
 
-/** The response object. */
+/** Encodes the `response` object. */
 export function encodeAnswer(answer: Answer<Text>): Text {
   switch (answer.type) {
     case 'execute':

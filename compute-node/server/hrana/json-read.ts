@@ -1,4 +1,4 @@
-/** Checked reading of parsed JSON. Unknown fields are never looked at (Hrana: they must be ignored). */
+/** Type-checked accessors for parsed JSON. Unknown fields are ignored, as Hrana requires. */
 import { isUtf8 } from 'node:buffer';
 import { MalformedError } from './protocol-error.ts';
 
@@ -6,7 +6,7 @@ export type JsonObject = { readonly [name: string]: unknown };
 
 const BYTE_ORDER_MARK = '\ufeff';
 
-/** `parse`: JSON.parse, or what keeps more of the text than that does. */
+/** Parses a JSON object. `parse` may be a more exact replacement for JSON.parse. */
 export function parseJson(text: string, parse: (text: string) => unknown = JSON.parse): JsonObject {
   let value: unknown;
   try {
@@ -23,7 +23,7 @@ export function parseJsonBytes(bytes: Buffer, parse?: (text: string) => unknown)
   return parseJson(bytes.toString(), parse);
 }
 
-/** Read as UTF-8, it would come out as other text. */
+/** Invalid UTF-8 is refused because decoding it would change the text. */
 function notUtf8(bytes: Buffer): MalformedError {
   const isUtf16 = bytes.subarray(0, 64).includes(0);
   return new MalformedError(
@@ -48,8 +48,8 @@ export function asString(value: unknown, what: string): string {
 }
 
 /**
- * Text that SQLite is to have, or to look for. JSON can write half of a surrogate pair ("\\ud83d"), which
- * is no character: UTF-8 has nothing for it, and SQLite would get something else.
+ * Returns a string that will be passed to SQLite. JSON can express a lone surrogate ("\\ud83d"), which UTF-8
+ * cannot encode, so SQLite would receive different text.
  */
 export function asText(value: unknown, what: string): string {
   const text = asString(value, what);

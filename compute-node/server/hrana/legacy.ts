@@ -14,7 +14,7 @@ import { asArray, asObject, asText } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';
 import { MalformedError } from './protocol-error.ts';
 
-/** `json`: as `parseExactJson` gives it, or any other JSON. */
+/** `json` may come from `parseExactJson` or from an ordinary JSON parser. */
 export function decodeLegacyStatements(json: unknown): readonly Statement[] {
   return asArray(json, 'statements').map((entry, i) => {
     const what = `statements[${i}]`;
@@ -59,8 +59,8 @@ function legacyValue(json: unknown, what: string): SqlValue {
 }
 
 /**
- * An integer, or a real where it has a fraction or an exponent. Clients that know floats only write large
- * ones as integers, too: those that read back as they were written.
+ * Returns an integer, or a real if the number has a fraction or an exponent. Clients that have only floats
+ * write large ones like integers, so one beyond 64 bits is accepted as a real if it round-trips exactly.
  */
 function numberAsWritten({ digits }: JsonNumber, what: string): SqlValue {
   const real = Number(digits);
@@ -75,7 +75,7 @@ function numberAsWritten({ digits }: JsonNumber, what: string): SqlValue {
   );
 }
 
-/** Each step needs the one before; a transaction left open by a failure is rolled back. */
+/** Makes each step depend on the previous one, and rolls back a transaction that a failure leaves open. */
 export function legacySteps(statements: readonly Statement[]): readonly Step[] {
   const steps: Step[] = statements.map((statement, i) => ({
     statement,

@@ -1,17 +1,17 @@
 /**
- * JSON in the making. A short text is a string, as everywhere. What grows long is turned into bytes piece by
- * piece: a string that is put together row by row takes several times its length, and a heap full of those
- * grows far beyond them before it is swept.
+ * Builds JSON text. A short text is a string, and a long one is converted to bytes piece by piece. A string
+ * that is concatenated row by row takes several times its length, and such strings inflate the heap further
+ * before they are garbage-collected.
  */
 
 export type Text = string | LongText;
 
-/** Strings past this are turned into bytes; what most results have stays below. */
+/** Longer strings are converted to bytes. Most results are shorter. */
 const PIECE_CHARACTERS = 32 * 1024;
 
 export class LongText {
   readonly pieces: readonly Uint8Array[];
-  /** As of the string that it stands for. */
+  /** The length of the equivalent string. */
   readonly length: number;
 
   constructor(pieces: readonly Uint8Array[], length: number) {
@@ -20,7 +20,7 @@ export class LongText {
   }
 }
 
-/** A template whose values may be long: a string where none of them is. */
+/** A template tag that accepts LongText values. It returns a plain string if there are none. */
 export function text(glue: TemplateStringsArray, ...values: readonly (Text | number | boolean)[]): Text {
   let string = glue[0]!;
   for (let i = 0; i < values.length; i++) {
@@ -37,7 +37,7 @@ export function joined(texts: readonly Text[], separator: string): Text {
   return together(texts.flatMap((one, i) => (i === 0 ? [one] : [separator, one])));
 }
 
-/** Appends only. */
+/** An append-only text builder. */
 export class TextWriter {
   #tail = '';
   readonly #pieces: Uint8Array[] = [];
@@ -55,7 +55,7 @@ export class TextWriter {
     this.#tail = '';
   }
 
-  /** All that was written. */
+  /** Returns everything that was written. */
   take(): Text {
     if (this.#written === 0) return this.#tail;
     return new LongText([...this.#pieces, Buffer.from(this.#tail)], this.length);
@@ -72,7 +72,7 @@ function together(texts: readonly Text[]): LongText {
   );
 }
 
-/** The template behind value `i`. */
+/** Returns the template's strings after value `i`. */
 function rest(glue: TemplateStringsArray, i: number): TemplateStringsArray {
   return Object.assign(glue.slice(i + 1), { raw: [] });
 }

@@ -1,7 +1,7 @@
 /**
- * Two ways in which a client can be wrong about the protocol. `MalformedError`: one request does not say what
- * it should; over WebSocket that request is refused. `ProtocolError`: the conversation itself is broken; the
- * WebSocket is closed. Over HTTP both are status 400.
+ * The errors for a client's protocol mistakes. `MalformedError` means that one request is invalid; over
+ * WebSocket only that request fails. `ProtocolError` means that the connection cannot continue, so the
+ * WebSocket is closed. Over HTTP both have status 400.
  */
 import { SessionError, type SessionErrorCode } from '../../session/errors.ts';
 
@@ -21,7 +21,7 @@ export class ProtocolError extends SessionError {
   }
 }
 
-/** What HTTP has a word of its own for: the status is not that of the code. */
+/** An error with a more specific HTTP status than its code would have. */
 export class HttpError extends SessionError {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;

@@ -1,8 +1,8 @@
 /**
- * Bytes of collected results in the whole process: what has been made for clients and not been taken by them.
+ * Limits the process's total bytes of buffered results that clients have not received yet.
  */
 
-/** Smaller results are not counted: they cost less than the counting. */
+/** Smaller results are not counted, because the accounting would cost more than they do. */
 const COUNTED_FROM_BYTES = 64 * 1024;
 
 export class ResponseBudget {
@@ -21,7 +21,7 @@ export class ResponseBudget {
     return new ResponseAccount(this);
   }
 
-  /** For `ResponseAccount`. */
+  /** Adds `bytes`, or returns false if they exceed the limit. Only `ResponseAccount` calls it. */
   charge(bytes: number): boolean {
     if (bytes > 0 && this.#usedBytes + bytes > this.limitBytes) return false;
     this.#usedBytes += bytes;
@@ -33,18 +33,18 @@ export class ResponseBudget {
 export class ResponseAccount {
   readonly #budget: ResponseBudget;
   #chargedBytes = 0;
-  /** Of results that are complete. */
+  /** The size of the completed results. */
   #keptBytes = 0;
 
   constructor(budget: ResponseBudget) {
     this.#budget = budget;
   }
 
-  /** The result in the making is now this large. False: there is no room for it. */
+  /** Reports the new size of the current result. Returns false if the budget is exhausted. */
   grow(resultBytes: number): boolean {
     const bytes = this.#keptBytes + resultBytes;
     if (bytes < COUNTED_FROM_BYTES) return true;
-    // In steps, so that the share is looked at seldom.
+    // Charge in increments, so that the shared budget is updated rarely.
     if (bytes <= this.#chargedBytes) return true;
     const target = bytes + COUNTED_FROM_BYTES;
     if (!this.#budget.charge(target - this.#chargedBytes)) return false;
@@ -52,7 +52,7 @@ export class ResponseAccount {
     return true;
   }
 
-  /** A result of this size is complete; the response goes on with another. */
+  /** Records a completed result. The response continues with the next one. */
   keep(resultBytes: number): void {
     this.#keptBytes += resultBytes;
   }

@@ -1,4 +1,4 @@
-/** The requests that HTTP and WebSocket share: decoded, performed on a stream, answered. */
+/** Decodes and runs the stream requests that HTTP and WebSocket have in common. */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Statement, Step } from '../../engine/api.ts';
@@ -18,7 +18,7 @@ export type StreamRequest =
   | { readonly kind: 'describe'; readonly sql: string }
   | { readonly kind: 'get_autocommit' };
 
-/** Null: `type` is none of these. */
+/** Returns null if `type` is not a stream request. */
 export function decodeStreamRequest(
   type: unknown,
   object: JsonObject,
@@ -53,7 +53,7 @@ export interface PerformContext<T extends Part> {
 
 export interface Performed<T> {
   readonly answer: Answer<T>;
-  /** What the result depended on; NO_LSN when on nothing. */
+  /** The LSN that the result depends on, or NO_LSN if there is none. */
   readonly lsn: Lsn;
 }
 

@@ -1,9 +1,9 @@
-/** Versions of Hrana, and what each of them brought (HRANA_1_SPEC, HRANA_2_SPEC, HRANA_3_SPEC of libSQL). */
+/** The Hrana versions and their subprotocols (libSQL's HRANA_1_SPEC, HRANA_2_SPEC and HRANA_3_SPEC). */
 import { ProtocolError } from './protocol-error.ts';
 
 export type HranaVersion = 1 | 2 | 3;
 
-/** Best first: a client that offers Protobuf would rather have that. */
+/** The subprotocols in order of preference. A client that offers Protobuf prefers it. */
 export const WEB_SOCKET_PROTOCOLS = ['hrana3-protobuf', 'hrana3', 'hrana2', 'hrana1'] as const;
 
 export function speechOf(protocol: string): { readonly version: HranaVersion; readonly isProtobuf: boolean } {

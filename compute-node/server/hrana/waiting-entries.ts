@@ -1,15 +1,14 @@
 /**
- * Entries of a cursor between the program that makes them and the client that fetches them. Many rows wait as
- * bytes, with the places where each ends: as strings they would outlive one collection after another, and
- * fill the heap with what nobody needs any more.
+ * Buffers a cursor's entries until the client fetches them. Large sets of rows are kept as bytes with end
+ * offsets. As strings they would survive several garbage collections and then fill the heap with garbage.
  */
 import { LongText, type Text } from './long-text.ts';
 
 export interface WaitingEntries<T> {
-  /** Left to be taken. */
+  /** The number of entries that remain. */
   readonly count: number;
   readonly length: number;
-  /** At least one, at most `maxCount`. */
+  /** Removes and returns at least one entry and at most `maxCount`. */
   take(maxCount: number): readonly T[];
 }
 
@@ -39,10 +38,10 @@ export class ListedEntries<T extends { readonly length: number }> implements Wai
   }
 }
 
-/** JSON; several are taken as one text, with commas between. */
+/** Holds JSON entries as bytes. `take` returns several entries as one comma-separated text. */
 export class PackedEntries implements WaitingEntries<Text> {
   readonly #bytes: Buffer;
-  /** Of each entry, without the comma behind it. */
+  /** The end offset of each entry, excluding the comma after it. */
   readonly #ends: readonly number[];
   #taken = 0;
 

@@ -1,4 +1,4 @@
-/** Hrana 3 in Protobuf: what the JSON says, in the schema of its specification. */
+/** Hrana 3's Protobuf encoding, which follows the schema in the specification. */
 import type { Column, SqlValue, StepEnd } from '../../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep, reportSqlError } from '../../../session/errors.ts';
 import type { Answer, Encoding, ResultWriter } from '../encoding.ts';
@@ -15,7 +15,7 @@ import {
   together,
 } from './writer.ts';
 
-/** Field numbers of the answers in `StreamResponse` and in `ResponseOkMsg`; 0: there is none. */
+/** Each response's field number in `StreamResponse` and in `ResponseOkMsg`, or 0 if it has none. */
 const ANSWERS: Readonly<Record<Answer<MessageBytes>['type'], readonly [http: number, ws: number]>> = {
   close: [1, 0],
   open_stream: [0, 2],
@@ -83,7 +83,7 @@ function writeValue(writer: MessageWriter, value: SqlValue): void {
   else writer.bytes(5, value);
 }
 
-/** `affected_row_count`, and `last_insert_rowid` after it. */
+/** Writes `affected_row_count` as field `number`, and `last_insert_rowid` as the next field. */
 function writeEnd(writer: MessageWriter, number: number, end: StepEnd): MessageWriter {
   return writer.uint64(number, end.affectedRows).sint64(number + 1, end.lastInsertRowid);
 }
@@ -92,7 +92,7 @@ function encodeError(error: ErrorReport): MessageBytes {
   return new MessageWriter().string(1, messageWithNextStep(error)).string(2, error.code).take();
 }
 
-/** One entry of a map from steps. */
+/** Encodes one entry of a map that is keyed by step. */
 function ofStep(number: number, step: number, message: MessageBytes): MessageBytes {
   return field(number, together([new MessageWriter(8).uint32(1, step).take(), field(2, message)]));
 }

@@ -1,15 +1,15 @@
 /**
- * Reads Protobuf messages field by field. Nothing is read past a message's end, and no value is taken for
- * another: 64-bit integers stay whole, and strings are UTF-8 or refused.
+ * Reads Protobuf messages field by field. It never reads past a message's end and never alters a value:
+ * 64-bit integers stay exact, and strings that are not UTF-8 are refused.
  */
 import { isUtf8 } from 'node:buffer';
 import { MalformedError } from '../protocol-error.ts';
 import { WIRE } from './wire.ts';
 
-/** What decoders put in the place of what they cannot read. */
+/** The character that decoders substitute for invalid UTF-8. */
 const REPLACEMENT = '\ufffd';
 const MAX_VARINT_BYTES = 10;
-/** Of messages in messages: as deep as other implementations go. */
+/** The nesting limit for messages, which matches other implementations. */
 const MAX_DEPTH = 100;
 
 export class MessageReader {
@@ -27,7 +27,7 @@ export class MessageReader {
     this.#end = end;
   }
 
-  /** The number of the next field; null at the end. Its value is to be read, or skipped, before the next. */
+  /** Returns the next field's number, or null at the end. The caller must then read or skip its value. */
   next(): number | null {
     if (this.#at === this.#end) return null;
     const key = this.#varint32();
@@ -35,7 +35,7 @@ export class MessageReader {
     return key >>> 3;
   }
 
-  /** As whoever wrote it meant it: from the lowest 32 bits. */
+  /** Reads the lowest 32 bits of the varint as a signed integer. */
   int32(): number {
     this.#expect(WIRE.varint);
     return this.#varint32() | 0;
@@ -71,7 +71,7 @@ export class MessageReader {
     return text;
   }
 
-  /** A copy: to hand on a part of the message to another thread would hand on all of it. */
+  /** Returns a copy, because sending a view to another thread would send the whole message. */
   bytes(): Uint8Array {
     const [start, end] = this.#delimited();
     return new Uint8Array(this.#bytes.subarray(start, end));
@@ -82,7 +82,7 @@ export class MessageReader {
     return new MessageReader(this.#bytes, start, end, this.#depth + 1);
   }
 
-  /** Of a field that is not known here. */
+  /** Skips the value of the current field. */
   skip(): void {
     switch (this.#wire) {
       case WIRE.varint:
@@ -114,7 +114,7 @@ export class MessageReader {
     return [start, start + length];
   }
 
-  /** Where the skipped bytes begin. */
+  /** Advances by `length` bytes and returns their start offset. */
   #skip(length: number): number {
     const start = this.#at;
     if (length > this.#end - start) throw new MalformedError('the message ends in the middle of a field');

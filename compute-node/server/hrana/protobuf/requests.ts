@@ -1,15 +1,15 @@
 /**
- * Requests in Protobuf → the objects that the same requests are in JSON (HRANA_3_SPEC of libSQL has both
- * schemas), so that one decoder checks them all. Only values stay what they are here: integers bigints, blobs
+ * Decodes Protobuf requests into the objects of the equivalent JSON requests, so that one decoder validates
+ * both (libSQL's HRANA_3_SPEC has both schemas). Only values differ: integers stay bigints, and blobs stay
  * bytes.
  *
- * What proto3 leaves out when it is zero or empty is put in again; what it calls optional stays away.
+ * Fields that proto3 omits when they are zero or empty are restored. Optional fields stay absent.
  */
 import type { JsonObject } from '../json-read.ts';
 import { MessageReader } from './reader.ts';
 
 type Fields = Record<string, unknown>;
-/** By field number. */
+/** The readers of a message's fields, by field number. */
 type FieldReaders = Readonly<Record<number, (reader: MessageReader, message: Fields) => void>>;
 
 function read(reader: MessageReader, message: Fields, schema: FieldReaders): Fields {
@@ -54,7 +54,7 @@ const NAMED_ARG: FieldReaders = {
   },
 };
 
-/** `sql` or `sql_id`, from the field of this number on. */
+/** Reads `sql` from field `number`, and `sql_id` from the next field. */
 const sqlFrom = (number: number): FieldReaders => ({
   [number]: (r, m) => {
     m.sql = r.string();
@@ -131,15 +131,15 @@ const storedAt = (number: number): FieldReaders => ({
 type Variant = (reader: MessageReader) => Fields;
 
 /**
- * One of several messages: an object of that type. `zero`: its fields that proto3 leaves out when they are
- * zero or empty.
+ * Reads one alternative of a oneof into an object with that `type`. `zero` has the defaults of the fields
+ * that proto3 omits when they are zero or empty.
  */
 const variant =
   (type: string, schema: FieldReaders = {}, zero: Fields = {}): Variant =>
   (r) =>
     read(r.message(), { type, ...zero }, schema);
 
-/** Whichever comes is put into the message, by default with its fields among the others. */
+/** Reads a oneof. `put` stores the alternative that is present, by default by merging in its fields. */
 const oneOf = (
   variants: Readonly<Record<number, Variant>>,
   put: (message: Fields, chosen: Fields) => void = Object.assign,

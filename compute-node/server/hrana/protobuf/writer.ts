@@ -1,10 +1,10 @@
 /**
- * Writes Protobuf messages. What is small is written in place; what encloses something large only puts its
- * head in front of it, so that a result is copied once, when it is sent.
+ * Writes Protobuf messages. Small ones are written in place. A message that encloses a large one only
+ * prepends its header, so that a result is copied once, when it is sent.
  */
 import { WIRE } from './wire.ts';
 
-/** A message in the making: its bytes, in pieces. */
+/** The bytes of a message, in pieces. */
 export interface MessageBytes {
   readonly pieces: readonly Uint8Array[];
   readonly length: number;
@@ -16,14 +16,14 @@ export function join({ pieces, length }: MessageBytes): Uint8Array {
   return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces, length);
 }
 
-/** Past this a message is sent in its pieces. */
+/** A larger message is sent in pieces instead of being concatenated. */
 const JOINED_BYTES = 64 * 1024;
 
 export function sendable(message: MessageBytes): Uint8Array | MessageBytes {
   return message.length <= JOINED_BYTES ? join(message) : message;
 }
 
-/** One message after another, as their fields may stand in one. */
+/** Concatenates messages, which yields one message with all their fields. */
 export function together(messages: readonly MessageBytes[]): MessageBytes {
   return {
     pieces: messages.flatMap(({ pieces }) => pieces),
@@ -31,13 +31,13 @@ export function together(messages: readonly MessageBytes[]): MessageBytes {
   };
 }
 
-/** The message as a field of another. */
+/** Wraps the message as a field of another. */
 export function field(number: number, message: MessageBytes): MessageBytes {
   const head = new MessageWriter(16).head(number, message.length).take();
   return { pieces: [...head.pieces, ...message.pieces], length: head.length + message.length };
 }
 
-/** As it stands in a stream of messages: behind its length. */
+/** Prefixes the message with its length, for a stream of messages. */
 export function delimited(message: MessageBytes): MessageBytes {
   const head = new MessageWriter(16).length32(message.length).take();
   return { pieces: [...head.pieces, ...message.pieces], length: head.length + message.length };
@@ -60,12 +60,12 @@ export class MessageWriter {
     return this.#at;
   }
 
-  /** Nothing may be written afterwards. */
+  /** Returns the bytes without copying them. Nothing may be written afterwards. */
   take(): MessageBytes {
     return { pieces: [this.#buffer.subarray(0, this.#at)], length: this.#at };
   }
 
-  /** What was written so far, and nothing of the room behind it; writing begins anew. */
+  /** Returns an exact-size copy of the bytes written so far, and resets the writer. */
   cut(): MessageBytes {
     const written = Buffer.from(this.#buffer.subarray(0, this.#at));
     this.#at = 0;
@@ -76,7 +76,7 @@ export class MessageWriter {
     return this.#key(number, WIRE.varint).length32(value);
   }
 
-  /** Negative ones take ten bytes, as if they had 64 bits. */
+  /** A negative value takes ten bytes, because it is sign-extended to 64 bits. */
   int32(number: number, value: number): this {
     this.#key(number, WIRE.varint);
     if (value >= 0) return this.length32(value);
@@ -87,7 +87,7 @@ export class MessageWriter {
     return this.uint32(number, value ? 1 : 0);
   }
 
-  /** `value`: a whole number that JavaScript holds exactly. */
+  /** `value` must be a safe integer. */
   uint64(number: number, value: number): this {
     return this.#key(number, WIRE.varint).#varint64(value >>> 0, Math.floor(value / 2 ** 32));
   }
@@ -117,7 +117,7 @@ export class MessageWriter {
     return this;
   }
 
-  /** A field that is a message of its own, small enough to be moved. */
+  /** Writes a nested message in place. It should be small, because it may be moved to fit its length. */
   message(number: number, write: (writer: this) => void): this {
     this.#key(number, WIRE.delimited).#reserve(1);
     const start = this.#at + 1;
@@ -135,7 +135,7 @@ export class MessageWriter {
     return this;
   }
 
-  /** What comes before a field of so many bytes. */
+  /** Writes the key and length of a length-delimited field. */
   head(number: number, length: number): this {
     return this.#key(number, WIRE.delimited).length32(length);
   }
