@@ -1,4 +1,4 @@
-/** `/VOLUME~LABEL/`: requests for compute nodes that were started for something, at whichever they arrive. */
+/** Proxies requests for `/VOLUME~LABEL/` to a compute node that has the label. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -10,12 +10,13 @@ import { NEARBY } from './routes.ts';
 import type { ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
-/** null: this one is of that label. */
+/** Returns the compute nodes with a label, or null if this node has it. */
 export type FindLabelled = (label: string) => Promise<readonly Pick<ClusterMember, 'life' | 'url'>[] | null>;
 
 /**
- * False: the request is to be answered here. `body`: null where it is still to come. Rejects UNAVAILABLE where
- * no compute node of the label answers, OUTCOME_UNKNOWN.
+ * Proxies a request to a labeled node, or returns false if this node should handle it. `body` is null if it
+ * has not been read yet. Rejects with UNAVAILABLE if no node with the label responds, or with
+ * OUTCOME_UNKNOWN.
  */
 export async function passToLabel(
   { findLabelled, passingOn, limits }: ServerContext,
@@ -27,14 +28,14 @@ export async function passToLabel(
   if (place === null || place === NEARBY || caller.isPassedOn) return false;
   const nodes = await findLabelled(place);
   if (nodes === null) return false;
-  // Whole, since the first of them may not answer.
+  // Buffer the whole body, because the first node may not respond.
   const whole = body ?? (await readBody(request, limits.maxRequestBytes));
   return atOneOf(place, nodes, (to) =>
     passingOn.pass({ to, client: caller, body: whole, request, response }),
   );
 }
 
-/** The same for a WebSocket that is to be. */
+/** Works like `passToLabel`, for a WebSocket upgrade. */
 export async function passSocketToLabel(
   { findLabelled, member, tls }: ServerContext,
   label: string,

@@ -1,4 +1,4 @@
-/** A client's connection, each statement of which is written into the audit log once it is over. */
+/** Wraps a client's connection, and writes each statement to the audit log when it has finished. */
 import type {
   EngineConnection,
   ProgramEvent,
@@ -13,16 +13,16 @@ import { reportError } from '../session/errors.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import type { Act, AuditLog } from './access/audit-log.ts';
 
-/** Of what is done by them, the next word tells more. */
+/** After these keywords, the audit record also names the type of object. */
 const WITH_OBJECT = new Set(['CREATE', 'DROP', 'ALTER', 'SHOW']);
-/** Before that. */
+/** These keywords are skipped before the type of object. */
 const MODIFIERS = new Set(['TEMP', 'TEMPORARY', 'UNIQUE', 'VIRTUAL']);
 const BEHIND_WITH = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/i;
-/** Longer scripts are not taken apart. */
+/** Longer scripts are not split into statements. */
 const MAX_SCRIPT_LENGTH = 256 * 1024;
 const MAX_TEXT_LENGTH = 4_096;
 
-/** Volumes whose connections are audited. */
+/** Wraps `resolve` so that every connection is audited. */
 export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
   return async (name, how) => {
     const sessions = await resolve(name, how);
@@ -83,7 +83,7 @@ class AuditedConnection implements EngineConnection {
     } finally {
       for (const [i, { statement }] of steps.entries()) {
         const own = outcomes.get(i);
-        // What a step has told is not yet durable when the whole fails.
+        // If the batch fails, a step that reported success may not be durable.
         const outcome = own === 'ok' || own === undefined ? (failure ?? own) : own;
         if (outcome != null) this.#record(actOf(statement.sql), outcome, statement.sql);
       }
@@ -102,7 +102,7 @@ class AuditedConnection implements EngineConnection {
     }
   }
 
-  /** Runs nothing. */
+  /** This executes nothing, so it is not audited. */
   describe(sql: string): Promise<StatementDescription> {
     return this.#inner.describe(sql);
   }
@@ -125,7 +125,7 @@ class AuditedConnection implements EngineConnection {
   }
 }
 
-/** `CREATE TABLE`, `INSERT`. Names and values stand behind that. */
+/** Returns the kind of statement, such as `CREATE TABLE` or `INSERT`, without names or values. */
 function actOf(sql: string): string {
   const [first = '?', ...more] = firstWords(sql, 4);
   if (first === 'WITH') return actBehindWith(sql);
@@ -147,7 +147,7 @@ function actBehindWith(sql: string): string {
   return 'WITH';
 }
 
-/** What is in it, each once. */
+/** Lists the distinct kinds of statement in a script. */
 function scriptActs(sql: string): string {
   if (sql.length > MAX_SCRIPT_LENGTH) return 'a script';
   const acts = new Set<string>();
@@ -158,7 +158,7 @@ function scriptActs(sql: string): string {
     if (firstWords(statement, 1).length > 0) acts.add(actOf(statement));
     from = token.end;
   }
-  // The last one of a trigger's body.
+  // END closes a trigger's body and is not a statement of its own.
   acts.delete('END');
   return [...acts].join(', ') || '?';
 }

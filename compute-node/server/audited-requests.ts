@@ -1,6 +1,6 @@
 /**
- * What the audit log tells of requests over HTTP: those that were refused, and what was administered. SQL is told
- * of by its connections (audited-connection.ts).
+ * Writes audit records for refused HTTP requests and for admin actions. SQL statements are audited in
+ * audited-connection.ts.
  */
 import type { IncomingMessage } from 'node:http';
 import { isTidemarkError } from '../../src/base/errors.ts';
@@ -9,19 +9,19 @@ import type { Caller } from './access/caller.ts';
 import { type AdminCall, readCall } from './admin/admin-call.ts';
 import { knownJson } from './admin/admin-http.ts';
 
-/** What is known of a request by now. */
+/** What is known about a request so far. */
 export interface Asked {
-  /** null: it was not let in. */
+  /** The client, or null if it was not authenticated. */
   client: Caller | null;
   isAdmin: boolean;
-  /** Of a request for SQL. */
+  /** The volume of an SQL request. */
   volume: string | null;
-  /** `ok`, or the code of what went wrong. */
+  /** `ok`, or the error code. */
   outcome: string;
 }
 
 const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
-/** All others only look at the cluster, some of them every second. */
+/** The only audited GET. The others only inspect the cluster, and some are polled every second. */
 const LOGGED_GET = 'GET volumes/NAME/database';
 
 export async function recordRequest(
@@ -29,7 +29,7 @@ export async function recordRequest(
   request: IncomingMessage,
   { client, isAdmin, volume, outcome }: Asked,
 ): Promise<void> {
-  // Whoever passes a client's request on has told of it.
+  // The node that proxied the request audits it.
   if (client?.isPassedOn === true) return;
   const call = isAdmin ? tryReadCall(request) : null;
   const isAct = call !== null && (request.method !== 'GET' || call.route === LOGGED_GET);

@@ -1,7 +1,6 @@
 /**
- * A storage node reads its whole store before it serves, which takes minutes where there is much. A compute
- * node that starts meanwhile waits as long as such nodes get on; it does not wait for those that cannot be
- * reached at all.
+ * A storage node reads its whole store before it serves, which can take minutes. A compute node that starts
+ * meanwhile waits as long as such nodes report that they are starting. It does not wait for unreachable ones.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
@@ -17,8 +16,8 @@ const STATUS_TIMEOUT_MS = 2_000;
 type State = 'serves' | 'away' | StartProgress;
 
 /**
- * `attempt`, again while it fails for want of nodes that are starting. `onWaiting` gets who they are, each
- * time.
+ * Retries `attempt` while it lacks a quorum and storage nodes are starting. `onWaiting` receives their names
+ * and progress before each retry.
  */
 export async function awaitStorage<T>(
   nodes: readonly ClusterNode[],
@@ -37,7 +36,7 @@ export async function awaitStorage<T>(
         const state = states[i] as State;
         return typeof state === 'string' ? [] : [startingText(nodeId, state)];
       });
-      // They may have come up while this one failed.
+      // The nodes may have finished starting while this attempt failed.
       const mayHaveCome = !isLastTry && states.includes('serves');
       if (starting.length === 0 && !mayHaveCome) throw error;
       isLastTry = starting.length === 0;

@@ -1,13 +1,15 @@
 /**
- * Batons: what a client shows to go on with a stream over HTTP. Each names a stream, one turn of it, and the
- * compute node that has it, under an HMAC with a key that all compute nodes of the cluster share: any of them
- * can tell whom to ask, no one else can make one, and none is good for a second request, or for anybody but
- * the subject that it was given to.
+ * A baton is the token with which a client continues an HTTP stream. It names the stream, one turn (request)
+ * of it, and the compute node that has it. An HMAC with a key shared by the cluster's compute nodes protects
+ * it, so any of them can route the request and no one else can forge it. A baton is valid for one request,
+ * and only for the subject that received it.
  *
- * The top bit of the turn says that the stream had nothing to lose. Older releases never set it, and still route
- * such a baton.
+ * The top bit of the turn says that the stream had nothing to lose. Older releases never set it, but still
+ * route such a baton.
  *
- *   stream (8 bytes) · turn (8 bytes) · LIFE, line feed, URL · HMAC-SHA256 of all that and the subject (32 bytes), in base64url
+ * The layout, which is encoded in base64url:
+ *   stream (8 bytes) · turn (8 bytes) · incarnation, line feed, URL ·
+ *   HMAC-SHA256 of all that and the subject (32 bytes)
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { SessionError } from '../session/errors.ts';
@@ -22,7 +24,7 @@ export interface BatonClaim {
   readonly turn: bigint;
   /** If the stream is gone, a new one may take its place. */
   readonly isReplaceable: boolean;
-  /** The compute node that has the stream; null: this one. */
+  /** The compute node that has the stream, or null if it is this one. */
   readonly elsewhere: Pick<ClusterMember, 'life' | 'url'> | null;
 }
 
@@ -43,7 +45,7 @@ export class Batons {
     return Buffer.concat([payload, this.#mac(payload, subject)]).toString('base64url');
   }
 
-  /** Throws BATON_INVALID. */
+  /** Verifies and decodes a baton. Throws BATON_INVALID. */
   read(baton: string, subject: string): BatonClaim {
     const bytes = Buffer.from(baton, 'base64url');
     const payload = bytes.subarray(0, -MAC_BYTES);

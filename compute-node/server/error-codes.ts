@@ -1,7 +1,7 @@
 /**
- * Every error code that an answer can have, with its HTTP status: one table for the client protocol and the
- * administration. 4xx: sent again as it is, the request fails again. 5xx: it may succeed later.
- * docs/errors.md is written from here.
+ * Every error code that a response can have, with its HTTP status, for both the client protocol and the admin
+ * API. As a rule, a 4xx request fails again if it is repeated unchanged, and a 5xx request may succeed later.
+ * docs/errors.md is generated from this table.
  */
 import type { ErrorCode } from '../../src/base/errors.ts';
 import type { EngineSqlCode } from '../engine/worker/sql-errors.ts';
@@ -10,7 +10,7 @@ import type { SessionErrorCode } from '../session/errors.ts';
 export interface ErrorEntry {
   readonly status: number;
   readonly meaning: string;
-  /** What whoever sees it can do. */
+  /** What the user can do about the error. */
   readonly advice: string;
 }
 
@@ -350,7 +350,7 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
   },
 };
 
-/** SQLite's own codes: most are the statement's fault. */
+/** The SQLite codes that are not the statement's fault. All others get status 400. */
 const SQLITE_STATUS: ReadonlyMap<string, number> = new Map([
   ['SQLITE_BUSY', 503],
   ['SQLITE_LOCKED', 503],

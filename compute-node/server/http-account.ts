@@ -1,6 +1,6 @@
 /**
- * A collected response's share of the budget, until its client has taken it; a client that never does is cut
- * off.
+ * Keeps a buffered response charged to the memory budget until its client has received it. A client that
+ * takes too long is disconnected.
  */
 import type { ServerResponse } from 'node:http';
 import type { ResponseAccount } from './hrana/response-budget.ts';
@@ -13,7 +13,7 @@ export function releaseWhenTaken(
   account: ResponseAccount,
 ): void {
   if (!account.isCharged) return;
-  // Gone while its request ran: no other `close` will come.
+  // The client disconnected while its request ran, so no further `close` event will come.
   if (response.closed) {
     account.release();
     return;

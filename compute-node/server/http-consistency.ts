@@ -1,4 +1,4 @@
-/** How fresh a request's results must be: by its own words, else by its path, else by its volume. */
+/** Chooses a request's consistency level: from its headers, else from its path, else from its volume. */
 import type { IncomingMessage } from 'node:http';
 import { isVolumePattern, matchesVolume } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -11,10 +11,10 @@ import {
 } from '../session/consistency.ts';
 import type { VolumeCall } from './volume-call.ts';
 
-/** The first whose pattern names a volume is its default. */
+/** The first entry whose pattern matches a volume gives that volume's default. */
 export type DefaultConsistencies = readonly { readonly volumes: string; readonly consistency: Consistency }[];
 
-/** `main=session,reports-*=snapshot:500`. */
+/** Parses a list such as `main=session,reports-*=snapshot:500`. */
 export function parseDefaultConsistencies(text: string): DefaultConsistencies {
   return text.split(',').map((part) => {
     const [, volumes, level, milliseconds] =
@@ -37,7 +37,7 @@ export function consistencyOf(
   return chooseConsistency((name) => headers[name], call, defaults);
 }
 
-/** `said`: null or undefined where the client has not. */
+/** `said` returns the client's value for a setting, or null or undefined if it gave none. */
 export function chooseConsistency(
   said: (name: (typeof CONSISTENCY_WORDS)[number]) => unknown,
   { volume, place }: Pick<VolumeCall, 'volume' | 'place'>,
@@ -46,7 +46,7 @@ export function chooseConsistency(
   const [level, minLsn, staleness] = CONSISTENCY_WORDS.map(said);
   if (level != null) return withMaxStaleness(parseConsistency(level, minLsn), staleness);
   const usual = defaults.find(({ volumes }) => matchesVolume(volumes, volume))?.consistency ?? STRONG;
-  // Who asks for a place to read at, or allows for staleness, does not want to wait for the holder.
+  // A client that picks the node to read from, or allows staleness, does not want to wait for the primary.
   const isEased = place !== null || staleness != null;
   if (!isEased && (minLsn == null || usual.level === 'strong')) {
     return minLsn == null ? usual : parseConsistency(null, minLsn);

@@ -1,7 +1,7 @@
 /**
- * `POST v3/cursor` and `v3-protobuf/cursor`: runs a batch and streams its entries as they come out of the
- * engine. A client that reads slowly slows the program down; one that does not read at all is cut off, soon
- * when it holds the writer lock.
+ * `POST v3/cursor` and `v3-protobuf/cursor` run a batch and stream its entries as the engine produces them. A
+ * slow client slows the batch down. A client that stops reading is disconnected, and sooner if it holds the
+ * writer lock.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ProgramEvent, Step } from '../engine/api.ts';
@@ -46,7 +46,7 @@ export async function handleCursor<T extends Part>(
     endQuietly(context, taken);
     throw error;
   }
-  // The program takes its place in the stream's order first, then the stream may be taken by the next baton.
+  // Queue the batch on the stream before the next baton can take the stream.
   const done = streamProgram(context, encoding, taken.stream, steps, consistency, response);
   context.httpStreams.rest(taken);
   await done;
@@ -82,7 +82,7 @@ async function streamProgram<T extends Part>(
   response.end();
 }
 
-/** Resolves when the client has taken enough, or is gone. */
+/** Resolves when the response's buffer has drained or the client has disconnected. */
 export function drained(
   context: ServerContext,
   stream: SessionStream,

@@ -1,9 +1,10 @@
 /**
- * `GET /VOLUME/dump`: the volume as SQL text, read in one transaction and sent as fast as the client takes it.
+ * `GET /VOLUME/dump`: the volume as SQL text, read in one transaction and sent as fast as the client takes
+ * it.
  *
- * A dump that fails must never look complete. Before the first chunk it gets an error status, and after it the
- * connection is cut. HTTP/1.0 has no chunks to show that, so there the dump is measured first and its length is
- * announced, which also covers the end of the process.
+ * A dump that fails must never look complete. Before the first chunk it gets an error status, and after it
+ * the connection is cut. HTTP/1.0 has no chunks to show that, so there the dump is measured first and its
+ * length is announced, which also covers the end of the process.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { KIB } from '../../src/base/limits.ts';
@@ -86,7 +87,7 @@ function snapshotOf(stream: SessionStream, consistency: Consistency): DumpSource
   };
 }
 
-/** In bytes. */
+/** Returns the length of the dump in bytes. */
 async function measure(source: DumpSource, options: DumpOptions): Promise<number> {
   const untilMs = performance.now() + MAX_MEASURING_MS;
   let length = 0;

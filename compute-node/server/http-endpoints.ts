@@ -1,4 +1,4 @@
-/** Which endpoint answers which request. */
+/** Dispatches the HTTP requests for a volume to their endpoints. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { roleForPath, type VolumePath } from '../../src/access/needs.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
@@ -48,7 +48,9 @@ const GET: Readonly<Record<VolumePath<'GET'>, Endpoint>> = {
   'v3-protobuf': versionPage,
 };
 
-/** A mistyped address must not look like success. A client without a role on the name learns nothing about it. */
+/**
+ * A mistyped address must not look like success. A client without a role on the name learns nothing about it.
+ */
 async function greet(
   { hasVolume }: ServerContext,
   { volume, caller }: VolumeCall,
@@ -66,7 +68,7 @@ async function greet(
   replyText(response, 200, `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`);
 }
 
-/** How clients find out which versions are served. */
+/** Clients request this page to find out which protocol versions are supported. */
 function versionPage(
   _context: ServerContext,
   _call: VolumeCall,
@@ -76,7 +78,7 @@ function versionPage(
   replyText(response, 200, 'Hello, this is Hrana over HTTP\n');
 }
 
-/** Its requests may be of a stream that began elsewhere: they are looked at before they are passed on. */
+/** Returns true if the request may continue a stream. Its baton must be read before it can be proxied. */
 function mayGoOn(path: string): boolean {
   return path.endsWith('/pipeline') || path.endsWith('/cursor');
 }

@@ -1,7 +1,7 @@
 /**
- * `POST v2/pipeline`, `v3/pipeline` and `v3-protobuf/pipeline`: requests of one stream, run in order,
- * answered together. The whole body is decoded before any of it runs, so that a malformed one has no
- * effect. After an answer of status 400 or more the stream is gone.
+ * `POST v2/pipeline`, `v3/pipeline` and `v3-protobuf/pipeline` run the requests of one stream in order and
+ * return their results together. The whole body is decoded first, so that a malformed one has no effect. Once
+ * the stream has been taken, a response with status 400 or higher ends it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
@@ -28,7 +28,7 @@ import type { VolumeCall } from './volume-call.ts';
 
 type PipelineRequest =
   | { readonly kind: 'perform'; readonly request: StreamRequest }
-  /** Needs no database. */
+  /** The request is already handled, because it needs no database. */
   | { readonly kind: 'answered'; readonly type: PlainAnswer }
   | { readonly kind: 'refused'; readonly error: SessionError };
 
@@ -49,7 +49,7 @@ export async function handlePipeline<T extends Part>(
   const consistency = consistencyOf(request, call, context.defaultConsistency);
   const taken = await takeStream(context, call, { bytes, read: body }, request, response);
   if (taken === null) return;
-  // Nobody else has the next baton: without its reader the stream is of no use to anyone.
+  // Only this response carries the next baton, so the stream is useless if the client disconnects.
   const onGone = () => {
     if (!response.writableFinished) context.httpStreams.end(taken).catch(() => undefined);
   };
@@ -130,7 +130,7 @@ function decodePipeline(json: unknown, context: DecodeContext): Pipeline {
       if (error instanceof MalformedError) {
         throw new MalformedError(`requests[${i}]: ${error.message}`, error.nextStep);
       }
-      // Not malformed, only impossible (no such stored SQL…): this request alone is refused.
+      // The request is well-formed but cannot run (an unknown sql_id, for example), so only it fails.
       if (error instanceof SessionError && !(error instanceof ProtocolError))
         return { kind: 'refused', error };
       throw error;

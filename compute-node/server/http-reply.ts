@@ -1,4 +1,4 @@
-/** Writing HTTP answers: JSON bodies, errors with their status, CORS. */
+/** Writes HTTP responses: JSON bodies, errors with their status, and CORS headers. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
 import { reportError } from '../session/errors.ts';
@@ -7,7 +7,7 @@ import { encodeError } from './hrana/encode-result.ts';
 import type { Body } from './hrana/encoding.ts';
 import { HttpError } from './hrana/protocol-error.ts';
 
-/** Exactly this: with a charset behind it, clients do not read the error's code. */
+/** Do not add a charset: clients would then not read the error's code. */
 export const JSON_TYPE = 'application/json';
 
 export function replyJson(response: ServerResponse, status: number, body: Body): void {
@@ -19,14 +19,15 @@ export function replyText(response: ServerResponse, status: number, body: string
 }
 
 /**
- * A client that still sends is told at once, and heard to its end: were the connection closed under it, it
- * would see that and no answer. Most look for one only after they have sent everything.
+ * Sends an error response. If the client is still sending, the response is written at once, but the
+ * connection stays open until the request ends. Most clients read the response only after sending everything,
+ * and would otherwise see just a closed connection.
  */
 export function replyError(response: ServerResponse, error: unknown): void {
-  // The answer told it itself.
+  // The response has already reported the error.
   if (response.writableEnded) return;
   if (response.headersSent) {
-    // Half an answer cannot be taken back: the client must see that it is not whole.
+    // A partial response cannot be taken back, so the client must see that it is incomplete.
     response.destroy();
     return;
   }
@@ -71,7 +72,7 @@ export function reply(response: ServerResponse, status: number, contentType: str
   }
 }
 
-/** False: the client has not taken all of it yet. */
+/** Returns false if the response's buffer is full and the caller should wait for it to drain. */
 export function writeBody(response: ServerResponse, body: Body): boolean {
   if (typeof body === 'string' || body instanceof Uint8Array) return response.write(body);
   let isTaken = true;
@@ -80,8 +81,8 @@ export function writeBody(response: ServerResponse, body: Body): boolean {
 }
 
 /**
- * Any page may read the answers, refusals among them; which ones may ask is told by origins.ts. The
- * administration is for its own origin only.
+ * Lets any web page read the response, including errors. access/origins.ts decides which pages may send
+ * requests. The admin API does not use this, because it is same-origin only.
  */
 export function allowAnyOrigin(response: ServerResponse): void {
   response.setHeader('access-control-allow-origin', '*');

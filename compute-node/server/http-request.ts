@@ -1,14 +1,14 @@
 /**
- * Requests as this server takes them. One that asks for another protocol (`Upgrade: h2c`, as Java's client
- * and `curl --http2` do) is answered in HTTP/1.1 as if it had not asked (RFC 9110, section 7.8). Only a
- * wish for WebSocket is heard.
+ * The server's request class. It honors only upgrades to WebSocket. A request for any other protocol
+ * (`Upgrade: h2c`, as Java's client and `curl --http2` send) gets an ordinary HTTP/1.1 response (RFC 9110,
+ * section 7.8).
  */
 import { IncomingMessage } from 'node:http';
 
 export class ServerRequest extends IncomingMessage {
   /**
-   * Node's server hands a request over to 'upgrade' when this is true at the end of its head. What its parser
-   * says of it, for any protocol, is not kept.
+   * Node.js emits 'upgrade' if this is true after the headers are parsed. The value that its parser assigns,
+   * which is true for any protocol, is ignored.
    */
   get upgrade(): boolean {
     const { connection, upgrade } = this.headers;

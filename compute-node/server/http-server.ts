@@ -1,6 +1,6 @@
 /**
- * The server that clients speak to: Hrana over HTTP and WebSocket for every volume of the compute node, pages
- * for those who watch it, and a door to its administration.
+ * The client-facing server: Hrana over HTTP and WebSocket for every volume, the health and metrics pages, and
+ * the entry point of the admin API.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -43,15 +43,15 @@ import { acceptTls, type TlsAcceptor } from '../../src/adapters/tls/accept.ts';
 
 export interface HttpServerOptions {
   readonly host: string;
-  /** 0: any free one. */
+  /** 0 picks any free port. */
   readonly port: number;
-  /** Absent: plain. */
+  /** Connections are unencrypted if this is absent. */
   readonly tls?: Tls | null;
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
-  /** Absent: only `main` counts as existing. */
+  /** By default, only `main` counts as existing. */
   readonly hasVolume?: HasVolume;
-  /** Requests under `/-/`. Null: there are none. */
+  /** Handles requests under `/-/`. Null disables the admin API. */
   readonly admin:
     | ((
         request: IncomingMessage,
@@ -60,27 +60,27 @@ export interface HttpServerOptions {
         client: AccessClient,
       ) => void | Promise<void>)
     | null;
-  /** Among the compute nodes of its cluster; absent: there are no others. */
+  /** Returns this node's identity in its cluster. By default, the node is alone. */
   readonly member?: () => Promise<ClusterMember>;
-  /** Absent: whoever is silent is waited for. */
+  /** Detects that another compute node is gone. Without it, proxied requests wait for a silent node. */
   readonly watchMember?: Watch;
-  /** Absent: `strong`, for every volume. */
+  /** The default is `strong` for every volume. */
   readonly defaultConsistency?: DefaultConsistencies;
-  /** Absent: there are none of any label. */
+  /** By default, no node has any label. */
   readonly findLabelled?: FindLabelled;
-  /** Links of other compute nodes; absent: there are none. */
+  /** Accepts links from other compute nodes. Without it, none are accepted. */
   readonly acceptPeer?: (request: IncomingMessage, socket: Socket, head: Buffer) => void | Promise<void>;
-  /** Prometheus text. */
+  /** Returns the metrics in Prometheus's text format. */
   readonly metrics: () => string;
   readonly ready: () => { readonly ready: boolean; readonly reason: string | null };
   readonly version: string;
-  /** Whom clients must show themselves to; null: to nobody. `token`: the administrator's. */
+  /** How clients authenticate, or null if they need not. `token` is the administrator's token. */
   readonly auth: { readonly token: string | null; readonly tokens?: Tokens | null } | null;
-  /** Absent: nobody asks for one. */
+  /** Auditing is disabled if this is absent. */
   readonly audit?: AuditLog | null;
-  /** Where others reach this server, when that is not where it listens. */
+  /** The URL at which others reach this server, if it differs from the listening address. */
   readonly advertiseUrl: string | null;
-  /** Origins whose pages may use the volumes although no token is needed. */
+  /** The origins whose web pages may use the volumes of a server that requires no token. */
   readonly allowedOrigins: readonly string[];
   readonly limits: HranaLimits;
   readonly logger: Logger;
@@ -91,7 +91,7 @@ export interface HttpServer {
   readonly port: number;
   readonly webSockets: number;
   readonly httpStreams: number;
-  /** Lets requests under way finish (bounded), closes every stream. Idempotent. */
+  /** Waits a bounded time for running requests, then closes every stream. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -106,7 +106,7 @@ const CLOSE_HANDSHAKE_MS = 1_000;
 
 const PROBES: ReadonlySet<ServerPage> = new Set(['health', 'livez', 'readyz']);
 
-/** What Node says of a request that has not arrived within `requestTimeout`. */
+/** The Node.js error code for a request that has not arrived within `requestTimeout`. */
 const LATE = 'ERR_HTTP_REQUEST_TIMEOUT';
 
 class RunningServer implements HttpServer {
@@ -117,7 +117,7 @@ class RunningServer implements HttpServer {
   readonly #acceptor: TlsAcceptor | null;
   readonly #wsServer: WsServer;
   readonly #console = new Console();
-  /** The last of each connection. */
+  /** The latest response on each connection. */
   readonly #responses = new WeakMap<Socket, ServerResponse>();
   /** Unfinished HTTP/1.0 responses, which would look complete if their connections were just closed. */
   readonly #unchunked = new Set<ServerResponse>();
@@ -237,11 +237,11 @@ class RunningServer implements HttpServer {
   #onClientError(error: NodeJS.ErrnoException, socket: Socket): void {
     const response = this.#responses.get(socket);
     const isAnswering = response !== undefined && !response.writableFinished;
-    // An upload: it has a limit of its own, which counts silence only. (Between requests, the limit is that
-    // of idle connections.)
+    // An upload has its own inactivity timeout. (Between requests, the socket's timeout is the keep-alive
+    // timeout.)
     if (isAnswering && error.code === LATE && socket.timeout) return;
     if (isAnswering && response.req.complete && !response.headersSent && socket.readable) {
-      // The request before was whole: what becomes of it must be told. The connection ends with that.
+      // The previous request was complete, so it must get its response. The connection closes after that.
       response.setHeader('connection', 'close');
       return;
     }
@@ -260,7 +260,7 @@ class RunningServer implements HttpServer {
     }
     const { audit } = this.#context;
     if (audit !== null) await recordRequest(audit, request, asked);
-    // Kept alive, it would hold up the end of the server.
+    // A keep-alive connection would delay the shutdown.
     if (this.#isClosing) {
       if (response.closed) this.#server.closeIdleConnections();
       else response.once('close', () => setImmediate(() => this.#server.closeIdleConnections()));
@@ -268,11 +268,11 @@ class RunningServer implements HttpServer {
   }
 
   async #handle(request: IncomingMessage, response: ServerResponse, asked: Asked): Promise<void> {
-    // The response knows already that it is to have no body.
+    // The response object already knows that it must omit the body.
     if (request.method === 'HEAD') request.method = 'GET';
     request.url = normalizeTarget(request.url ?? '/');
     let route = parseRouteOf(request, response);
-    // Probes carry no token and learn nothing of the data; many of them speak no TLS.
+    // Health probes carry no token and reveal no data, and many probers do not support TLS.
     const isProbe = route.kind === 'page' && PROBES.has(route.page);
     const refusal = isProbe ? null : transportRefusal(request, this.#context.tls);
     if (refusal === null && request.method !== 'OPTIONS' && needsVolumeInTarget(request, route)) {
@@ -301,7 +301,7 @@ class RunningServer implements HttpServer {
       };
       const passOn: PassOn = (to, body) =>
         this.#context.passingOn.pass({ to, client, body, request, response, onOutcome });
-      // What a compute node asks for itself may be passed on, once.
+      // A request that a compute node makes on its own behalf may also be proxied.
       return admin(request, response, passOn, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
@@ -316,7 +316,7 @@ class RunningServer implements HttpServer {
     );
   }
 
-  /** A GET that takes no role is answered without a valid token as well, for a caller with no rights. */
+  /** Authenticates the client. A GET that requires no role falls back to a caller without rights. */
   async #clientOf(request: IncomingMessage, response: ServerResponse, path: string): Promise<Caller> {
     try {
       this.#context.origins.checkVolumeRequest(request);
@@ -330,7 +330,8 @@ class RunningServer implements HttpServer {
   async #callerOf({ headers, socket }: IncomingMessage, response: ServerResponse): Promise<Caller> {
     const { auth } = this.#context;
     const client = await auth.checkHeader(headers.authorization);
-    // A cursor, an export or a slow upload could otherwise outlast a stolen key for as long as its client likes.
+    // A cursor, an export or a slow upload could otherwise outlast a stolen key for as long as its client
+    // likes.
     const stopWatching = auth.watchKey(client, () => response.destroy());
     if (stopWatching !== null) {
       if (socket.destroyed) stopWatching();
@@ -339,7 +340,7 @@ class RunningServer implements HttpServer {
     return { ...client, from: socket.remoteAddress ?? null, isPassedOn: false };
   }
 
-  /** The client of another compute node, which has let it in; or that compute node itself. */
+  /** Verifies a request from a compute node. Returns the client that it authenticated, or the node itself. */
   async #peerOf({ headers }: IncomingMessage, response: ServerResponse): Promise<Caller> {
     const { life, secret } = await this.#member();
     checkPeer(headers, secret, life);
@@ -415,12 +416,12 @@ function parseRouteOf(request: IncomingMessage, response: ServerResponse): Route
     route = parseRoute(request.url ?? '/');
     return route;
   } finally {
-    // Also when the path leads nowhere: a page is told why.
+    // This also covers an invalid path, so that a web page can read the error.
     if (route?.kind !== 'admin') allowAnyOrigin(response);
   }
 }
 
-/** The client has gone away in the middle of a large answer, or of its own file. */
+/** Returns true if the client disconnected during a large response or during its own upload. */
 function isHangUp(response: ServerResponse, error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | null | undefined)?.code;
   return response.destroyed && /^(?:ERR_STREAM_PREMATURE_CLOSE|ECONNRESET|EPIPE)$/.test(code ?? '');

@@ -1,5 +1,5 @@
 /**
- * Endpoints whose every request has a stream of its own: `POST v1/execute`, `POST v1/batch`, and the legacy
+ * The endpoints that open a new stream for every request: `POST v1/execute`, `POST v1/batch`, and the legacy
  * `POST /`.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';

@@ -1,7 +1,7 @@
 /**
- * Streams over HTTP, kept between requests. A stream is either at rest, waiting for the next baton, or taken
- * by one request; it has no connection whose end would tell that its client is gone, so it ends when nobody
- * asks for it.
+ * Keeps HTTP streams between requests. A stream is either resting, which means waiting for the next baton, or
+ * taken by one request. It has no connection that would show that its client is gone, so it expires when
+ * idle.
  */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../src/base/assert.ts';
@@ -16,7 +16,7 @@ import { StoredSql } from '../session/stored-sql.ts';
 import { type BatonClaim, Batons, invalidBaton } from './baton.ts';
 import type { ClusterMember } from './peers/member.ts';
 
-/** How long an expired stream is remembered, so that its client is told why. */
+/** How long an expired stream is remembered, so that its client gets STREAM_EXPIRED. */
 const REMEMBER_EXPIRED_MS = 10 * 60_000;
 const MAX_REMEMBERED = 10_000;
 /** Outside a transaction, these statements leave nothing on a connection but its write counts. */
@@ -25,7 +25,7 @@ const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPD
 export interface HttpStream {
   readonly id: bigint;
   readonly volume: string;
-  /** Who opened it: it is nobody else's. */
+  /** The subject that opened the stream. No other subject may use it. */
   readonly subject: string;
   readonly stream: SessionStream;
   readonly sqls: StoredSql;
@@ -42,10 +42,12 @@ export class HttpStreams {
   readonly #sessions: Sessions;
   readonly #member: () => Promise<ClusterMember>;
   #batons: Batons | null = null;
-  /** Those at rest in the order in which they came to it. */
+  /** The streams by id. Resting ones are in the order in which they became idle. */
   readonly #entries = new Map<bigint, KeptStream>();
   readonly #expired = new Map<bigint, Timer>();
-  /** Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream. */
+  /**
+   * Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream.
+   */
   readonly #ended = new Set<bigint>();
 
   constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
@@ -58,17 +60,17 @@ export class HttpStreams {
     return this.#entries.size;
   }
 
-  /** Nothing else but `count` and `close` is of use before. */
+  /** Until this is true, only `count` and `close` may be used. */
   get isReady(): boolean {
     return this.#batons !== null;
   }
 
-  /** Once there is a key for batons. */
+  /** Resolves once the key for batons is available. */
   async getReady(): Promise<void> {
     this.#batons ??= new Batons(await this.#member());
   }
 
-  /** A new stream, taken. */
+  /** Opens a new stream, in the taken state. */
   open(volume: string, subject: string, connect: () => Promise<EngineConnection>): HttpStream {
     const stream = this.#sessions.open(connect);
     const id = randomBytes(8).readBigUInt64BE();
@@ -78,7 +80,7 @@ export class HttpStreams {
       subject,
       stream,
       sqls: new StoredSql(this.#sessions.limits),
-      // A random start makes batons of two lives of an id differ.
+      // A random first turn keeps batons distinct if a stream id is ever reused.
       turn: randomBytes(8).readBigUInt64BE() >> 2n,
       status: 'taken',
       timer: null,
@@ -88,14 +90,14 @@ export class HttpStreams {
     return entry;
   }
 
-  /** What a baton names, here or at another compute node. Throws BATON_INVALID. */
+  /** Decodes a baton, whose stream may be on another compute node. Throws BATON_INVALID. */
   claim(baton: string, subject: string): BatonClaim {
     return this.#readyBatons.read(baton, subject);
   }
 
   /**
-   * Takes the stream that is claimed. null: it is gone, and a new one may take its place. Throws BATON_INVALID,
-   * BATON_REUSED, STREAM_EXPIRED.
+   * Takes the claimed stream. Returns null if it is gone and a new one may replace it. Throws BATON_INVALID,
+   * BATON_REUSED or STREAM_EXPIRED.
    */
   take(volume: string, claim: BatonClaim): HttpStream | null {
     const entry = this.#entries.get(claim.stream);
@@ -125,8 +127,8 @@ export class HttpStreams {
   }
 
   /**
-   * The baton of the next turn. The stream can be taken with it after `rest`. `toRun`: a cursor's batch, which
-   * runs after the baton is sent.
+   * Returns the baton for the next request, which can take the stream after `rest`. `toRun` is a cursor's
+   * batch, which runs after the baton is sent.
    */
   baton(taken: HttpStream, toRun: readonly Step[] = []): string {
     const entry = this.#entryOf(taken);
@@ -138,10 +140,10 @@ export class HttpStreams {
     return this.#readyBatons.write({ stream: id, turn, isReplaceable }, subject);
   }
 
-  /** Puts a taken stream to rest until its next turn. */
+  /** Releases a taken stream until its next request. */
   rest(taken: HttpStream): void {
     const entry = this.#entryOf(taken);
-    // Ended meanwhile: its client is gone.
+    // The stream has ended meanwhile because its client disconnected.
     if (!this.#entries.has(entry.id)) return;
     entry.status = 'resting';
     this.#entries.delete(entry.id);
@@ -178,7 +180,7 @@ export class HttpStreams {
     else this.#expire(entry);
   }
 
-  /** Clients that never close their streams must not lock everybody out: the one longest at rest goes. */
+  /** Evicts the longest-idle stream, so that clients that never close streams cannot lock others out. */
   #expireOne(): boolean {
     for (const entry of this.#entries.values()) {
       if (entry.status !== 'resting' || !entry.stream.canBeSpared) continue;

@@ -1,10 +1,10 @@
 /**
- * Which stream a request over HTTP goes on with: the one that its baton names, here or at another compute
- * node, or a new one. Behind a load balancer each request may reach another node.
+ * Finds the stream for an HTTP request: the one that its baton names, on this or another compute node, or a
+ * new one. Behind a load balancer each request may reach a different node.
  *
- * A stream that is gone, and had nothing to lose, is replaced by a new one: libSQL's native client keeps sending
- * its last baton, even after an error. Any other stream that is gone is replaced when the client sends ROLLBACK,
- * since that client has no other way to end its lost transaction.
+ * A stream that is gone and had nothing to lose is replaced by a new one, because libSQL's native client
+ * keeps sending its last baton, even after an error. Any other stream that is gone is replaced when the
+ * client sends ROLLBACK, since that client has no other way to end its lost transaction.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../session/errors.ts';
@@ -19,12 +19,12 @@ import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 export interface StreamRequestBody {
-  /** As it is passed on, no longer compressed. */
+  /** The decompressed body, which is sent on if the request is proxied. */
   readonly bytes: Uint8Array;
   readonly read: JsonObject;
 }
 
-/** null: another compute node has the stream, and has answered. A new one's volume is known to be there. */
+/** Returns null if the request was proxied. A new stream is already connected, so its volume exists. */
 export async function takeStream(
   context: ServerContext,
   call: VolumeCall,
@@ -70,7 +70,7 @@ export function endQuietly(context: ServerContext, taken: HttpStream): void {
   context.httpStreams.end(taken).catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));
 }
 
-/** False: the node is gone, and has not received the request. */
+/** Proxies the request. Returns false if the node is gone and has not received it. */
 async function passOn(
   { passingOn, logger }: ServerContext,
   { caller }: VolumeCall,

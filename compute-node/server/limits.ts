@@ -1,36 +1,35 @@
-/** Bounds of the client protocol: each with a name, a unit and a reason. All can be set by the operator. */
+/** The limits of the client protocol, each with its unit and its reason. */
 import { CLOSE_PROCESS_TIMEOUT_MS, MIB } from '../../src/base/limits.ts';
 
 export interface HranaLimits {
-  /** Body of one HTTP request, or one WebSocket message. */
+  /** The size limit of one HTTP request body or WebSocket message. */
   readonly maxRequestBytes: number;
   /**
-   * How long a request may take to arrive; one that sets a time limit of its own on its socket (a large
-   * upload) is left to that.
+   * How long a request may take to arrive. A large upload is exempt, because it sets its own socket timeout.
    */
   readonly receiveRequestMs: number;
-  /** One result that is collected before it is sent. A cursor has no such limit. */
+  /** The size limit of one buffered result. A cursor has no such limit. */
   readonly maxResponseBytes: number;
-  /** All such results of the process that are collected or not yet taken by their clients. */
+  /** The limit on all buffered results in the process that their clients have not received yet. */
   readonly maxBufferedResponseBytes: number;
   /** How long an HTTP client may take to receive such a result. */
   readonly takeResponseMs: number;
   /**
-   * Bytes of one WebSocket's requests that wait for their answers; past it the socket is not read. Wide, for
-   * what is not read may be the COMMIT that all the others wait for.
+   * The limit on one WebSocket's pending requests, above which the socket is not read. It is generous because
+   * an unread message may be the COMMIT that all the others wait for.
    */
   readonly maxOutstandingRequestBytes: number;
-  /** Bytes a WebSocket's client has not taken; past it the socket is not read. */
+  /** The limit on a WebSocket's unsent output, above which the socket is not read. */
   readonly maxSocketBufferBytes: number;
-  /** Rows of a WebSocket cursor kept ready for the next fetch. */
+  /** How many bytes of rows a WebSocket cursor buffers for the next fetch. */
   readonly cursorBufferBytes: number;
-  /** Nesting of a batch step's condition. */
+  /** The nesting limit of a batch step's condition. */
   readonly maxConditionDepth: number;
-  /** Pause between pings of a WebSocket; a peer that answers none in between is gone. */
+  /** The interval between WebSocket pings. A client that sends nothing between two is considered gone. */
   readonly pingIntervalMs: number;
   /**
-   * How long requests under way may take to finish when the server closes; what is left of the process's time
-   * is for the volumes.
+   * How long running requests may take to finish at shutdown. The rest of the process's shutdown time is left
+   * for closing the volumes.
    */
   readonly closeTimeoutMs: number;
   /**

@@ -1,4 +1,4 @@
-/** The compute node's figures for Prometheus, all of them from memory. */
+/** The compute node's Prometheus metrics, all read from memory. */
 import { requestBugCount } from '../../src/adapters/request-bugs.ts';
 import { counter, gauge, histogram, prometheusText, type Sample } from '../../src/base/prometheus.ts';
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';

@@ -1,4 +1,4 @@
-/** Where other compute nodes reach one that runs in a program's own process, and serves no clients. */
+/** Listens for links to a compute node that is embedded in an application and serves no network clients. */
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
@@ -16,12 +16,15 @@ const CONNECT_TIMEOUT_MS = 1_000;
 
 export interface PeerListener {
   readonly url: string;
-  /** From now on links are taken. */
+  /** Starts accepting links. */
   open(door: PeerDoor): void;
   close(): void;
 }
 
-/** `towards`: a storage node, HOST:PORT; whoever reaches that from elsewhere reaches this process, too. */
+/**
+ * Listens on the local address that leads to `towards`, a storage node's HOST:PORT. A remote node that can
+ * reach that storage node is assumed to reach this address too.
+ */
 export async function listenForPeers(towards: string, tls: Tls | null): Promise<PeerListener> {
   const host = await ownAddressTowards(towards);
   const peers = new PeerServer();

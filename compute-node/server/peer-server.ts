@@ -1,4 +1,4 @@
-/** Takes links of other compute nodes. */
+/** Accepts links from other compute nodes. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';

@@ -1,4 +1,4 @@
-/** Whether a request came the way that this compute node asks for: by TLS, and from a peer by mutual TLS. */
+/** Checks that a request uses the required transport: TLS for clients, and mutual TLS for compute nodes. */
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { whyNoMember } from '../../src/adapters/tls/accept.ts';
@@ -7,8 +7,8 @@ import { claimsToBePeer } from '../peers/peer-key.ts';
 import { SessionError } from '../session/errors.ts';
 
 /**
- * null: it may go on. A peer is told UNAVAILABLE: from any other refusal it would conclude that this compute
- * node has ended, and take its volumes over.
+ * Returns the error for a refused request, or null if it may proceed. A compute node gets UNAVAILABLE: from
+ * any other error it would conclude that this node has ended, and take its volumes over.
  */
 export function transportRefusal({ socket, headers }: IncomingMessage, tls: Tls | null): SessionError | null {
   if (tls === null) return null;

@@ -1,7 +1,7 @@
 /**
- * Paths → volume and endpoint. `/` and the protocol's own first segments mean the volume `main`; `/NAME/…`
- * means the volume NAME, `/NAME@WHEN/…` a moment of it. `/NAME~read/…` reads at the compute node that is asked,
- * `/NAME~LABEL/…` at one that was started for that.
+ * Maps a path to a volume and an endpoint. `/` and the protocol's own first segments mean the volume `main`.
+ * `/NAME/…` means the volume NAME, and `/NAME@WHEN/…` a point in time of it. `/NAME~read/…` reads on the
+ * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
  */
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { splitMoment } from '../../src/timeline/moment.ts';
@@ -17,8 +17,8 @@ export type Route =
   | { readonly kind: 'admin' }
   | { readonly kind: 'page'; readonly page: ServerPage }
   /**
-   * `volume`: NAME or NAME@WHEN. `path` is what follows the volume, without slashes around it: '' for the
-   * volume itself, 'v2/pipeline'…
+   * `volume` is NAME or NAME@WHEN. `path` is what follows it, without surrounding slashes: '' for the volume
+   * itself, or for example 'v2/pipeline'.
    */
   | {
       readonly kind: 'volume';
@@ -26,18 +26,18 @@ export type Route =
       readonly path: string;
       /** The path names no volume. */
       readonly isImplied: boolean;
-      /** Where it is to be read: NEARBY, or at a compute node of that label. Absent: wherever. */
+      /** Where to read: NEARBY, or the label of a compute node. If it is absent, any node will do. */
       readonly place?: string;
     };
 
 export const NEARBY = 'read';
 
-/** As `--label` takes them. */
+/** The labels that `--label` accepts. */
 export const LABEL_PATTERN = /^[a-z0-9][a-z0-9-]{0,31}$/;
 
 const PAGES: ReadonlySet<string> = new Set<ServerPage>(['health', 'livez', 'readyz', 'version', 'metrics']);
 
-/** `url` is the request's target. Throws BAD_NAME, BAD_REQUEST. */
+/** Parses a request's target. Throws BAD_NAME or BAD_REQUEST. */
 export function parseRoute(url: string): Route {
   const path = normalizeTarget(url).replace(/\?.*$/s, '');
   const segments = path.split('/').filter((segment) => segment !== '');

@@ -25,10 +25,10 @@ export interface ServerContext {
   readonly hasVolume: HasVolume;
   readonly passingOn: PassingOn;
   readonly resolveVolume: ResolveVolume;
-  /** null: plain. */
+  /** Null if TLS is disabled. */
   readonly tls: Tls | null;
   readonly auth: Auth;
-  /** null: nobody asks for one. */
+  /** Null if auditing is disabled. */
   readonly audit: AuditLog | null;
   readonly origins: Origins;
   readonly defaultConsistency: DefaultConsistencies;

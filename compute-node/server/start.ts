@@ -1,4 +1,4 @@
-/** A whole compute node: volumes, sessions, the client protocol and administration, from a configuration. */
+/** Starts a complete compute node from a configuration: volumes, sessions, client protocol and admin API. */
 import { BUILD_VERSION } from '../../src/adapters/build-info.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -40,26 +40,26 @@ import { parseHostPort } from '../../src/register/node-list.ts';
 export interface ComputeNodeConfig extends ExpectedClaims {
   readonly computeId: string;
   readonly host: string;
-  /** 0: any free one. */
+  /** 0 picks any free port. */
   readonly port: number;
   /**
-   * Default: the address listened on; when it listens on all, localhost, which leads nowhere from other
-   * machines.
+   * The default is the listening address, or localhost if the node listens on all interfaces. Other machines
+   * cannot reach the latter.
    */
   readonly advertiseUrl?: string;
   readonly nodes: readonly ClusterNode[];
-  /** Absent: plain. */
+  /** Connections are unencrypted if this is absent. */
   readonly tls?: Tls | null;
-  /** The administrator's. Clients must show it, or a signed one; neither this nor `authKeys`: none is needed. */
+  /** The administrator's token. If this or `authKeys` is set, clients must present it or a signed token. */
   readonly authToken?: string;
-  /** A file, or an address, of the public keys that sign tokens. */
+  /** The file or URL with the public keys that verify signed tokens. */
   readonly authKeys?: string;
-  /** A file for who has done what; absent: nobody asks. */
+  /** The path of the audit log. Auditing is disabled if this is absent. */
   readonly auditLog?: string;
   readonly auditLogBytes?: number;
-  /** Texts of statements, too. */
+  /** Includes the text of statements in the audit log. */
   readonly auditStatements?: boolean;
-  /** Origins whose pages may use the volumes although no token is needed; `*`: all. */
+  /** The origins whose web pages may use the volumes if no token is required. `*` allows all. */
   readonly allowOrigin?: readonly string[];
   /** Memory for pages, per open volume. */
   readonly pageCacheBytes?: number;
@@ -74,26 +74,26 @@ export interface ComputeNodeConfig extends ExpectedClaims {
   /** Memory for SQLite, for all volumes together. */
   readonly sqlMemoryBytes?: number;
   readonly maxConnections?: number;
-  /** Statements that take so long are logged. Absent, 0: none is. */
+  /** Statements that take at least this long are logged. If it is absent or 0, none are. */
   readonly slowStatementMs?: number;
   /** See ComputeNodeOptions. */
   readonly label?: string;
-  /** How fresh reads are whose clients do not say. */
+  /** The consistency level of reads whose clients specify none. */
   readonly defaultConsistency?: DefaultConsistencies;
-  /** Default 5 minutes; 0: never. */
+  /** An idle volume is closed after this time. The default is 5 minutes, and 0 means never. */
   readonly idleCloseMs?: number;
-  /** See ComputeNodeOptions. */
+  /** See `isLevelRaised` in ComputeNodeOptions. */
   readonly autoUpgrade?: boolean;
-  /** Absent: no backups are made. */
+  /** Backups are disabled if this is absent. */
   readonly backup?: BackupConfig;
   readonly logger: Logger;
 }
 
 export interface RunningComputeNode {
   readonly url: string;
-  /** For programs that run the compute node in their own process. */
+  /** The node itself, for applications that embed it. */
   readonly node: ComputeNode;
-  /** `handsOver` (default): its volumes move to other compute nodes first, where there are any. */
+  /** Stops the node. With `handsOver` (the default), its volumes first fail over to other nodes, if any. */
   close(how?: { readonly handsOver?: boolean }): Promise<void>;
 }
 
@@ -123,8 +123,8 @@ export function engineLimits(
 }
 
 /**
- * Ready to serve when it resolves: the cluster is joined, `main` exists and is open. Rejects IN_USE,
- * NO_QUORUM, WRONG_CLUSTER …
+ * Resolves when the node is ready to serve: it has joined the cluster, and `main` exists and has a primary.
+ * Rejects with IN_USE, NO_QUORUM or WRONG_CLUSTER, among others.
  */
 export async function startComputeNode(config: ComputeNodeConfig): Promise<RunningComputeNode> {
   const { logger, tls = null } = config;
@@ -152,7 +152,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
         logger,
       })
     : null;
-  // The port is taken first: a second process on it must not depose the first one's volumes.
+  // Bind the port first, so that a second process on the same port cannot take over the first one's volumes.
   const server = await startHttpServer({
     host: config.host,
     port: config.port,
@@ -221,7 +221,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     try {
       await made.ensureVolume(DEFAULT_VOLUME);
       await made.volume(DEFAULT_VOLUME).catch((error: unknown) => {
-        // Another compute node serves it, or is about to: what is asked of it here is asked there.
+        // Another compute node is or is becoming the primary. This node will forward requests to it.
         if (!isTidemarkError(error, 'VOLUME_HELD') && !isTidemarkError(error, 'DEPOSED')) throw error;
         logger.log('info', error.message, { volume: DEFAULT_VOLUME });
       });
@@ -260,7 +260,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       waitsFor = 'the end';
       if (handsOver) {
         await ready.leave();
-        // What is open now runs at other compute nodes, or at a primary that has no successor.
+        // The transactions still open run on other compute nodes, or on a primary that has no successor.
         await sessions.drain(DRAIN_MS);
       }
       await server.close();
@@ -279,7 +279,7 @@ function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): vo
   }
 }
 
-/** Variables of the environment that are there may still be empty. */
+/** An environment variable may be set but empty. */
 function isSet(value: string | undefined): value is string {
   return value !== undefined && value !== '';
 }

@@ -1,4 +1,4 @@
-/** What a request to a volume is about, before its body is read. */
+/** The target and caller of a request to a volume, as known before its body is read. */
 import type { Caller } from './access/caller.ts';
 
 export interface VolumeCall {

@@ -1,7 +1,7 @@
 /**
- * libSQL's clients and tools leave the volume out of the path: they send `x-namespace`, or ask for `/dump` and
- * `/info`. The volume is written into the target here, once, so that the role check, the endpoint, the audit log
- * and any compute node that the request is forwarded to all see the same one.
+ * libSQL's clients and tools leave the volume out of the path: they send `x-namespace`, or ask for `/dump`
+ * and `/info`. The volume is written into the target here, once, so that the role check, the endpoint, the
+ * audit log and any compute node that the request is forwarded to all see the same one.
  */
 import type { IncomingMessage } from 'node:http';
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
@@ -12,16 +12,18 @@ export type HasVolume = (name: string) => Promise<boolean>;
 
 /** What libSQL's server calls its first database. */
 const DEFAULT_NAMESPACE = 'default';
-/** Paths of libSQL's server that are also valid names of volumes. A volume with such a name keeps its routes. */
+/**
+ * Paths of libSQL's server that are also valid names of volumes. A volume with such a name keeps its routes.
+ */
 const AMBIGUOUS_PATH = /^\/(dump|info)\/?(?:\?|$)/;
 
-/** False for nearly all requests, which then need no lookup. `route` is that of the target as it came. */
+/** Returns false for nearly all requests, which then need no lookup. `route` is the original target's. */
 export function needsVolumeInTarget(request: IncomingMessage, route: Route): boolean {
   if (route.kind !== 'volume') return false;
   return (route.isImplied && request.headers['x-namespace'] !== undefined) || ambiguousName(request) !== null;
 }
 
-/** For requests that pass `needsVolumeInTarget`. Rejects BAD_NAME, NO_QUORUM. */
+/** Rewrites the target of a request that passes `needsVolumeInTarget`. Rejects with BAD_NAME or NO_QUORUM. */
 export async function targetWithVolume(request: IncomingMessage, hasVolume: HasVolume): Promise<string> {
   const { url = '/', headers } = request;
   const namespace = headers['x-namespace'];

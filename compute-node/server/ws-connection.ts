@@ -1,14 +1,14 @@
 /**
- * One WebSocket: Hrana 1 to 3. Owns the streams, cursors and stored SQL that its client opened; all end
- * with it.
+ * One WebSocket that speaks Hrana 1 to 3. It owns the streams, cursors and stored SQL that its client opened,
+ * and they all end with it.
  *
- * 1. Requests of one stream run in the order of their arrival; answers go out as they are ready.
- * 2. Nothing but `hello` is heard before a hello that was accepted; nothing at all after the conversation
- * was broken. What comes while a token is being checked waits for that.
- * 3. The socket is not read while too much is outstanding, or too much lies unread by the client: memory
- * stays bounded.
- * 4. It ends with its client's token, unless that has shown a newer one of the same subject and rights,
- * and when the key that signed that token is removed.
+ * 1. The requests of one stream run in arrival order. Responses are sent as they become ready.
+ * 2. Only `hello` is handled until a hello is accepted, and nothing is handled after a fatal error. Messages
+ *    that arrive while a token is being verified wait for the result.
+ * 3. The socket is not read while too many requests are pending or too much output is unsent, so memory
+ *    stays bounded.
+ * 4. The connection ends when its token expires, unless the client has presented a newer one with the same
+ *    subject and rights. It also ends when the key that signed the token is removed.
  */
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
@@ -36,9 +36,9 @@ import { WsFlow } from './ws-flow.ts';
 
 /** How long a new connection may take to say hello. */
 const HELLO_TIMEOUT_MS = 60_000;
-/** How long a timer may run: a token lives longer than setTimeout counts. */
+/** The longest timer that is set at once. A token can outlive the maximum delay of setTimeout. */
 const MAX_TIMER_MS = 24 * 3_600_000;
-/** Larger messages are not put together from their pieces. */
+/** A larger message is sent as several frames instead of being concatenated. */
 const MAX_FRAME_BYTES = 1024 * 1024;
 /** Longest close reason the protocol allows, in bytes. */
 const MAX_CLOSE_REASON_BYTES = 123;
@@ -46,16 +46,16 @@ const MAX_CLOSE_REASON_BYTES = 123;
 export interface WsConnectionOptions<T extends Part> {
   readonly context: ServerContext;
   readonly webSocket: WebSocket;
-  /** Under the WebSocket. */
+  /** The socket under the WebSocket. */
   readonly socket: Socket;
-  /** The client's address, also where another compute node stands between. */
+  /** The client's own address, even if another compute node proxies the connection. */
   readonly from: string | null;
   readonly version: HranaVersion;
   readonly encoding: WsEncoding<T>;
   readonly volume: string;
   /** See routes.ts. */
   readonly place: string | null;
-  /** From the URL; a hello may say otherwise. */
+  /** The level from the URL, which a hello may override. */
   readonly consistency: Consistency;
   readonly onClosed: () => void;
 }
@@ -70,7 +70,7 @@ interface StreamEntry {
   cursorId: number | null;
 }
 
-/** Null: its open_cursor failed. */
+/** `cursor` is null if its open_cursor request failed. */
 type CursorEntry<T extends Part> = { readonly cursor: WsCursor<T> | null; readonly streamId: number };
 
 export class WsConnection<T extends Part> {
@@ -84,13 +84,13 @@ export class WsConnection<T extends Part> {
   readonly #cursors = new Map<number, CursorEntry<T>>();
   readonly #helloTimer: Timer;
   readonly #flow: WsFlow;
-  /** Once it has said hello. */
+  /** The authenticated client, or null before its hello. */
   #client: AccessClient | null = null;
-  /** One for all streams: a moment is settled by the first, and the client sees one past. */
+  /** All streams share this, so the first one pins the point in time and the client sees a single state. */
   #connect: () => Promise<EngineConnection> = () => Promise.reject(new ProtocolError('no hello came'));
   #expiry: Timer | null = null;
   #stopWatchingKey: (() => void) | null = null;
-  /** What came while a token is being checked; null: none is. */
+  /** The messages that arrived while a token is being verified, or null if none is being verified. */
   #held: Held[] | null = null;
   #isGathering = false;
   #status: 'new' | 'greeted' | 'broken' | 'closed' = 'new';
@@ -117,7 +117,7 @@ export class WsConnection<T extends Part> {
     });
     webSocket.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary));
     webSocket.on('close', () => this.#onClose());
-    // What the library finds wrong (frames, UTF-8, size) it closes for itself; 'close' follows.
+    // The library closes the socket itself on a bad frame, bad UTF-8 or excess size. 'close' follows.
     webSocket.on('error', (error) => context.logger.log('info', 'a WebSocket failed', { error }));
   }
 
@@ -127,8 +127,8 @@ export class WsConnection<T extends Part> {
   }
 
   /**
-   * Lets the requests under way finish, until `late`, says that the server goes away, and waits for the end,
-   * bounded too.
+   * Waits for running requests until `late` is aborted, sends a "going away" close frame, and waits at most
+   * `handshakeMs` for the socket to close.
    */
   async goAway(late: AbortSignal, handshakeMs: number): Promise<void> {
     if (this.#status === 'closed') return;
@@ -293,7 +293,7 @@ export class WsConnection<T extends Part> {
     this.#flow.requestEnds(bytes);
   }
 
-  /** Decodes and takes its place in its stream's order before it first waits. */
+  /** Decodes the request and queues it on its stream before the first await, which preserves the order. */
   async #perform(body: unknown, account: ResponseAccount): Promise<Performed<T>> {
     const request = asObject(body, 'request');
     const { type } = request;
@@ -336,12 +336,12 @@ export class WsConnection<T extends Part> {
       consistency: this.#currentConsistency(),
       account,
       maxResponseBytes: this.#context.limits.maxResponseBytes,
-      // A program starts only while the client takes its answers.
+      // A batch starts only while the client keeps up with the responses.
       beforeStart: () => this.#flow.untilTaken(stream.stallLimitMs),
     });
   }
 
-  /** `session` means the whole connection: what any of its streams has seen. */
+  /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
   #currentConsistency(): Consistency {
     const consistency = this.#consistency;
     if (consistency.level !== 'session' || this.#seenLsn <= consistency.minLsn) return consistency;
@@ -353,7 +353,7 @@ export class WsConnection<T extends Part> {
 
   async #openStream(id: number): Promise<Performed<T>> {
     if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is in use already`);
-    // Even when it fails the id is taken, until close_stream.
+    // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
     const stream = this.#context.sessions.open(this.#connect);
     this.#streams.set(id, { stream, cursorId: null });
@@ -393,7 +393,7 @@ export class WsConnection<T extends Part> {
 
   async #openCursor(streamId: number, cursorId: number, batch: unknown): Promise<Performed<T>> {
     if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is in use already`);
-    // Even when it fails the id is taken, until close_cursor: the client's fetches may be on their way.
+    // The id stays reserved until close_cursor, even if opening fails, because fetches may be in flight.
     this.#cursors.set(cursorId, { cursor: null, streamId });
     const entry = this.#openedStream(streamId);
     if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} has an open cursor already`);
@@ -454,7 +454,7 @@ export class WsConnection<T extends Part> {
     this.#flow.sent();
   }
 
-  /** A large message goes in several frames: nothing else comes between them. */
+  /** Sends a large message as several consecutive frames. */
   #sendPieces(pieces: readonly Uint8Array[], onTaken: (() => void) | undefined): void {
     const binary = this.#encoding.isBinary;
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
@@ -468,10 +468,7 @@ export class WsConnection<T extends Part> {
     }
   }
 
-  /**
-   * Answers that are ready together leave together: a write to the socket costs more than all else about a
-   * small one.
-   */
+  /** Coalesces the responses of one tick, because the socket write is the main cost of a small response. */
   #gather(): void {
     if (this.#isGathering) return;
     this.#isGathering = true;
@@ -483,7 +480,7 @@ export class WsConnection<T extends Part> {
     });
   }
 
-  /** The conversation is broken (invariant 2). */
+  /** Closes the connection after a fatal error (invariant 2). */
   #break(error: unknown): void {
     if (this.#status === 'broken' || this.#status === 'closed') return;
     noteIfBug(this.#context, error, 'a WebSocket message');

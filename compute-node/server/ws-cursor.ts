@@ -1,6 +1,6 @@
 /**
- * A cursor over WebSocket: its program runs ahead of the client's fetches by a bounded number of bytes, then
- * waits. One that is not fetched from for too long is ended, soon when it holds the writer lock.
+ * A WebSocket cursor. Its batch runs ahead of the client's fetches by a bounded number of bytes and then
+ * waits. If the client stops fetching, the cursor times out, and sooner if it holds the writer lock.
  */
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import type { ProgramEvent, Step } from '../engine/api.ts';
@@ -30,7 +30,7 @@ export interface Fetched<T> {
 export class WsCursor<T extends Part> {
   readonly #options: WsCursorOptions<T>;
   readonly #stopper = new AbortController();
-  /** By event; those that were all fetched are gone. */
+  /** The entries not yet fetched, grouped by event. */
   #waiting: WaitingEntries<T>[] = [];
   #bufferedBytes = 0;
   #status: 'running' | 'ended' | 'closed' = 'running';
@@ -38,7 +38,7 @@ export class WsCursor<T extends Part> {
   #stall: SessionError | null = null;
   #stallTimer: Timer | null = null;
   #fetches: Promise<unknown> = Promise.resolve();
-  /** Wakes the fetch that waits for entries, and the program that waits for fetches. */
+  /** These wake the fetch that waits for entries, and the batch that waits for fetches. */
   #wakeFetch: (() => void) | null = null;
   #wakeProgram: (() => void) | null = null;
 
@@ -47,8 +47,8 @@ export class WsCursor<T extends Part> {
   }
 
   /**
-   * Resolves when the program has its turn on the stream. The stream is occupied until the program has ended,
-   * not until `close`: a client that forgets to close must not keep its transaction open.
+   * Resolves when the batch starts. The stream is occupied until the batch ends, not until `close`, so that a
+   * client that forgets to close the cursor does not keep its transaction open.
    */
   open(steps: readonly Step[], consistency: Consistency): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -150,7 +150,7 @@ export class WsCursor<T extends Part> {
     const entries: T[] = [];
     const before = this.#bufferedBytes;
     let wanted = maxCount;
-    // The program fills up to a bound; one answer may take all of it, but not more.
+    // One response may take a full buffer, but not more.
     while (wanted > 0 && before - this.#bufferedBytes <= this.#options.bufferBytes) {
       const next = this.#waiting[0];
       if (next === undefined) break;

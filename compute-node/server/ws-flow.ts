@@ -1,21 +1,21 @@
 /**
- * How much a WebSocket's client may have under way: requests that wait for their answers, answers that it
- * does not take. Past the bounds the socket is not read, and no program is started; a client that is gone, or
- * takes nothing for too long, is cut off.
+ * Flow control for a WebSocket. It limits the pending requests and the unsent responses. Above the limits the
+ * socket is not read, and while too much is unsent no batch starts. A client that is gone, or reads nothing
+ * for too long, is disconnected.
  */
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { IdleTimers } from '../session/idle-timers.ts';
 import type { HranaLimits } from './limits.ts';
 
-/** Pings that may pass while a client takes nothing of what is buffered for it. */
+/** How many ping intervals may pass while the socket is paused with unsent output. */
 const MAX_STALLED_PINGS = 6;
-/** What a waiting request takes beside its text. */
+/** The memory that a pending request uses in addition to its text. */
 const REQUEST_OVERHEAD_BYTES = 1024;
 
 export interface WsFlowOptions {
   readonly webSocket: WebSocket;
-  /** Under the WebSocket; only asked when its buffer is empty again, and how much came through it. */
+  /** The socket under the WebSocket. Only its 'drain' event and its byte count are used. */
   readonly socket: Socket;
   readonly limits: HranaLimits;
   readonly timers: IdleTimers;
@@ -30,7 +30,7 @@ export class WsFlow {
   #isLeaving = false;
   #untilDrained: (() => void)[] = [];
   #onQuiet: (() => void) | null = null;
-  /** When the last ping was sent; null: nobody is asked to answer one. */
+  /** The socket's byte count when the last ping was sent, or null if no ping is outstanding. */
   #bytesReadAtPing: number | null = null;
   #stalledPings = 0;
 
@@ -52,7 +52,7 @@ export class WsFlow {
     this.#readOn();
   }
 
-  /** After something was sent. */
+  /** Call it after every send. It pauses the socket if too much output is buffered. */
   sent(): void {
     if (this.#isDraining || this.#webSocket.bufferedAmount <= this.#options.limits.maxSocketBufferBytes)
       return;
@@ -61,7 +61,7 @@ export class WsFlow {
     this.#options.socket.once('drain', () => this.#endDraining());
   }
 
-  /** Null: go on. Past `limitMs` the connection is cut off. */
+  /** Waits for the output to drain, or returns null if there is no need. Disconnects after `limitMs`. */
   untilTaken(limitMs: number): Promise<void> | null {
     if (!this.#isDraining) return null;
     return new Promise((resolve) => {
@@ -73,7 +73,7 @@ export class WsFlow {
     });
   }
 
-  /** Takes no more requests; resolves when none is outstanding, or when `late` says so. */
+  /** Stops reading requests. Resolves when none is pending, or when `late` is aborted. */
   async quiet(late: AbortSignal): Promise<void> {
     this.#isLeaving = true;
     this.#webSocket.pause();
@@ -85,12 +85,12 @@ export class WsFlow {
   }
 
   /**
-   * Called every `pingIntervalMs`. A peer from which nothing came since the last one is gone; the answer to
-   * that may have to wait behind a large message.
+   * Called every `pingIntervalMs`. A client that has sent no bytes since the last ping is considered gone.
+   * Any bytes count, because the pong may be queued behind a large message.
    */
   ping(): void {
     if (this.#webSocket.isPaused) {
-      // A socket that is not read shows no pongs.
+      // Pongs cannot be seen while the socket is paused.
       this.#bytesReadAtPing = null;
       this.#stalledPings = this.#webSocket.bufferedAmount > 0 ? this.#stalledPings + 1 : 0;
       if (this.#stalledPings > MAX_STALLED_PINGS) this.#webSocket.terminate();
@@ -106,7 +106,7 @@ export class WsFlow {
     }
   }
 
-  /** The connection has ended: nothing waits for it any more. */
+  /** Releases all waiters when the connection has ended. */
   end(): void {
     this.#onQuiet?.();
     this.#endDraining();

@@ -1,4 +1,4 @@
-/** WebSockets of one server: the upgrade, the choice of the subprotocol, pings, and the end. */
+/** Manages a server's WebSockets: the upgrade, subprotocol negotiation, pings and shutdown. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -30,14 +30,14 @@ export class WsServer {
   readonly #context: ServerContext;
   readonly #server: WebSocketServer;
   readonly #connections = new Set<Pick<WsConnection<Part>, 'ping' | 'goAway'>>();
-  /** Their WebSockets are at other compute nodes. */
+  /** The sockets that are proxied to other compute nodes. */
   readonly #passedOn = new Set<Socket>();
   readonly #pings: NodeJS.Timeout;
 
   constructor(context: ServerContext) {
     this.#context = context;
     const { maxRequestBytes } = context.limits;
-    /** The library closes for a message that is too large by itself, and does not say why. */
+    /** Adds a reason when the library closes the socket for an oversized message, since it gives none. */
     class TellingWebSocket extends WebSocket {
       override close(code?: number, reason?: string | Buffer): void {
         const limit = `a message is larger than ${sizeText(maxRequestBytes)}, the limit of one; send the statements in several`;
@@ -47,7 +47,7 @@ export class WsServer {
     this.#server = new WebSocketServer({
       WebSocket: TellingWebSocket,
       noServer: true,
-      // Compression costs a point select more than its bytes are worth.
+      // On a point select, compression costs more than it saves.
       perMessageDeflate: false,
       maxPayload: maxRequestBytes,
       clientTracking: false,
@@ -96,10 +96,10 @@ export class WsServer {
   }
 
   #accept(target: Target, request: IncomingMessage, socket: Socket, head: Buffer): void {
-    // A claim to be a compute node has been checked by now.
+    // The claim to be a compute node has already been verified.
     const told = claimsToBePeer(request.headers) ? request.headers[CLIENT_ADDRESS] : undefined;
     const from = typeof told === 'string' ? told : (socket.remoteAddress ?? null);
-    // Among others it may be; the library wants it alone.
+    // The header may list several protocols, but the library accepts only this exact value.
     request.headers.upgrade = 'websocket';
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       const { isProtobuf, ...rest } = target;
@@ -132,11 +132,11 @@ export class WsServer {
   }
 }
 
-/** Answers where there is no response to answer with. */
+/** Writes an error response directly to a socket that has no ServerResponse. */
 export function refuseSocket(socket: Duplex, error: unknown): void {
   const report = reportError(error);
   const body = encodeError(report);
-  // The socket may be gone already; there is nobody left to tell.
+  // The socket may already be closed, which leaves no client to notify.
   socket.on('error', () => undefined);
   socket.end(
     `HTTP/1.1 ${statusOf(report.code)} Refused\r\nconnection: close\r\ncontent-type: ${JSON_TYPE}\r\n` +
@@ -176,7 +176,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
   return { volume, place, consistency, ...speechOf(chosen.toLowerCase()) };
 }
 
-/** In the client's own spelling, since it must find it in its offer. */
+/** Returns the subprotocol in the client's own spelling, because the client looks for it in its offer. */
 function choose(offered: ReadonlySet<string>): string | null {
   for (const ours of WEB_SOCKET_PROTOCOLS) {
     for (const theirs of offered) if (theirs.toLowerCase() === ours) return theirs;

@@ -1,11 +1,11 @@
 /**
- * The console's door: its page and files below `/-/`, and the way there for people who open a volume's address
- * in a browser. Programs get the answers they always got.
+ * Serves the console's files under `/-/`, and redirects browsers there from a volume's URL. Other clients are
+ * unaffected.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { readStaticFiles, type StaticFiles, sendStaticFile } from './static-files.ts';
 
-/** Where a request leads: `volume` null below `/-/`, else what follows the volume's name is `path`. */
+/** A request's target. `volume` is null under `/-/`; otherwise `path` is what follows the volume's name. */
 export interface Destination {
   readonly volume: string | null;
   readonly path: string;
@@ -14,7 +14,7 @@ export interface Destination {
 export class Console {
   #files: StaticFiles | null = null;
 
-  /** False: the request is not for the console. */
+  /** Handles the request, or returns false if it is not for the console. */
   answer(request: IncomingMessage, response: ServerResponse, { volume, path }: Destination): boolean {
     if (request.method !== 'GET') return false;
     if (volume === null) return this.#sendFile(request, response);
@@ -37,7 +37,7 @@ export class Console {
   }
 }
 
-/** They alone ask for pages. */
+/** Only browsers request HTML. */
 function isBrowser({ headers }: IncomingMessage): boolean {
   return /\btext\/html\b/.test(headers.accept ?? '');
 }

@@ -1,7 +1,7 @@
 /**
- * The console's files, as the build left them: each in gzip and in Brotli, no other form. All are read at the
- * first request, so that a page that is open goes on working while a new build takes their place. They hold
- * nothing of the cluster and need no token.
+ * Serves the console's built files, which are stored only as gzip and Brotli. All are read on the first
+ * request, so that an open page keeps working while a new build replaces them. They contain no cluster data
+ * and need no token.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 
-/** Beside the compiled server; from the sources, in what the build made of them. */
+/** The console's folder as seen from the compiled server, and as seen from the sources. */
 const CANDIDATES = ['../../../console/', '../../../dist/console/'];
 
 const PAGE = 'index.html';
@@ -24,7 +24,8 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * No exceptions: what the page needs comes from here, its styles are files, and no text can become a script.
+ * The Content Security Policy has no exceptions: all resources come from this server, styles must be files,
+ * and no string can become a script.
  */
 export const POLICY = [
   "default-src 'none'",
@@ -47,7 +48,7 @@ interface StaticFile {
 
 export type StaticFiles = ReadonlyMap<string, StaticFile>;
 
-/** By their paths below `/-/`. Empty: this build has no console. */
+/** Returns the files by their path under `/-/`. The map is empty if this build has no console. */
 export function readStaticFiles(): StaticFiles {
   for (const candidate of CANDIDATES) {
     const files = readFolder(fileURLToPath(new URL(candidate, import.meta.url)));
@@ -74,7 +75,7 @@ function readFolder(folder: string): StaticFiles {
   );
 }
 
-/** False: there is no such file. */
+/** Sends the file, or returns false if it does not exist. */
 export function sendStaticFile(
   files: StaticFiles,
   path: string,
@@ -89,7 +90,7 @@ export function sendStaticFile(
     'content-security-policy': POLICY,
     'x-content-type-options': 'nosniff',
     'referrer-policy': 'no-referrer',
-    // Their names change with what they hold.
+    // The name of an asset changes with its content.
     'cache-control': name.startsWith('assets/') ? 'public, max-age=31536000, immutable' : 'no-cache',
     vary: 'accept-encoding',
     etag,

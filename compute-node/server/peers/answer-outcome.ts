@@ -1,7 +1,7 @@
-/** How an act of administration ended at the compute node that it was passed on to, read as its answer goes by. */
+/** Extracts the outcome of a proxied admin request from the response as it streams through. */
 import type { IncomingMessage } from 'node:http';
 
-/** An error is the whole answer, or its last line: far shorter than this. */
+/** An error is the whole response or its last line, and is far shorter than this. */
 const TAIL_BYTES = 64 * 1024;
 
 interface LastLine {
@@ -9,7 +9,7 @@ interface LastLine {
   readonly error?: { readonly code?: string } | null;
 }
 
-/** To be called just before the answer is piped. The result tells `ok` or the error's code, once that is over. */
+/** Call it just before piping the response. Afterwards the result returns `ok` or the error's code. */
 export function watchOutcome(answer: IncomingMessage): () => string {
   let tail = Buffer.alloc(0);
   if (answer.headers['content-type']?.includes('json') === true) {

@@ -1,4 +1,4 @@
-/** Opens links to other compute nodes, at the address where their clients reach them. */
+/** Opens links to other compute nodes, at the same address that their clients use. */
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
@@ -12,7 +12,7 @@ import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
-/** Nobody listens there any more. */
+/** These errors mean that no process listens at the address any more. */
 const NOBODY = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
 export function dialBy(secret: () => Promise<string>, tls: Tls | null, logger: Logger): Dial {
@@ -48,7 +48,7 @@ function connect(
     socket.once('error', (error: NodeJS.ErrnoException) => {
       reject(new PeerUnreachable(peer, NOBODY.has(error.code ?? ''), error));
     });
-    // Somebody else is there now: another life of it, or another server altogether.
+    // Any status but 503 means that another incarnation, or an unrelated server, has the address now.
     socket.once('unexpected-response', async (request, response) => {
       const hasEnded = response.statusCode !== 503;
       const why = hasEnded ? null : await reasonIn(response);

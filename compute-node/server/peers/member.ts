@@ -1,21 +1,21 @@
-/** This compute node among those of its cluster, as its server needs to know it. */
+/** A compute node's identity within its cluster, as its server needs it. */
 import { createHmac, randomBytes } from 'node:crypto';
 
 export interface ClusterMember {
-  /** Of this process (compute-life.ts). */
+  /** This process's incarnation (cluster/compute-life.ts). */
   readonly life: string;
-  /** Where the other compute nodes reach it. */
+  /** The URL at which the other compute nodes reach it. */
   readonly url: string;
-  /** What all of them know, and nobody else. */
+  /** The secret that only the cluster's compute nodes share. */
   readonly secret: string;
 }
 
-/** Of a server that has no others beside it. */
+/** Returns the identity of a server that has no peers. */
 export function loneMember(): ClusterMember {
   return { life: 'alone', url: '', secret: randomBytes(32).toString('base64url') };
 }
 
-/** One for each purpose, so that what is sealed for one is good for no other. */
+/** Derives a separate key per purpose, so that an HMAC made for one purpose is invalid for any other. */
 export function keyFor({ secret }: Pick<ClusterMember, 'secret'>, purpose: string): Uint8Array {
   return createHmac('sha256', secret).update(purpose).digest();
 }

@@ -1,8 +1,8 @@
 /**
- * Passes a client's whole request on to another compute node, and the answer back, both as they come: whoever
- * reads slowly, or hangs up, does so to the node that answers. The client was let in here; the other node
- * trusts whoever shows that it belongs to the cluster. It forwards only administration requests again, and only
- * to the primary that the storage nodes name, so no request goes in circles.
+ * Proxies a client's request to another compute node and streams the response back, so that backpressure and
+ * disconnects reach the responding node. This node has authenticated the client; the other node trusts any
+ * sender that proves cluster membership. That node proxies only admin requests again, and only to the primary
+ * that the storage nodes name, so requests cannot loop.
  */
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
@@ -19,38 +19,38 @@ import { normalizeTarget } from '../transport/request-target.ts';
 import { watchOutcome } from './answer-outcome.ts';
 
 export const CONNECT_TIMEOUT_MS = 2_000;
-/** Of a client that sends; an upload may take as long as its bytes keep coming. */
+/** The inactivity timeout for a client's upload, which may take any time as long as bytes keep arriving. */
 const MAX_SILENCE_MS = 60_000;
-/** By the other side. */
+/** These errors mean that the other side closed the connection. */
 const ENDED = new Set(['ECONNRESET', 'EPIPE']);
-/** Of the client's request. What is about its connection, its way here or itself stays here. */
+/** The request headers that are proxied. Those about the connection, route or client identity are not. */
 const PASSED_HEADERS = ['content-type', ...CONSISTENCY_WORDS] as const;
-/** Where the body is passed on as it comes. */
+/** These are also proxied if the body is streamed. */
 const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
-/** Of the answer. */
+/** The response headers that are not copied to the client. */
 const KEPT_BACK = new Set([ANSWERED_BY, 'connection', 'keep-alive', 'transfer-encoding', 'date']);
 
 /**
- * Calls back when the other compute node is gone. (A machine without power ends no connection, and a statement
- * may be silent for long.) Returns how to stop watching.
+ * Calls `onLost` when the other compute node is gone, and returns a function to stop watching. The socket
+ * cannot show this: a machine that loses power closes no connection, and a statement may be silent for long.
  */
 export type Watch = (to: PassedOn['to'], onLost: () => void) => () => void;
 
 export interface PassedOn {
   readonly to: Pick<ClusterMember, 'life' | 'url'>;
   readonly client: AccessClient & Pick<Caller, 'from'>;
-  /** null: it is still to come from the client. */
+  /** The body, or null to stream it from the client. */
   readonly body: Uint8Array | null;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  /** Hears `ok` or the code of the other node's error; absent: the answer is not looked into. */
+  /** Receives `ok` or the other node's error code. Without it, the response is not inspected. */
   readonly onOutcome?: (outcome: string) => void;
 }
 
-/** It does not answer. */
+/** The error for a compute node that does not respond to a proxied request. */
 export class NodeGone extends Error {
   override readonly name = 'NodeGone';
-  /** Of that the other node may have had the request. */
+  /** True if the other node may have received the request. */
   readonly mayHaveBegun: boolean;
 
   constructor({ life, url }: PassedOn['to'], mayHaveBegun: boolean, cause: unknown) {
@@ -59,7 +59,7 @@ export class NodeGone extends Error {
     this.mayHaveBegun = mayHaveBegun;
   }
 
-  /** What a client is told whose request may have begun. */
+  /** Returns the error for a client whose request may have started. */
   asUnknown(): TidemarkError {
     return new TidemarkError(
       'OUTCOME_UNKNOWN',
@@ -82,11 +82,11 @@ export class PassingOn {
     this.#usedOnce = new PeerAgents(tls);
   }
 
-  /** Resolves when the client has the answer, or is gone. Rejects NodeGone while nothing was answered. */
+  /** Resolves when the response is sent or the client is gone. Rejects with NodeGone if none arrives. */
   async pass(passed: PassedOn): Promise<void> {
     const { to, response, onOutcome } = passed;
     const { secret, url } = await this.#member();
-    // What was here before is over.
+    // A target with this node's own URL is an earlier incarnation, which has ended.
     if (to.url === url || !/^https?:/.test(to.url)) throw new NodeGone(to, false, null);
     const answer = await this.#ask(passed, secret, false);
     if (answer === null) return onOutcome?.('OUTCOME_UNKNOWN');
@@ -101,7 +101,7 @@ export class PassingOn {
       if (Object.keys(answer.trailers).length > 0) response.addTrailers(answer.trailers as Trailers);
       response.end();
     } catch {
-      // One of the two is gone: the client must see that the answer is not whole.
+      // One side disconnected. The client must see that the response is incomplete.
       response.destroy();
     }
     if (outcome !== null) onOutcome?.(outcome());
@@ -112,11 +112,11 @@ export class PassingOn {
     this.#usedOnce.close();
   }
 
-  /** null: the client is gone. `isAgain`: the other node may have had the request before. */
+  /** Returns null if the client is gone. `isAgain` marks a retry: the node may have had the request. */
   #ask(passed: PassedOn, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
     const { to, client, body, request, response } = passed;
     const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
-    // What cannot be sent again has a connection that was never idle.
+    // A streamed body cannot be sent twice, so it gets a new connection, which cannot be stale.
     const agents = body === null ? this.#usedOnce : this.#keptAlive;
     const headers: Record<string, string> = { ...peerHeaders(secret, to.life), [CLIENT]: tellClient(client) };
     for (const name of body === null ? [...PASSED_HEADERS, ...BODY_HEADERS] : PASSED_HEADERS) {
@@ -149,7 +149,7 @@ export class PassingOn {
       });
       asked.on('error', (error: NodeJS.ErrnoException) => {
         if (response.closed) return;
-        // One that lives ends a connection without an answer only while it lies idle.
+        // A live node closes a connection without responding only if it was idle, so a retry is safe.
         const isStale = asked.reusedSocket && !isAgain && ENDED.has(error.code ?? '');
         if (isStale) resolve(this.#ask(passed, secret, true));
         else reject(new NodeGone(to, isAgain || isConnected, error));

@@ -1,4 +1,4 @@
-/** Passes a client's WebSocket on to another compute node, from its first request to its end. */
+/** Proxies a client's WebSocket to another compute node, from the handshake until it closes. */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { ClusterMember } from './member.ts';
@@ -8,7 +8,7 @@ import { CLIENT_ADDRESS, peerHeaders } from '../../peers/peer-key.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
-/** Resolves once both speak to each other. Rejects NodeGone: `socket` is as it was. */
+/** Resolves once the two sockets are joined. Rejects with NodeGone, leaving `socket` untouched. */
 export function passSocket(
   to: Pick<ClusterMember, 'life' | 'url'>,
   secret: string,
@@ -49,7 +49,7 @@ export function passSocket(
   });
 }
 
-/** Either hears the other, and ends with it. */
+/** Pipes each socket into the other, and destroys each when the other ends. */
 function joined(one: Duplex, other: Duplex): void {
   for (const [from, into] of [
     [one, other],

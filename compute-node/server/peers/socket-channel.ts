@@ -1,8 +1,8 @@
 /**
- * Messages between compute nodes over a WebSocket: those of one turn of the event loop go out together.
+ * Carries messages between compute nodes over a WebSocket, batching those of one event loop iteration.
  *
- * They are written as V8 copies values between threads: every SQL value arrives as it was, and a newer Node.js
- * reads what an older one has written. An older one may not: then the link is refused with the reason.
+ * Messages use V8's serialization, so every SQL value arrives unchanged. A newer Node.js can read what an
+ * older one wrote. The reverse may fail, and then the link closes with the reason.
  */
 import type { Socket } from 'node:net';
 import { deserialize, serialize } from 'node:v8';
@@ -11,7 +11,7 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { noteRequestBug } from '../../../src/adapters/request-bugs.ts';
 import type { PeerChannel } from '../../peers/messages.ts';
 
-/** Of one message: a row, or a request, with what belongs to it. */
+/** The size limit of one message, which holds a row or a request plus its envelope. */
 export const MAX_PEER_MESSAGE_BYTES = 128 * 1024 * 1024;
 
 export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received> {
@@ -20,11 +20,11 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
   #outbox: Sent[] = [];
   #isFlushDue = false;
   #closed: string | null = null;
-  /** Until somebody listens. */
+  /** Messages that arrived before a listener was set. */
   #early: Received[][] = [];
   #listener: ((messages: readonly Received[]) => void) | null = null;
   onClosed: (why: string) => void = () => {};
-  /** Under the WebSocket; null until it is connected. */
+  /** The socket under the WebSocket, or null until it is connected. */
   transport: Pick<Socket, 'bytesRead'> | null = null;
 
   constructor(socket: WebSocket, logger: Logger) {
@@ -61,7 +61,7 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
   close(): void {
     this.#flush();
     this.#socket.close();
-    // One that is cut off would wait for an answer.
+    // If the peer is unreachable, the socket would keep waiting for the closing handshake.
     setTimeout(() => this.#socket.terminate(), CLOSE_MS).unref();
   }
 
@@ -80,7 +80,10 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
     else for (const message of messages) this.#transmit([message]);
   }
 
-  /** After an exception, messages are missing from the sequence, so the link ends. The next request opens another. */
+  /**
+   * After an exception, messages are missing from the sequence, so the link ends. The next request opens
+   * another.
+   */
   #guarded(work: () => void): void {
     try {
       work();

@@ -9,8 +9,9 @@ export function canSendTrailers(response: ServerResponse): boolean {
 
 export class AbortableResponse<T extends IncomingMessage = IncomingMessage> extends ServerResponse<T> {
   /**
-   * Without chunked encoding, closing the connection marks the end of a streamed body, so a partial body would
-   * look complete. A TCP reset makes the client report an error. (With TLS, the missing close_notify does.)
+   * Without chunked encoding, closing the connection marks the end of a streamed body, so a partial body
+   * would look complete. A TCP reset makes the client report an error. (With TLS, the missing close_notify
+   * does.)
    */
   override destroy(error?: Error): this {
     const { socket } = this;
