@@ -1,17 +1,17 @@
-/** How fresh a result must be, per request or per connection, and the LSN token that `session` is about. */
+/** The consistency level of a request or connection, and the LSN token of the `session` level. */
 import { type Lsn, NO_LSN, toLsn } from '../../src/log/lsn.ts';
 import type { RunOptions } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
 
 export interface Consistency {
   readonly level: RunOptions['consistency'];
-  /** `session`: at least this; NO_LSN: whatever this stream has seen. */
+  /** The lowest LSN that a `session` read may use. NO_LSN means whatever this stream has seen. */
   readonly minLsn: Lsn;
-  /** Not with `strong`: all that was acknowledged so long before the read is shown. Absent: no bound. */
+  /** If set, a read sees all commits acknowledged at least this long before it. Not valid with `strong`. */
   readonly maxStalenessMs?: number;
 }
 
-/** Headers over HTTP, parameters of the URL over WebSocket. */
+/** These names are headers over HTTP, and URL parameters over WebSocket. */
 export const CONSISTENCY_WORDS = [
   'tidemark-consistency',
   'tidemark-min-lsn',
@@ -20,7 +20,7 @@ export const CONSISTENCY_WORDS = [
 
 export const STRONG: Consistency = { level: 'strong', minLsn: NO_LSN };
 
-/** From a client's words; null or undefined means not given. */
+/** Parses the client's values. Null or undefined means that a value was not given. */
 export function parseConsistency(level: unknown, minLsn: unknown): Consistency {
   if (level == null && minLsn == null) return STRONG;
   if (level != null && level !== 'strong' && level !== 'session' && level !== 'snapshot') {
@@ -33,7 +33,7 @@ export function parseConsistency(level: unknown, minLsn: unknown): Consistency {
   return { level: level ?? 'strong', minLsn: minLsn == null ? NO_LSN : parseLsn(minLsn) };
 }
 
-/** The same within a bound, from a client's words. */
+/** Returns `consistency` with the client's maximum staleness, if it gave one. */
 export function withMaxStaleness(consistency: Consistency, milliseconds: unknown): Consistency {
   if (milliseconds == null) return consistency;
   if (typeof milliseconds !== 'string' || !/^\d{1,9}$/.test(milliseconds)) {

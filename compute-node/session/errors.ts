@@ -1,21 +1,20 @@
 /**
- * What a session tells its client when something fails: one shape for SQL errors, errors of the cluster, and
- * errors of the session itself, whatever protocol carries it. Anything else that is thrown is a bug and is
- * reported as INTERNAL, without its details.
+ * Gives SQL errors, cluster errors and session errors one shape for the client, independent of the protocol.
+ * Any other exception is a bug and is reported as INTERNAL, without its details.
  */
 import { EVERY_VOLUME, type Role } from '../../src/access/roles.ts';
 import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
 import { type SqlError, SqlFailure } from '../engine/api.ts';
 
-/** Codes of this layer, beside `ErrorCode` and SQLite's names. Part of the public interface, like those. */
+/** `ErrorCode` plus this layer's own codes. Like SQLite's code names, they are part of the public API. */
 export type SessionErrorCode =
   | ErrorCode
-  | 'FORBIDDEN' // the token's roles do not go so far; a page of a foreign origin; a host name that is not this server's
-  | 'REQUEST_TIMEOUT' // the request did not arrive whole in time
-  | 'STREAM_EXPIRED' // idle past the limit, or its compute node ended; what was open on it is gone
-  | 'STREAM_CLOSED' // a request for a stream that was closed before
-  | 'BATON_INVALID' // forged, of another cluster or another client
-  | 'BATON_REUSED' // a baton names one request only
+  | 'FORBIDDEN' // the token's role is insufficient, or the page's origin or the host name is not allowed
+  | 'REQUEST_TIMEOUT' // the request did not arrive completely in time
+  | 'STREAM_EXPIRED' // the stream was idle too long or its compute node ended; its state is gone
+  | 'STREAM_CLOSED' // the stream was already closed
+  | 'BATON_INVALID' // the baton is forged, or belongs to another cluster or client
+  | 'BATON_REUSED' // a baton is valid for only one request
   | 'TRANSACTION_TIMEOUT' // an idle write transaction was rolled back
   | 'RESPONSE_TOO_LARGE'
   | 'SQL_NOT_STORED' // a sql_id that names no stored text
@@ -34,7 +33,7 @@ export class SessionError extends Error {
   }
 }
 
-/** `has`: the client's role there. */
+/** Returns the FORBIDDEN error for a missing role. `has` is the client's actual role on the volume. */
 export function noRole(needed: Role, volume: string, has: Role | null): SessionError {
   const where = volume === EVERY_VOLUME ? 'on all volumes' : `on volume '${volume}'`;
   return new SessionError(

@@ -1,17 +1,14 @@
-/** Bounds of the session layer: each with a name, a unit and a reason. All can be set by the operator. */
+/** The limits of the session layer, each with its unit and its reason. */
 
 export interface SessionLimits {
   /**
-   * Streams of the whole process. Fewer than a volume has connections: one that makes room for another gives
-   * its own back a moment later.
+   * The limit on streams in the process. It is below a volume's connection limit, because an evicted stream
+   * releases its connection slightly after its replacement opens.
    */
   readonly maxStreams: number;
-  /**
-   * A stream that nobody asks anything of, outside a write transaction, lives this long: minutes, because
-   * people think.
-   */
+  /** The idle timeout of a stream outside a write transaction. It is minutes, for interactive users. */
   readonly streamIdleMs: number;
-  /** An open write transaction that nobody continues holds up every other writer of the volume: seconds. */
+  /** The idle timeout of a write transaction. It is seconds, because all other writers are blocked. */
   readonly writeTransactionIdleMs: number;
   /** Stored SQL texts of one connection (WebSocket) or stream (HTTP). `@libsql/client` keeps up to 100. */
   readonly maxStoredSqlCount: number;

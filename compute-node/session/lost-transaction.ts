@@ -1,10 +1,10 @@
 /**
- * What a stream may run after the server has rolled back its transaction (it was idle for too long, or its
- * engine ended).
+ * Decides what a stream may run after the server has rolled back its transaction (it was idle for too long,
+ * or its engine ended).
  *
  * The client may have queued more statements of that transaction, and each would commit on its own. Nothing
- * tells them apart from new work, not even a baton: client libraries send the next queued request as soon as
- * the previous response arrives. So writes are refused until the client ends the transaction.
+ * distinguishes them from new work, not even a baton: client libraries send the next queued request as soon
+ * as the previous response arrives. So writes are refused until the client ends the transaction.
  *
  * 1. ROLLBACK succeeds and COMMIT fails. Both end the transaction. A ROLLBACK directly after that COMMIT
  *    succeeds too, so that it does not hide the COMMIT's error.

@@ -1,15 +1,16 @@
 /**
- * One client's conversation with one volume: an engine connection, opened when first needed, with the order
- * of its requests and the end of what the client leaves lying about. Knows no protocol.
+ * One client's stream on one volume, independent of the protocol. It opens an engine connection on demand,
+ * orders the requests, and cleans up what the client abandons.
  *
  * Invariants:
- * 1. Requests run one after another, in the order of their calls.
- * 2. A write transaction in which nothing happens for `writeTransactionIdleMs` is rolled back as soon as
- *    others wait to write; afterwards no statement of it is run outside of it (lost-transaction.ts).
- * 3. After `close()` nothing runs any more: what was running is interrupted and rolled back, what was waiting
- *    is refused.
- * 4. A connection whose engine has ended is dropped; the next request gets one of the volume's next engine.
- *    Its open transaction is lost as in invariant 2. If it had temporary tables or settings, one request fails.
+ * 1. Requests run one at a time, in the order of their calls.
+ * 2. A write transaction that is idle for `writeTransactionIdleMs` is rolled back as soon as others wait to
+ *    write. None of its later statements runs outside it (lost-transaction.ts).
+ * 3. Nothing runs after `close()`: the running request is interrupted and rolled back, and waiting requests
+ *    are refused.
+ * 4. A connection whose engine has ended is dropped, and the next request connects to the volume's next
+ *    engine. An open transaction is lost as in invariant 2. If the connection had temporary tables or
+ *    settings, one request fails.
  */
 import { type ErrorCode, isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
@@ -36,7 +37,7 @@ export interface SessionStreamOptions {
   readonly connect: () => Promise<EngineConnection>;
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;
-  /** Called once. */
+  /** Called once, when the stream has closed. */
   readonly onClosed: () => void;
 }
 
@@ -45,11 +46,11 @@ export interface ProgramRequest {
   readonly onEvent: RunOptions['onEvent'];
   readonly onRestart?: RunOptions['onRestart'];
   readonly consistency: Consistency;
-  /** Stops the whole program, not only the running statement. */
+  /** Stops the whole batch, not only the running statement. */
   readonly signal?: AbortSignal;
   /**
-   * Asked when the program's turn has come: null, or what it must wait for (a client that does not take its
-   * results).
+   * Called when the batch is next to run. Returns null, or a promise to wait for first, such as a slow client
+   * consuming earlier results.
    */
   readonly beforeStart?: (() => Promise<void> | null) | undefined;
 }
@@ -66,10 +67,10 @@ export class SessionStream {
   #isBusy = false;
   #waiting: WaitingTask[] = [];
   #lost: LostTransaction | null = null;
-  /** Reports that temporary tables or settings are gone; null: nothing is left to report. */
+  /** The pending error that reports lost temporary tables or settings, or null if there is none. */
   #lostState: SessionError | null = null;
   #counts = new WriteCounts();
-  /** What the client has seen is not known, so only a strong read is sure to show it again. */
+  /** True if it is unknown what the client has seen, so that only a strong read is sure to include it. */
   #needsStrongRead = false;
   #idleTimer: Timer | null = null;
   #seenLsn: Lsn = NO_LSN;
@@ -88,9 +89,7 @@ export class SessionStream {
     return this.#isBusy;
   }
 
-  /**
-   * Whoever asks something of it next loses nothing by having to open another one, but what it had stored.
-   */
+  /** True if the stream is idle and outside a transaction, so that evicting it loses only stored state. */
   get canBeSpared(): boolean {
     return !this.#isBusy && (this.#connection?.isAutocommit ?? true);
   }
@@ -106,9 +105,7 @@ export class SessionStream {
     return !this.#isBusy && !this.#isInTransaction && !hasState;
   }
 
-  /**
-   * Its engine has ended: its next request is told so, the one after gets a connection of the next engine.
-   */
+  /** True if the engine has ended. The next request reports that, and the one after it reconnects. */
   get hasEnded(): boolean {
     return this.#connection?.hasEnded ?? false;
   }
@@ -118,13 +115,13 @@ export class SessionStream {
     return this.#seenLsn;
   }
 
-  /** How long the running program may wait for its client to take what it has already made. */
+  /** How long the running batch may wait for its client to consume results. */
   get stallLimitMs(): number {
     const { writeTransactionIdleMs, streamIdleMs } = this.#options.limits;
     return this.#connection?.holdsWriterLock === true ? writeTransactionIdleMs : streamIdleMs;
   }
 
-  /** Connects now, so that an unknown volume is told at once. */
+  /** Connects now, so that an unknown volume is reported at once. */
   open(): Promise<void> {
     return this.#inOrder(async () => {
       await this.#connected();
@@ -168,25 +165,24 @@ export class SessionStream {
   }
 
   /**
-   * Occupies the stream until `work` settles: requests made meanwhile wait. `work` runs its program with
-   * `runNow`.
+   * Occupies the stream until `work` settles, so other requests wait. `work` runs its batch with `runNow`.
    */
   exclusively<T>(work: () => Promise<T>): Promise<T> {
     return this.#inOrder(work);
   }
 
-  /** Inside `exclusively` only. */
+  /** Runs a batch without queueing. Call it only inside `exclusively`. */
   runNow(request: ProgramRequest): Promise<ProgramResult> {
     return this.#run(request);
   }
 
-  /** Outside of a transaction: another user has it from now on. */
+  /** Resets the stream for another user. Call it only outside a transaction. */
   renew(): void {
     this.#counts = new WriteCounts();
     this.#connection?.renew();
   }
 
-  /** Before the first request: this stream takes the place of one that is gone. */
+  /** Marks this stream as the replacement of one that is gone. Call it before the first request. */
   replaceAnother({ hadTransaction } = { hadTransaction: false }): void {
     this.#counts.forget();
     this.#needsStrongRead = true;
@@ -212,14 +208,14 @@ export class SessionStream {
     this.#lost?.acknowledge();
   }
 
-  /** The client still takes what its last program made: its transaction is not idle. */
+  /** Restarts the idle timer, because the client is still consuming the results of its last batch. */
   keepAwake(): void {
     if (this.#idleTimer === null) return;
     this.#idleTimer.cancel();
     this.#watchIdleTransaction();
   }
 
-  /** Closes after what was asked before. */
+  /** Closes the stream after the requests that are already queued. */
   closeInOrder(): Promise<void> {
     return this.#inOrder(() => {
       this.#closed ??= this.#close(false);
@@ -341,7 +337,7 @@ export class SessionStream {
     return result ?? this.#pretended();
   }
 
-  /** Every batch and script passes through here. null: it is the ROLLBACK of a lost transaction. */
+  /** Every batch and script passes through here. Returns null for the ROLLBACK of a lost transaction. */
   async #guarded(
     request: RequestText,
     call: (connection: EngineConnection, onReconnect: () => void) => Promise<ProgramResult>,
@@ -366,8 +362,8 @@ export class SessionStream {
   }
 
   /**
-   * Records what a failed request has cost the stream (invariant 4), and returns the error for the client.
-   * null: the request was a ROLLBACK, and the failure has done its work.
+   * Records what the stream lost with a failed request (invariant 4), and returns the error for the client.
+   * Returns null if the request was a ROLLBACK, since the failure has already rolled back.
    */
   async #afterFailure(error: unknown, request: RequestText, wasInTransaction: boolean): Promise<unknown> {
     if (!this.#isOpen) return isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error : streamClosed();
@@ -418,7 +414,7 @@ export class SessionStream {
 
   // Transactions that the server has rolled back.
 
-  /** As the client sees it. */
+  /** True if the client believes that a transaction is open. */
   get #isInTransaction(): boolean {
     return this.#lost?.isOpen === true || this.#connection?.isAutocommit === false;
   }
@@ -465,14 +461,14 @@ export class SessionStream {
     } catch {
       failed = true;
     }
-    // A connection that cannot roll back gives the lock back by closing; the next request opens another.
+    // If the rollback failed, closing the connection releases the lock. The next request reconnects.
     if ((failed || !connection.isAutocommit) && this.#connection === connection) {
       await this.#dropConnection('UNAVAILABLE', 'it was closed to roll back its transaction');
     }
   }
 }
 
-/** How often a transaction that is idle for too long is held against those who may want to write by now. */
+/** How often a transaction that has exceeded its idle timeout is checked for blocking other writers. */
 const IDLE_LOOK_MS = 250;
 
 const ROLLBACK: Step = {
@@ -488,7 +484,7 @@ function runOptions(consistency: Consistency, signal: AbortSignal | undefined): 
   if (consistency === STRONG && signal === undefined) return STRONG_OPTIONS;
   const { level, minLsn, maxStalenessMs } = consistency;
   return {
-    // A holder knows how stale it is only by its lease: it may have been deposed long ago.
+    // Only its lease bounds a primary's staleness, because it may have been deposed long ago.
     ...(maxStalenessMs === undefined ? { consistency: level } : { consistency: 'strong', maxStalenessMs }),
     ...(level === 'session' ? { minLsn } : null),
     ...(signal === undefined ? null : { signal }),
@@ -504,7 +500,7 @@ const ENGINE_ENDED: ReadonlySet<ErrorCode> = new Set([
   'VOLUME_DROPPED',
 ]);
 
-/** Why the engine ended, even if that left a commit's outcome unknown; null: the error has another cause. */
+/** Returns why the engine ended, even if that left a commit's outcome unknown, or null for other errors. */
 function engineEnd(error: unknown): TidemarkError | null {
   const cause = isTidemarkError(error, 'OUTCOME_UNKNOWN') ? error.cause : error;
   return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code) ? cause : null;

@@ -1,6 +1,5 @@
 /**
- * Every stream of the process, whatever protocol and volume it belongs to: counted, bounded, and closed
- * together at the end.
+ * Tracks all streams of the process, across protocols and volumes, to limit them and close them.
  */
 import type { EngineConnection } from '../engine/api.ts';
 import { SessionError } from './errors.ts';
@@ -8,7 +7,7 @@ import type { SessionLimits } from './limits.ts';
 import type { IdleTimers } from './idle-timers.ts';
 import { SessionStream } from './session-stream.ts';
 
-/** Between two checks for open transactions. */
+/** The interval between checks for open transactions. */
 const DRAIN_POLL_MS = 5;
 
 export class Sessions {
@@ -16,8 +15,8 @@ export class Sessions {
   readonly timers: IdleTimers;
   readonly #streams = new Set<SessionStream>();
   /**
-   * Ends a stream that lies about unused; false: there is none. Set by whoever keeps streams whose clients
-   * may be gone.
+   * Evicts an idle stream, or returns false if there is none. HttpStreams sets it, because its clients may be
+   * gone without notice.
    */
   makeRoom: () => boolean = () => false;
 
@@ -37,7 +36,7 @@ export class Sessions {
     return count;
   }
 
-  /** Throws OVERLOADED past `maxStreams`, when none of them can be spared. */
+  /** Opens a stream. Throws OVERLOADED at `maxStreams` if no stream can be evicted. */
   open(connect: () => Promise<EngineConnection>): SessionStream {
     if (this.#streams.size >= this.limits.maxStreams && !this.makeRoom()) {
       throw new SessionError(

@@ -1,5 +1,5 @@
 /**
- * SQL texts that a client stored under a number, so as not to send them again. Bounded in count and bytes.
+ * SQL texts that a client stored under an id to avoid resending them. Their count and size are limited.
  */
 import { SessionError } from './errors.ts';
 import type { SessionLimits } from './limits.ts';
@@ -41,7 +41,7 @@ export class StoredSql {
     this.#bytes += sql.length;
   }
 
-  /** Closing what is not stored is no error (Hrana 2, close_sql). */
+  /** Closing an unknown id is not an error (Hrana 2, close_sql). */
   close(id: number): void {
     const sql = this.#texts.get(id);
     if (sql === undefined) return;

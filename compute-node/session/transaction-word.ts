@@ -14,7 +14,7 @@ export type TransactionWord = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'o
 
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 
-/** Statement texts hold one statement: what follows the first is not looked at. */
+/** Classifies one statement. Any text after the first statement is ignored. */
 export function transactionWord(sql: string): TransactionWord {
   const words = firstWords(sql, 3);
   switch (words[0]) {

@@ -1,39 +1,39 @@
 /**
- * An open volume, or a moment of one, as the session layer sees it. Who opens volumes, and when, is decided
- * elsewhere (volumes/open.ts).
+ * The session layer's view of an open volume or point in time. volumes/open.ts decides when volumes are
+ * opened.
  */
 import { EVERYTHING, type Grant } from '../../src/access/roles.ts';
 import type { EngineConnection } from '../engine/api.ts';
 
 export interface VolumeSessions {
-  /** Names the same again: of a moment, whichever way it was asked for, the LSN it stands for. */
+  /** A name that always resolves to the same target. A point in time is named by its LSN. */
   readonly name: string;
-  /** To be called once. */
+  /** Call it only once. */
   connect(): Promise<EngineConnection>;
 }
 
 /**
- * Finds a volume by name, or a moment by NAME@WHEN, opening it when need be. Called for every new stream, and
- * again when a stream's engine has ended, so that streams outlive a take-over. Rejects VOLUME_NOT_FOUND, and
- * whatever opening a volume can meet.
+ * Finds a volume by name, or a point in time by NAME@WHEN, and opens it if necessary. It is called for every
+ * new stream, and again when a stream's engine has ended, so that streams survive a take-over. Rejects with
+ * VOLUME_NOT_FOUND or any error from opening a volume.
  */
 export type ResolveVolume = (name: string, how: HowToConnect) => Promise<VolumeSessions>;
 
 export interface HowToConnect {
-  /** Reads are wanted from this compute node, whoever holds the volume. */
+  /** True if this compute node should serve the reads, whichever node is the primary. */
   readonly isNearby: boolean;
-  /** What the client may do, there and elsewhere. */
+  /** The client's rights, on this volume and on others. */
   readonly grants: readonly Grant[];
-  /** Who that is, for the audit log, and from which address. */
+  /** The client's name and address, for the audit log. */
   readonly client?: { readonly name: string; readonly from: string | null };
 }
 
-/** As programs connect that run a compute node themselves. */
+/** The options for applications that embed a compute node. */
 export const ANYHOW: HowToConnect = { isNearby: false, grants: EVERYTHING };
 
 /**
- * How a stream of `volume` gets its connection, now and after its engine has ended. A moment that depends on
- * when it is asked for (`main@-15m`) is settled by the first connection.
+ * Returns the function with which a stream connects to `volume`, at first and after its engine has ended. The
+ * first connection pins a relative point in time such as `main@-15m`.
  */
 export function connector(
   resolve: ResolveVolume,

@@ -1,7 +1,7 @@
 /**
- * `last_insert_rowid()`, `changes()` and `total_changes()` live in a SQLite connection. When a stream continues
- * on another connection (after a failover, an idle close or a backtrack), they start at 0 there. A request
- * that calls one of them is refused until the stream's own writes have made its value right again.
+ * `last_insert_rowid()`, `changes()` and `total_changes()` live in a SQLite connection. When a stream
+ * continues on another connection (after a failover, an idle close or a backtrack), they start at 0 there. A
+ * request that calls one of them is refused until the stream's own writes have made its value right again.
  */
 import type { ProgramEvent } from '../engine/api.ts';
 import { tokensOf } from '../engine/sql-tokens.ts';
