@@ -1,6 +1,7 @@
 /**
- * How many of the six storage nodes that keep the cluster's registers respond. No volume can be opened without
- * their quorum. Heartbeats cover only open volumes, so an idle compute node would otherwise not notice an outage.
+ * How many of the six storage nodes that keep the cluster's registers respond. No volume can be opened
+ * without their quorum. Heartbeats cover only open volumes, so an idle compute node would otherwise not
+ * notice an outage.
  */
 import type { Timer, Timers } from '../src/env/env.ts';
 import type { NodeId } from '../src/log/lsn.ts';

@@ -65,7 +65,9 @@ export interface ServedLinkOptions {
   readonly nextHolder: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
-  /** Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown. */
+  /**
+   * Receives unexpected exceptions of forwarded requests. Without it, those outside a statement are thrown.
+   */
   readonly onBug?: (error: unknown) => void;
 }
 

@@ -1,4 +1,6 @@
-/** Detects that the other end of a link is gone. A large message that is still arriving shows that it is not. */
+/**
+ * Detects that the other end of a link is gone. A large message that is still arriving shows that it is not.
+ */
 import type { PeerChannel } from './messages.ts';
 
 export class SilenceMeter {
@@ -16,8 +18,8 @@ export class SilenceMeter {
   }
 
   /**
-   * Returns for how long nothing has arrived. It counts intervals instead of reading a clock, because a process
-   * that was paused has not read its sockets either.
+   * Returns for how long nothing has arrived. It counts intervals instead of reading a clock, because a
+   * process that was paused has not read its sockets either.
    */
   tick(intervalMs: number): number {
     const { receivedBytes } = this.#channel;
