@@ -113,70 +113,70 @@ export function storageMetricsText(readings: readonly NodeReading[], tls: Tls | 
   return prometheusText([
     gauge(
       'storage_up',
-      '1 while the node answers; 0 while it starts, which takes as long as reading its store.',
+      '1 while the node responds; 0 during startup, while it reads its store.',
       readings.map(({ nodeId, az, status }) => [{ node: nodeId, az }, status === null ? 0 : 1]),
     ),
     gauge(
       'storage_up_seconds',
-      'For how long the node has been up.',
+      'Uptime of the node.',
       perNode(({ uptimeMs }) => uptimeMs / 1_000),
     ),
-    counter('storage_cpu_seconds_total', 'Processor time of the process, with all nodes in it.', [
+    counter('storage_cpu_seconds_total', 'CPU time of the process, including all nodes in it.', [
       [{}, (user + system) / MICROS_PER_SECOND],
     ]),
     gauge(
       'storage_certificate_expiry_seconds',
-      'When the first of its certificates expires, on the Unix clock; only with TLS.',
+      'Earliest expiry of the certificates of the process, as Unix time; only with TLS.',
       tls === null ? [] : [[{}, tls.expiryMs / 1_000]],
     ),
     counter(
       'storage_plain_accepted_total',
-      'Connections and scrapes without TLS that --allow-plain let in.',
+      'Connections and scrapes accepted without TLS because of --allow-plain.',
       tls === null ? [] : [[{}, tls.plainAdmitted]],
     ),
     gauge(
       'storage_memory_bytes',
-      'Memory of the node: its part, where several share a process.',
+      'Memory used by the node, or its share if several nodes run in one process.',
       perNode(({ memoryBytes }) => memoryBytes),
     ),
     gauge(
       'storage_used_bytes',
-      'Disk space that the node takes.',
+      'Disk space used by the node.',
       perNode(({ diskBytes }) => diskBytes),
     ),
     gauge(
       'storage_disk_free_bytes',
-      'Room left on its disk.',
+      'Free space on the disk of the node.',
       perNode(({ disk }) => disk?.freeBytes ?? null),
     ),
     gauge(
       'storage_disk_needed_bytes',
-      'Room that must be left for new transactions to begin.',
+      'Free space required for new transactions to begin.',
       perNode(({ disk }) => disk?.neededBytes ?? null),
     ),
     gauge(
       'storage_segments',
-      'Segments kept.',
+      'Segments stored on the node.',
       perNode(({ segments }) => segments.length),
     ),
     gauge(
       'storage_segments_quarantined',
-      'Segments that lost acknowledged data and take it back from their peers.',
+      'Segments that lost acknowledged data and are recovering it from their peers.',
       perNode(countOf(({ quarantined }) => quarantined)),
     ),
     gauge(
       'storage_segments_filling',
-      'Segments that are copied from peers, and count nowhere until that is over.',
+      'Segments that are being copied from peers and do not count in any quorum yet.',
       perNode(countOf(({ hydrated, isBase }) => !hydrated && !isBase)),
     ),
     gauge(
       'storage_pages_in_doubt',
-      'Damaged pages that are not served before they are mended from peers.',
+      'Suspect pages, which are not served until they are repaired from peers.',
       perNode(sumOf(({ pagesInDoubt }) => pagesInDoubt)),
     ),
     gauge(
       'storage_uncoalesced_records',
-      'Redo records that are not in page form yet.',
+      'Redo records that have not been coalesced into pages yet.',
       perNode(sumOf(({ uncoalescedRecords }) => uncoalescedRecords)),
     ),
     counter(
@@ -186,7 +186,7 @@ export function storageMetricsText(readings: readonly NodeReading[], tls: Tls | 
     ),
     counter(
       'storage_journal_write_seconds_total',
-      'Time that synced writes to the journal took together.',
+      'Total time spent in synced writes to the journal.',
       perNode(({ journalWriteMicros }) => journalWriteMicros / MICROS_PER_SECOND),
     ),
     counter(
@@ -196,7 +196,7 @@ export function storageMetricsText(readings: readonly NodeReading[], tls: Tls | 
     ),
     gauge(
       'storage_last_scrub_seconds',
-      'When the last full scrub ended, on the Unix clock; 0: none since the start.',
+      'End of the last full scrub, as Unix time; 0 if none has finished since startup.',
       perNode(({ lastScrubMicros }) => lastScrubMicros / MICROS_PER_SECOND),
     ),
   ]);

@@ -23,13 +23,13 @@ export function addBackupOptions(command: Command): Command {
   return addTargetOptions(command)
     .option(
       '--encryption-key-file <FILE>',
-      'master key of an encrypted backup (TIDEMARK_ENCRYPTION_KEY_FILE)',
+      'file with the master key of an encrypted backup (TIDEMARK_ENCRYPTION_KEY_FILE)',
     )
     .option(
       '--encryption-key-command <CMD>',
-      'or: a command that prints it (TIDEMARK_ENCRYPTION_KEY_COMMAND)',
+      'command that prints the master key, as an alternative to a key file (TIDEMARK_ENCRYPTION_KEY_COMMAND)',
     )
-    .option('--json', 'as JSON');
+    .option('--json', 'print JSON');
 }
 
 export async function mastersOf(flags: BackupFlags, { env }: CliContext): Promise<MasterKeys | null> {

@@ -31,17 +31,17 @@ interface Trial {
 }
 
 const URL_HELP =
-  "a directory or s3://BUCKET/PREFIX, read from here without a cluster; default: the cluster's";
+  "backup to read directly, without a cluster: a directory or s3://BUCKET/PREFIX; default: the cluster's backup";
 
 export function addBackupCommand(program: Command, context: CliContext): void {
   const { stdout, style } = context;
-  const backup = program
-    .command('backup')
-    .description('Continuous backups: how far they are, what they hold, whether they restore.');
+  const backup = program.command('backup').description('Monitor, list and verify continuous backups.');
 
   addTargetOptions(backup.command('status', { isDefault: true }))
-    .description('The newest restorable moment of each volume, and every gap. Fails when a backup does.')
-    .option('--json', 'as JSON')
+    .description(
+      "Show each volume's latest restorable point in time, and any gaps. Fails if a backup is failing.",
+    )
+    .option('--json', 'print JSON')
     .action(async (flags: BackupFlags) => {
       const status = await clientOf(flags, context).status();
       stdout.write(flags.json === true ? json(status) : backupStatusText(status, style));
@@ -52,7 +52,7 @@ export function addBackupCommand(program: Command, context: CliContext): void {
     });
 
   addBackupOptions(backup.command('list'))
-    .description('All that can be restored, dropped volumes too.')
+    .description('List everything that can be restored, including dropped volumes.')
     .argument('[URL]', URL_HELP)
     .action(async (url: string | undefined, flags: BackupFlags) => {
       const opened = url === undefined ? null : await openArchive(url, await mastersOf(flags, context));
@@ -63,10 +63,10 @@ export function addBackupCommand(program: Command, context: CliContext): void {
 
   addBackupOptions(backup.command('verify'))
     .description(
-      'Read every object of each backup, restore its newest state into a temporary file, and have SQLite check it.',
+      'Read every object of each backup, restore its latest state to a temporary file, and check that file with SQLite.',
     )
     .argument('[URL]', URL_HELP)
-    .option('--volume <NAME>', 'only this one')
+    .option('--volume <NAME>', 'verify only this volume')
     .action(async (url: string | undefined, flags: VerifyFlags) => {
       if (flags.volume !== undefined) checkVolume(flags.volume);
       context.finishWithoutReader();

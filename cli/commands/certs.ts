@@ -36,26 +36,31 @@ interface CreateFlags {
 }
 
 export function addCertsCommand(program: Command, context: CliContext): void {
-  const certs = program.command('certs').description('Certificates for TLS: make, renew and list them.');
+  const certs = program.command('certs').description('Create, renew and list TLS certificates.');
   const say = (line: string): void => void context.stdout.write(`${line}\n`);
   certs
     .command('create')
-    .description('Make or renew NAME.crt and NAME.key, and the CA (ca.crt, ca.key) if there is none yet.')
-    .argument('[NAME...]', 'one for each process, or one that all share', ['node'])
-    .option('--dir <DIR>', 'where the files are', DEFAULT_DIRECTORY)
+    .description(
+      'Create or renew NAME.crt and NAME.key. Also creates the CA (ca.crt, ca.key) if it does not exist.',
+    )
+    .argument('[NAME...]', 'certificate names: one per process, or one that all processes share', ['node'])
+    .option('--dir <DIR>', 'certificate directory', DEFAULT_DIRECTORY)
     .option(
       '--host <HOSTS>',
-      'names and addresses that clients connect to, beside localhost: db.example.com,10.0.2.1; default: as before',
+      'host names and addresses that clients connect to, besides localhost, such as db.example.com,10.0.2.1; default: those of the existing certificate',
       (list: string, before: string[] = []) => [...before, ...list.split(',').map((host) => host.trim())],
     )
-    .option('--days <N>', 'how long they are valid', String(DEFAULT_DAYS))
-    .option('--ca-key <FILE>', "where the CA's key is; default: ca.key in the directory")
-    .option('--if-needed', 'keep those that work, have these hosts and more than a third of their time left')
+    .option('--days <N>', 'validity period in days', String(DEFAULT_DAYS))
+    .option('--ca-key <FILE>', 'private key of the CA; default: ca.key in the certificate directory')
+    .option(
+      '--if-needed',
+      'keep certificates that are valid, cover these hosts and have more than a third of their lifetime left',
+    )
     .action((names: string[], flags: CreateFlags) => create(names, flags, say));
   certs
     .command('list')
-    .description('The certificates in a directory: until when they are valid, and for which hosts.')
-    .option('--dir <DIR>', 'where the files are', DEFAULT_DIRECTORY)
+    .description('List the certificates in a directory, with their expiry dates and hosts.')
+    .option('--dir <DIR>', 'certificate directory', DEFAULT_DIRECTORY)
     .action(({ dir }: { readonly dir: string }) => {
       const files = existsSync(dir) ? readdirSync(dir).filter((file) => file.endsWith('.crt')) : [];
       if (files.length === 0) {

@@ -43,26 +43,26 @@ const SETTINGS = {
   computeId: {
     key: 'computeId',
     placeholder: 'ID',
-    help: 'its name, the same at every start; default: the host name and port',
+    help: 'name of the compute node, which must stay the same across restarts; default: the host name and port',
     parse: text(),
   },
-  host: { key: 'host', placeholder: 'HOST', help: 'address it listens on; default 127.0.0.1', parse: text() },
+  host: { key: 'host', placeholder: 'HOST', help: 'address to listen on; default 127.0.0.1', parse: text() },
   port: {
     key: 'port',
     placeholder: 'N',
-    help: 'port of the client protocols, 0 for any; default 8080',
+    help: 'port for clients, 0 for any free port; default 8080',
     parse: wholeNumber(0, 65_535),
   },
   advertiseUrl: {
     key: 'advertiseUrl',
     placeholder: 'URL',
-    help: 'where other compute nodes and clients reach it',
+    help: 'URL at which other compute nodes and clients reach this node',
     parse: text(),
   },
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',
-    help: 'all storage nodes: az1-a=az1@host:7100,…',
+    help: 'list of all storage nodes: az1-a=az1@host:7100,…',
     parse: parseNodeList,
   },
   ...TLS_SETTINGS,
@@ -71,49 +71,49 @@ const SETTINGS = {
   auditLog: {
     key: 'auditLog',
     placeholder: 'FILE',
-    help: 'who has done what, a line of JSON each',
+    help: 'write an audit log to this file, one JSON object per line',
     parse: text(),
   },
   auditLogBytes: {
     key: 'auditLogBytes',
     placeholder: 'BYTES',
-    help: 'size at which that file is exchanged, and nine old ones are kept; default 64MiB',
+    help: 'size at which the audit log is rotated; nine old files are kept; default 64MiB',
     parse: byteCount(),
   },
   auditStatements: {
     key: 'auditStatements',
     placeholder: 'yes|no',
-    help: 'write the texts of statements there, too; default no',
+    help: 'include the SQL text of statements in the audit log; default no',
     parse: yesOrNo(),
   },
   allowOrigin: {
     key: 'allowOrigin',
     placeholder: 'ORIGINS',
-    help: 'web pages that may use it without a token: https://app.example.com,… or *; default: those of this machine',
+    help: 'origins of web pages that may connect without a token: https://app.example.com,… or *; default: pages on this machine',
     parse: parseOrigins,
   },
   pageCacheBytes: {
     key: 'pageCacheBytes',
     placeholder: 'BYTES',
-    help: 'page cache of each open volume; default 256MiB',
+    help: 'page cache size per open volume; default 256MiB',
     parse: byteCount(),
   },
   maxOpenVolumes: {
     key: 'maxOpenVolumes',
     placeholder: 'N',
-    help: 'volumes open at once; default 64',
+    help: 'maximum number of open volumes; default 64',
     parse: wholeNumber(1),
   },
   pgPages: {
     key: 'pgPages',
     placeholder: 'PAGES',
-    help: 'pages of a protection group of new volumes; default 2621440 (10 GiB)',
+    help: 'pages per protection group in new volumes; default 2621440 (10 GiB)',
     parse: wholeNumber(1),
   },
   windowMs: {
     key: 'windowMs',
     placeholder: 'MS',
-    help: 'history kept of new volumes; default 24 h',
+    help: 'history window of new volumes; default 24 h',
     parse: wholeNumber(0),
   },
   commitTimeoutMs: {
@@ -125,67 +125,67 @@ const SETTINGS = {
   statementTimeoutMs: {
     key: 'statementTimeoutMs',
     placeholder: 'MS',
-    help: 'longest run of a statement, 0 for no limit; default 0',
+    help: 'maximum duration of a statement, 0 for no limit; default 0',
     parse: wholeNumber(0),
   },
   transactionTimeoutMs: {
     key: 'transactionTimeoutMs',
     placeholder: 'MS',
-    help: 'longest life of a transaction; default 300000',
+    help: 'maximum duration of a transaction; default 300000',
     parse: wholeNumber(1),
   },
   busyTimeoutMs: {
     key: 'busyTimeoutMs',
     placeholder: 'MS',
-    help: 'how long a writer waits for its turn; default 5000',
+    help: 'how long a writer waits for the write lock; default 5000',
     parse: wholeNumber(0),
   },
   maxTransactionBytes: {
     key: 'maxTransactionBytes',
     placeholder: 'BYTES',
-    help: 'largest transaction; default 256MiB',
+    help: 'maximum size of a transaction; default 256MiB',
     parse: byteCount(),
   },
   sqlMemoryBytes: {
     key: 'sqlMemoryBytes',
     placeholder: 'BYTES',
-    help: 'memory for SQL statements and temporary tables, of all volumes together; default 1024MiB, which follows --max-transaction-bytes: twice that, plus 512MiB',
+    help: 'memory for SQL statements and temporary tables, shared by all volumes; default 1024MiB (twice --max-transaction-bytes, plus 512MiB)',
     parse: byteCount(),
   },
   maxConnections: {
     key: 'maxConnections',
     placeholder: 'N',
-    help: 'SQL connections of each volume; default 10000',
+    help: 'maximum number of SQL connections per volume; default 10000',
     parse: wholeNumber(1),
   },
   slowStatementMs: {
     key: 'slowStatementMs',
     placeholder: 'MS',
-    help: 'statements that take so long are logged, without values, 0 for none; default 0',
+    help: 'log statements that take this long, without their values, 0 to disable; default 0',
     parse: wholeNumber(0),
   },
   idleCloseMs: {
     key: 'idleCloseMs',
     placeholder: 'MS',
-    help: 'a volume that nobody has used for so long is closed until somebody does, 0 for never; default 300000',
+    help: 'close a volume that has been idle for this long (it reopens on demand), 0 to disable; default 300000',
     parse: wholeNumber(0),
   },
   defaultConsistency: {
     key: 'defaultConsistency',
     placeholder: 'LIST',
-    help: 'how fresh reads are whose clients do not say, by volume: main=session,reports-*=snapshot:500; default strong',
+    help: 'read consistency per volume for clients that do not choose one, such as main=session,reports-*=snapshot:500; default strong',
     parse: parseDefaultConsistencies,
   },
   label: {
     key: 'label',
     placeholder: 'LABEL',
-    help: 'what it is for: clients of /VOLUME~LABEL/ are served by such nodes',
+    help: 'label of this node; requests to /VOLUME~LABEL/ are served by nodes with that label',
     parse: labelText,
   },
   autoUpgrade: {
     key: 'autoUpgrade',
     placeholder: 'yes|no',
-    help: 'raise the level of the cluster by itself, as `tidemark upgrade` does; default no',
+    help: 'raise the cluster level automatically, as `tidemark upgrade` does; default no',
     parse: yesOrNo(),
   },
   ...BACKUP_SETTINGS,
@@ -195,7 +195,7 @@ const SETTINGS = {
 export function addComputeNodeCommand(program: Command, context: CliContext): void {
   const command = program
     .command('compute-node')
-    .description('Run one compute node. Prints one line of JSON when ready; logs to stderr.');
+    .description('Run a compute node. Prints one line of JSON when ready, and logs to stderr.');
   addFlags(command, SETTINGS);
   command.action(async (flags: Record<string, unknown>) => {
     const { logLevel, logFormat, nodes, computeId, host, port, ...rest } = resolveSettings(

@@ -18,10 +18,12 @@ export function addConsoleCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     program
       .command('console')
-      .description('Open the console: data, SQL, history and cluster as a page in the browser.'),
+      .description(
+        'Open the web console in a browser, to view data, run SQL, and inspect history and the cluster.',
+      ),
   )
-    .argument('[URL]', 'compute node, or a volume or moment there')
-    .option('--no-open', 'only say its address')
+    .argument('[URL]', 'URL of a compute node, or of a volume or point in time on it')
+    .option('--no-open', 'print the URL without opening a browser')
     .action(async (url: string | undefined, flags: ConsoleFlags) => {
       const target = targetOf(flags, context, url);
       const { ok, status, body } = await new AdminClient(target).answers('/-/');

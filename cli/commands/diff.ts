@@ -23,14 +23,14 @@ export function addDiffCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     program
       .command('diff')
-      .description('What to change in one moment of a volume to have another: rows, and the schema.'),
+      .description('Show the row and schema changes between two volumes or points in time.'),
   )
-    .argument('<FROM[@WHEN]>', 'a volume, or a moment of it: main, main@-15m, main@lsn:123, main@SNAPSHOT')
-    .argument('<TO[@WHEN]>', 'the same volume, or a clone of it, or what it was cloned from')
-    .option('--table <NAME>', 'only this table')
-    .option('--json', 'as JSON, one object per line')
-    .option('--changeset <FILE>', 'as a changeset of SQLite’s session extension')
-    .option('--force', 'overwrite the file')
+    .argument('<FROM[@WHEN]>', 'volume or point in time: main, main@-15m, main@lsn:123, main@SNAPSHOT')
+    .argument('<TO[@WHEN]>', 'the same volume, a clone of it, or the volume that it was cloned from')
+    .option('--table <NAME>', 'compare only this table')
+    .option('--json', 'print one JSON object per line')
+    .option('--changeset <FILE>', 'write a changeset in the format of SQLite’s session extension')
+    .option('--force', 'overwrite the file if it exists')
     .action(async (from: string, to: string, flags: DiffFlags) => {
       for (const text of [from, to]) checkVolume(splitMoment(text).name);
       const compared: Compared = { from, to, ...(flags.table === undefined ? {} : { table: flags.table }) };

@@ -17,12 +17,12 @@ export function addFailoverCommand(program: Command, context: CliContext): void 
     program
       .command('failover')
       .description(
-        'Move a volume to another compute node, before its own is stopped. Clients notice a pause; `tidemark status` shows who has what.',
+        'Make another compute node the primary of a volume, before you stop the current one. Clients see a pause. `tidemark status` shows each primary.',
       ),
   )
-    .argument('[VOLUME]', 'which one', DEFAULT_VOLUME)
-    .option('--to <NODE>', 'the compute node that is to have it; default: whichever answers')
-    .option('--json', 'as JSON')
+    .argument('[VOLUME]', 'volume to fail over', DEFAULT_VOLUME)
+    .option('--to <NODE>', 'compute node that becomes the primary; default: any node that responds')
+    .option('--json', 'print JSON')
     .action(async (volume: string, flags: FailoverFlags) => {
       const moved = await new AdminClient(targetOf(flags, context)).failOver(volume, flags.to);
       context.stdout.write(

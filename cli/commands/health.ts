@@ -22,11 +22,16 @@ const TIMEOUT_MS = 3_000;
 
 export function addHealthCommand(program: Command, context: CliContext): void {
   const command = addTargetOptions(
-    program.command('health').description('Ask a process whether it is well; exit code 0 or 1.'),
+    program
+      .command('health')
+      .description('Check the health of a process. Exits with 0 if it is healthy, and 1 if not.'),
   )
-    .option('--storage-node <HOST:PORT>', 'ask a storage node; without it, the compute node')
-    .option('--voting', 'a storage node must also count in all its quorums: the next one may be restarted')
-    .option('--json', 'as JSON')
+    .option('--storage-node <HOST:PORT>', 'check this storage node instead of the compute node')
+    .option(
+      '--voting',
+      'also require that the storage node counts in all its quorums, so that the next node can be restarted',
+    )
+    .option('--json', 'print JSON')
     .action(async (flags: HealthFlags) => {
       const answer =
         flags.storageNode === undefined

@@ -20,12 +20,14 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
   addTargetOptions(
     program
       .command('insights')
-      .description('Which statements take the time, and what they wait for; of all compute nodes.'),
+      .description(
+        'Show which statements take the most time and what they wait for, across all compute nodes.',
+      ),
   )
-    .argument('[VOLUME]', 'only this one')
-    .option('--last <TIME>', 'how far back, up to 1h', '15m')
-    .option('--limit <N>', 'how many statements to list', '20')
-    .option('--json', 'as JSON')
+    .argument('[VOLUME]', 'show only this volume')
+    .option('--last <TIME>', 'period to report, up to 1h', '15m')
+    .option('--limit <N>', 'number of statements to list', '20')
+    .option('--json', 'print JSON')
     .action(async (volume: string | undefined, flags: InsightsFlags) => {
       if (volume !== undefined) checkVolume(volume);
       const limit = Number(flags.limit);

@@ -17,12 +17,12 @@ const KEY_MODE = 0o600;
 export function addKeysCommand(program: Command, context: CliContext): void {
   const keys = program
     .command('keys')
-    .description('Master keys of encryption at rest: make one, exchange it, take old ones away.');
+    .description('Create, rotate and retire master keys for encryption at rest.');
   const say = (text: string): void => void context.stdout.write(text);
 
   keys
     .command('create')
-    .description('Make a master key, in a new file or on stdout.')
+    .description('Create a master key, and write it to a new file or to stdout.')
     .argument('[FILE]')
     .action(async (file?: string) => {
       const text = `${newKeyText()}\n`;
@@ -37,14 +37,14 @@ export function addKeysCommand(program: Command, context: CliContext): void {
 
   keys
     .command('list')
-    .description('The ids of the master keys in a file, the newest first.')
+    .description('List the ids of the master keys in a file, newest first.')
     .argument('<FILE>')
     .action(async (file: string) => say(`${(await readKeys(file)).keys.ids.join('\n')}\n`));
 
   keys
     .command('rotate')
     .description(
-      'Put a new master key in front of those in a file. Storage nodes that read it take it while they run.',
+      'Add a new master key at the top of a key file. Storage nodes that read the file adopt the key without a restart.',
     )
     .argument('<FILE>')
     .action(async (file: string) => {
@@ -62,7 +62,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     keys
       .command('retire')
       .description(
-        'Take all master keys but the newest out of a file, once no storage node and no backup needs them.',
+        'Remove all master keys except the newest from a file, once no storage node or backup needs them.',
       )
       .argument('<FILE>'),
   ).action(async (file: string, flags: TargetFlags) => {

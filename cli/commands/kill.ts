@@ -8,12 +8,10 @@ import { printableJson } from '../terminal/width.ts';
 
 export function addKillCommand(program: Command, context: CliContext): void {
   addTargetOptions(
-    program
-      .command('kill')
-      .description('End a running statement; its client is told. `tidemark status` has the ids.'),
+    program.command('kill').description('Cancel a running statement. Its client receives an error.'),
   )
-    .argument('<ID>', 'of the statement')
-    .option('--json', 'as JSON')
+    .argument('<ID>', 'statement id, as shown by `tidemark status`')
+    .option('--json', 'print JSON')
     .action(async (id: string, flags: TargetFlags & { readonly json?: boolean }) => {
       const killed = await new AdminClient(targetOf(flags, context)).killStatement(id);
       context.stdout.write(flags.json === true ? `${printableJson(killed)}\n` : killedText(killed));

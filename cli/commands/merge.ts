@@ -21,18 +21,21 @@ export function addMergeCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     program
       .command('merge')
-      .description('Apply to one volume what changed in another since they parted: all of it, or nothing.'),
+      .description('Atomically apply to one volume the changes made in another since they diverged.'),
   )
-    .argument('<FROM[@WHEN]>', 'the volume whose changes are taken')
-    .argument('<INTO>', 'the volume that is written to')
+    .argument('<FROM[@WHEN]>', 'volume to take the changes from')
+    .argument('<INTO>', 'volume to apply the changes to')
     .addOption(
-      new Option('--policy <POLICY>', 'rows that both changed: abort merges nothing')
+      new Option('--policy <POLICY>', 'how to resolve rows that both volumes changed; abort merges nothing')
         .choices(['abort', 'ours', 'theirs'])
         .default('abort'),
     )
-    .option('--base <VOLUME@WHEN>', 'take what changed in FROM since then, not since the two parted')
-    .option('--dry-run', 'only say what would happen')
-    .option('--json', 'as JSON')
+    .option(
+      '--base <VOLUME@WHEN>',
+      'take the changes in FROM since this point in time, instead of since the volumes diverged',
+    )
+    .option('--dry-run', 'show what would change without applying it')
+    .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
       checkVolume(splitMoment(from).name);
       checkVolume(into);

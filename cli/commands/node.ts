@@ -18,11 +18,11 @@ interface NodeFlags extends TargetFlags {
 const NODE_FORM = 'NODE=AZ@HOST:PORT';
 
 export function addNodeCommand(program: Command, context: CliContext): void {
-  const node = program.command('node').description('List, add, empty and replace storage nodes.');
+  const node = program.command('node').description('List, add, drain and replace storage nodes.');
   const sub = (name: string, description: string): Command =>
     addTargetOptions(node.command(name, name === 'list' ? { isDefault: true } : {}))
       .description(description)
-      .option('--json', name === 'list' ? 'as JSON, one object' : 'as JSON, one object per line');
+      .option('--json', name === 'list' ? 'print one JSON object' : 'print one JSON object per line');
 
   sub('list', 'List the storage nodes.').action(async (flags: NodeFlags) => {
     const nodes = await new AdminClient(targetOf(flags, context)).nodes();
@@ -33,8 +33,8 @@ export function addNodeCommand(program: Command, context: CliContext): void {
     );
   });
 
-  sub('add', 'Add a storage node that runs already; nothing moves to it by itself.')
-    .argument(`<${NODE_FORM}>`, 'for example az1-c=az1@10.0.1.9:7100')
+  sub('add', 'Add a running storage node to the cluster. Existing segments do not move to it automatically.')
+    .argument(`<${NODE_FORM}>`, 'node to add, such as az1-c=az1@10.0.1.9:7100')
     .action(async (added: string, flags: NodeFlags) => {
       await new AdminClient(targetOf(flags, context)).addNode(added);
       const id = added.split('=')[0] ?? added;
@@ -45,18 +45,18 @@ export function addNodeCommand(program: Command, context: CliContext): void {
       );
     });
 
-  sub('drain', 'Move every segment of every volume off a storage node, to others of its zone.')
-    .argument('<NODE>', 'its id')
-    .option('--cancel', 'take back what has not ended, and let the node take segments again')
+  sub('drain', 'Move all segments off a storage node, to other nodes in its zone.')
+    .argument('<NODE>', 'id of the storage node')
+    .option('--cancel', 'revert unfinished moves, and let the node accept segments again')
     .action(async (nodeId: string, flags: NodeFlags) => {
       const body = flags.cancel === true ? { cancel: true } : {};
       await changeNode(nodeId, 'drain', body, flags, context);
     });
 
-  sub('replace', 'Move every segment from one storage node to another of its zone.')
-    .argument('<OLD>', 'the id of the one that leaves')
-    .argument('<NEW>', 'the id of the one that takes its place')
-    .option('--revert', 'take back what has not ended')
+  sub('replace', 'Move all segments from one storage node to another in the same zone.')
+    .argument('<OLD>', 'id of the node to replace')
+    .argument('<NEW>', 'id of the replacement node')
+    .option('--revert', 'revert unfinished moves')
     .action(async (nodeId: string, by: string, flags: NodeFlags) => {
       await changeNode(nodeId, 'replace', { by, revert: flags.revert === true }, flags, context);
     });

@@ -19,13 +19,16 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
   addTargetOptions(
     program
       .command('restore-rows')
-      .description('Bring rows of the past back into the present, and leave the rest as it is.'),
+      .description('Restore selected rows from a point in time, and leave all other rows unchanged.'),
   )
-    .argument('<VOLUME@WHEN>', 'where the rows still are: main@-15m, main@lsn:123, main@SNAPSHOT')
-    .argument('<SELECT>', "which, as of then: 'SELECT * FROM orders WHERE customer = 7'")
-    .option('--overwrite', 'rows that have other values by now take their old ones')
-    .option('--dry-run', 'only say what would happen')
-    .option('--json', 'as JSON')
+    .argument('<VOLUME@WHEN>', 'point in time that has the rows: main@-15m, main@lsn:123, main@SNAPSHOT')
+    .argument(
+      '<SELECT>',
+      "query that selects the rows at that point in time: 'SELECT * FROM orders WHERE customer = 7'",
+    )
+    .option('--overwrite', 'also restore rows that now have different values')
+    .option('--dry-run', 'show what would change without applying it')
+    .option('--json', 'print JSON')
     .action(async (from: string, select: string, flags: RestoreFlags) => {
       checkVolume(splitMoment(from).name);
       const isDryRun = flags.dryRun === true;

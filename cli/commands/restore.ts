@@ -50,14 +50,17 @@ const PAGES_PER_CHUNK = 256;
 
 export function addRestoreCommand(program: Command, context: CliContext): void {
   addBackupOptions(program.command('restore'))
-    .description('Restore a moment of a backup as a new volume, or as a SQLite file.')
-    .argument('<URL>', 'the backup: a directory, or s3://BUCKET/PREFIX')
-    .argument('<VOLUME[@WHEN]>', 'a time, a while ago, lsn:N or a snapshot; without one, the newest moment')
-    .argument('[NEW]', 'a volume that is not there yet, or is empty')
-    .option('--file <FILE>', 'write a SQLite file instead; needs no cluster')
-    .option('--force', 'overwrite the file')
-    .option('--no-check', "leave out SQLite's integrity check")
-    .option('--id <ID>', 'which backup, where several volumes had the name')
+    .description('Restore a point in time from a backup, to a new volume or a SQLite file.')
+    .argument('<URL>', 'backup location: a directory or s3://BUCKET/PREFIX')
+    .argument(
+      '<VOLUME[@WHEN]>',
+      'volume to restore; WHEN is a timestamp, a relative time, lsn:N or a snapshot; default: the latest point in time',
+    )
+    .argument('[NEW]', 'target volume, which must be new or empty')
+    .option('--file <FILE>', 'write a SQLite file instead of a volume; needs no cluster')
+    .option('--force', 'overwrite the file if it exists')
+    .option('--no-check', "skip SQLite's integrity check")
+    .option('--id <ID>', 'id of the backup, if several volumes have had this name')
     .action(async (address: string, source: string, volume: string | undefined, flags: RestoreFlags) => {
       const { file } = flags;
       const into = volume ?? file;

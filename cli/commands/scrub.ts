@@ -23,11 +23,11 @@ export function addScrubCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     program
       .command('scrub')
-      .description('Check all that storage nodes keep against checksums and against each other; repair it.'),
+      .description('Verify stored data against its checksums and its other copies, and repair any damage.'),
   )
-    .argument('[VOLUME]', 'only this one')
-    .option('--node <ID>', 'on this storage node only')
-    .option('--json', 'as JSON, one object per line')
+    .argument('[VOLUME]', 'scrub only this volume')
+    .option('--node <ID>', 'scrub only this storage node')
+    .option('--json', 'print one JSON object per line')
     .action(async (volume: string | undefined, flags: ScrubFlags) => {
       if (volume !== undefined) checkVolume(volume);
       context.finishWithoutReader();

@@ -14,14 +14,14 @@ export interface ShellFlags {
 
 export function addShellOptions(command: Command): Command {
   return command
-    .option('--mode <MODE>', `how results are shown: ${MODES.join(', ')}`)
+    .option('--mode <MODE>', `output format: ${MODES.join(', ')}`)
     .option('--json', 'short for --mode json')
     .option('--csv', 'short for --mode csv')
-    .option('--no-headers', 'leave out column names')
-    .option('--separator <TEXT>', 'between the fields of list and csv mode, and of files for .import')
+    .option('--no-headers', 'omit column names')
+    .option('--separator <TEXT>', 'field separator for list and csv mode, and for .import')
     .option(
       '--encoding <NAME>',
-      'of SQL on stdin, and of files for .read and .import, where it is not UTF-8 or UTF-16: windows-1252, cp850, …',
+      'encoding of stdin and of files for .read and .import, if it is not UTF-8 or UTF-16: windows-1252, cp850, …',
     )
     .option('--history <FILE>', 'history file (TIDEMARK_HISTORY; default ~/.tidemark_history; "" for none)');
 }

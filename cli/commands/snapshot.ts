@@ -16,16 +16,21 @@ interface SnapshotFlags extends TargetFlags {
 }
 
 export function addSnapshotCommand(program: Command, context: CliContext): void {
-  const snapshot = program.command('snapshot').description('Keep moments of a volume under a name.');
+  const snapshot = program
+    .command('snapshot')
+    .description('Create, list and drop snapshots, which are named points in time of a volume.');
   const sub = (name: string, description: string): Command =>
-    addTargetOptions(snapshot.command(name)).description(description).option('--json', 'as JSON');
+    addTargetOptions(snapshot.command(name)).description(description).option('--json', 'print JSON');
   const say = (flags: SnapshotFlags, result: object, text: string): void => {
     context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
   };
 
-  sub('create', 'Keep a moment until the snapshot is dropped.')
-    .argument('<VOLUME[@WHEN]>', 'now, or a moment in its window: main, main@-15m, main@lsn:123')
-    .argument('<NAME>', 'a–z, 0–9 and "-"')
+  sub('create', 'Create a snapshot, which keeps a point in time until you drop it.')
+    .argument(
+      '<VOLUME[@WHEN]>',
+      'volume, or a point in time in its history window: main, main@-15m, main@lsn:123',
+    )
+    .argument('<NAME>', 'snapshot name, of a–z, 0–9 and "-"')
     .action(async (source: string, name: string, flags: SnapshotFlags) => {
       const { name: volume, moment } = splitMoment(source);
       checkVolume(volume);
@@ -39,14 +44,14 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     });
 
   sub('list', 'List the snapshots of a volume.')
-    .argument('[VOLUME]', 'the volume', DEFAULT_VOLUME)
+    .argument('[VOLUME]', 'volume whose snapshots to list', DEFAULT_VOLUME)
     .action(async (volume: string, flags: SnapshotFlags) => {
       checkVolume(volume);
       const snapshots = await new TimelinesClient(targetOf(flags, context)).snapshots(volume);
       say(flags, { snapshots }, renderSnapshots(snapshots, volume, context.style));
     });
 
-  sub('drop', 'Drop a snapshot: from then on its moment is kept no longer than the window says.')
+  sub('drop', 'Drop a snapshot. Its point in time is then kept only while it is in the history window.')
     .argument('<VOLUME>')
     .argument('<NAME>')
     .action(async (volume: string, name: string, flags: SnapshotFlags) => {

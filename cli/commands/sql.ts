@@ -25,12 +25,9 @@ const MAY_WRITE =
 export function addSqlCommand(program: Command, context: CliContext): void {
   const command = program
     .command('sql')
-    .description('SQL shell on a volume. Runs stdin when it is not a terminal.')
-    .argument(
-      '[VOLUME]',
-      'a volume or a moment of it, like dev or main@-15m; or a URL: http://127.0.0.1:8080/dev/',
-    )
-    .option('-e, --execute <SQL>', 'run this and end; may be given several times', collect, []);
+    .description('Open a SQL shell on a volume. If stdin is not a terminal, run the SQL from stdin.')
+    .argument('[VOLUME]', 'volume, point in time or URL: dev, main@-15m, http://127.0.0.1:8080/dev/')
+    .option('-e, --execute <SQL>', 'run this SQL and exit; can be repeated', collect, []);
   addShellOptions(addTargetOptions(command)).action(async (place: string | undefined, flags: SqlFlags) => {
     const here = targetOf(flags, context);
     const target = place === undefined ? here : parsePlace(place, here);

@@ -13,10 +13,13 @@ export function addStatusCommand(program: Command, context: CliContext): void {
   addTargetOptions(
     program
       .command('status')
-      .description('Show nodes, zones, volumes, LSNs, epochs, lag, sizes, running statements.'),
+      .description('Show nodes, zones, volumes, LSNs, epochs, lag, sizes and running statements.'),
   )
-    .argument('[VOLUME|URL]', 'show only this volume; or, if no volume has that name, a compute node')
-    .option('--json', 'as JSON')
+    .argument(
+      '[VOLUME|URL]',
+      'show only this volume; if no volume has that name, it is taken as the address of a compute node',
+    )
+    .option('--json', 'print JSON')
     .action(async (place: string | undefined, flags: TargetFlags & { readonly json?: boolean }) => {
       const report = await reportOf(place, flags, context);
       const { style } = context;

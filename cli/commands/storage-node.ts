@@ -33,56 +33,56 @@ const SETTINGS = {
   nodeId: {
     key: 'nodeId',
     placeholder: 'ID',
-    help: 'its name in the list of nodes; several in one process: az1-a,az1-b',
+    help: 'id of the node in the node list; to run several in one process, list their ids: az1-a,az1-b',
     parse: parseNodeIds,
   },
   az: {
     key: 'az',
     placeholder: 'AZ',
-    help: 'its availability zone; default: as in the list',
+    help: 'availability zone; default: the zone in the node list',
     parse: parseAz,
   },
   listen: {
     key: 'listen',
     placeholder: 'HOST:PORT',
-    help: 'where it listens; default: its address in the list',
+    help: 'address to listen on; default: the address in the node list',
     parse: checkedAddress({ allowPortZero: true }),
   },
   advertise: {
     key: 'advertise',
     placeholder: 'HOST:PORT',
-    help: 'where others reach it, when that is elsewhere',
+    help: 'address at which other nodes reach this one, if it differs from the listen address',
     parse: checkedAddress({}),
   },
   dataDir: {
     key: 'dataDir',
     flag: 'data',
     placeholder: 'DIR',
-    help: 'where its data is; of several, each has a folder of its name there',
+    help: 'data directory; with several nodes, each uses a subdirectory named after its id',
     parse: text(),
   },
   nodes: {
     key: 'nodes',
     placeholder: 'LIST',
-    help: 'all storage nodes: az1-a=az1@host:7100,…',
+    help: 'list of all storage nodes: az1-a=az1@host:7100,…',
     parse: parseNodeList,
   },
   join: {
     key: 'join',
     placeholder: 'URL',
-    help: 'instead of the list: any compute node of the cluster, which tells it',
+    help: 'fetch the node list from this compute node instead of specifying it',
     parse: text(),
   },
   journalBytes: {
     key: 'journalBytes',
     placeholder: 'BYTES',
-    help: 'size of its journal ring; default 64MiB',
+    help: 'size of the journal ring; default 64MiB',
     parse: byteCount(),
   },
   metricsListen: {
     key: 'metricsListen',
     placeholder: 'HOST:PORT',
-    help: 'where Prometheus finds its figures, at /metrics; default: nowhere',
+    help: 'address that serves /metrics for Prometheus; default: disabled',
     parse: checkedAddress({ allowPortZero: true }),
   },
   ...TLS_SETTINGS,
@@ -99,7 +99,7 @@ export function addStorageNodeCommand(program: Command, context: CliContext): vo
   const command = program
     .command('storage-node')
     .description(
-      'Run one storage node, or several in one process. Prints one line of JSON when ready; logs to stderr.',
+      'Run a storage node, or several in one process. Prints one line of JSON when ready, and logs to stderr.',
     );
   addFlags(command, SETTINGS);
   command.action(async (flags: Record<string, unknown>) => {

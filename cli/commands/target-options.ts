@@ -16,9 +16,12 @@ export interface TargetFlags {
 
 export function addTargetOptions(command: Command): Command {
   return command
-    .option('--url <URL>', `compute node (TIDEMARK_URL; default ${DEFAULT_URL})`)
-    .option('--auth-token <TOKEN>', 'token that the compute node asks for (TIDEMARK_AUTH_TOKEN)')
-    .option('--tls-ca <FILE>', 'private CA of its certificate; https is then the default (TIDEMARK_TLS_CA)');
+    .option('--url <URL>', `URL of a compute node (TIDEMARK_URL; default ${DEFAULT_URL})`)
+    .option('--auth-token <TOKEN>', 'token to authenticate with (TIDEMARK_AUTH_TOKEN)')
+    .option(
+      '--tls-ca <FILE>',
+      "private CA that signed the compute node's certificate; makes https the default (TIDEMARK_TLS_CA)",
+    );
 }
 
 export function targetOf(flags: TargetFlags, context: CliContext, url?: string): Target {

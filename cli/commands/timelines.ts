@@ -18,11 +18,13 @@ interface TimelineFlags extends TargetFlags {
 
 export function addTimelineCommands(program: Command, context: CliContext): void {
   addTargetOptions(
-    program.command('clone').description('Make a writable copy of a volume, at once, whatever its size.'),
+    program
+      .command('clone')
+      .description('Create a writable copy of a volume instantly, regardless of its size.'),
   )
-    .argument('<SOURCE[@WHEN]>', 'a volume, or a moment of it: main@-15m, main@lsn:123, main@SNAPSHOT')
-    .argument('<NEW>', 'name of the copy')
-    .option('--json', 'as JSON')
+    .argument('<SOURCE[@WHEN]>', 'volume or point in time: main, main@-15m, main@lsn:123, main@SNAPSHOT')
+    .argument('<NEW>', 'name of the clone')
+    .option('--json', 'print JSON')
     .action(async (source: string, name: string, flags: TimelineFlags) => {
       checkVolume(splitMoment(source).name);
       checkVolume(name);
@@ -41,12 +43,12 @@ export function addTimelineCommands(program: Command, context: CliContext): void
   addTargetOptions(
     program
       .command('drop')
-      .description('Drop a volume. Its clones keep what they need of it; only a backup brings it back.'),
+      .description('Drop a volume. Its clones keep the data that they need. Only a backup can restore it.'),
   )
     .argument('<VOLUME>')
-    .option('--yes', 'do not ask')
-    .option('--force', 'although it is open: its sessions end')
-    .option('--json', 'as JSON')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--force', 'drop the volume even if it is in use, and end its sessions')
+    .option('--json', 'print JSON')
     .action(
       async (name: string, flags: TimelineFlags & { readonly yes?: boolean; readonly force?: boolean }) => {
         checkVolume(name);
@@ -66,11 +68,11 @@ export function addTimelineCommands(program: Command, context: CliContext): void
   addTargetOptions(
     program
       .command('backtrack')
-      .description('Take a volume back to a moment, in place and at once; or forward again.'),
+      .description('Rewind a volume to a point in time, instantly and in place, or move it forward again.'),
   )
     .argument('<VOLUME>')
-    .requiredOption('--to <WHEN>', 'a time, -15m, lsn:N, or the name of a snapshot')
-    .option('--json', 'as JSON')
+    .requiredOption('--to <WHEN>', 'timestamp, relative time such as -15m, lsn:N or snapshot name')
+    .option('--json', 'print JSON')
     .action(async (name: string, flags: TimelineFlags & { readonly to: string }) => {
       checkVolume(name);
       parseMoment(flags.to);
@@ -86,11 +88,13 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     });
 
   addTargetOptions(
-    program.command('window').description('Show or set how far back a volume can be read and taken back.'),
+    program
+      .command('window')
+      .description('Show or set the history window: how far back a volume can be read and backtracked.'),
   )
     .argument('<VOLUME>')
-    .argument('[DURATION]', 'up to 72h: 72h, 90m, 1d12h; 0 for none')
-    .option('--json', 'as JSON')
+    .argument('[DURATION]', 'new window of up to 72h, such as 90m or 1d12h; 0 keeps no history')
+    .option('--json', 'print JSON')
     .action(async (name: string, duration: string | undefined, flags: TimelineFlags) => {
       checkVolume(name);
       const client = new TimelinesClient(targetOf(flags, context));

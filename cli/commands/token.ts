@@ -41,14 +41,14 @@ interface CreateFlags {
 export function addTokenCommand(program: Command, context: CliContext): void {
   const token = program
     .command('token')
-    .description('Make keys, and tokens that let clients do this or that on these volumes or those.');
+    .description('Create signing keys, and tokens that grant clients roles on volumes.');
 
   token
     .command('keygen')
-    .description('Make a pair of keys: NAME.key signs tokens, NAME.pub is for compute nodes.')
-    .argument('[NAME]', 'of the two files', DEFAULT_NAME)
-    .option('--algorithm <NAME>', ALGORITHMS.join(', '), 'EdDSA')
-    .option('--json', 'as JSON')
+    .description('Create a key pair: NAME.key signs tokens, and compute nodes verify them with NAME.pub.')
+    .argument('[NAME]', 'base name of the two files', DEFAULT_NAME)
+    .option('--algorithm <NAME>', `signature algorithm: ${ALGORITHMS.join(', ')}`, 'EdDSA')
+    .option('--json', 'print JSON')
     .action(async (name: string, { algorithm, json }: KeygenFlags) => {
       const { privateKey, publicKey } = newKeys(algorithm);
       const files = { privateKey: `${name}.key`, publicKey: `${name}.pub` };
@@ -63,23 +63,26 @@ export function addTokenCommand(program: Command, context: CliContext): void {
 
   token
     .command('create')
-    .description('Sign a token, and print it: what clients take as authToken.')
-    .option('--volume <PATTERN>', 'the volumes it is for; * stands for any characters', '*')
-    .option('--role <ROLE>', `what it lets them do there: ${ROLES.join(', ')}`, 'read')
+    .description('Sign and print a token, which clients pass as authToken.')
+    .option('--volume <PATTERN>', 'volumes that the token covers; * matches any characters', '*')
+    .option('--role <ROLE>', `role on those volumes: ${ROLES.join(', ')}`, 'read')
     .option(
       '--grant <PATTERN=ROLE>',
-      'a role on other volumes beside; may be given again',
+      'additional role on other volumes; can be repeated',
       (text: string, before: readonly string[]) => [...before, text],
       [],
     )
-    .requiredOption('--expires <DURATION>', 'how long it is good: 15m, 12h, 90d, never')
-    .option('--subject <NAME>', 'who it is for: audit logs name it, and a newer token goes on where it ends')
+    .requiredOption('--expires <DURATION>', 'lifetime of the token: 15m, 12h, 90d, never')
+    .option(
+      '--subject <NAME>',
+      'identity of the client, shown in the audit log; a newer token with the same subject and permissions can continue its sessions',
+    )
     .option(
       '--audience <NAME>',
-      'its "aud" claim, for compute nodes with --auth-audience (TIDEMARK_AUTH_AUDIENCE)',
+      '"aud" claim, for compute nodes with --auth-audience (TIDEMARK_AUTH_AUDIENCE)',
     )
-    .option('--issuer <NAME>', 'its "iss" claim, for compute nodes with --auth-issuer (TIDEMARK_AUTH_ISSUER)')
-    .option('--key <FILE>', `the private key (TIDEMARK_TOKEN_KEY; default ${DEFAULT_NAME}.key)`)
+    .option('--issuer <NAME>', '"iss" claim, for compute nodes with --auth-issuer (TIDEMARK_AUTH_ISSUER)')
+    .option('--key <FILE>', `private key to sign with (TIDEMARK_TOKEN_KEY; default ${DEFAULT_NAME}.key)`)
     .action(async (flags: CreateFlags) => {
       const { volume, role, grant, expires, subject } = flags;
       const grants = [grantOf(volume, role), ...grant.map(readGrant)];

@@ -23,13 +23,10 @@ interface TransferFlags extends TargetFlags {
 
 export function addImportCommand(program: Command, context: CliContext): void {
   addTargetOptions(program.command('import').description('Load a SQLite database file into an empty volume.'))
-    .argument('<FILE>', 'a SQLite database file')
-    .argument('[VOLUME]', 'made when there is none', DEFAULT_VOLUME)
-    .option(
-      '--partial',
-      'leave out virtual tables that cannot be used there, and keep the tables behind them',
-    )
-    .option('--json', 'summary as JSON')
+    .argument('<FILE>', 'SQLite database file to import')
+    .argument('[VOLUME]', 'target volume, created if it does not exist', DEFAULT_VOLUME)
+    .option('--partial', 'skip virtual tables that Tidemark cannot use, and keep their underlying tables')
+    .option('--json', 'print the summary as JSON')
     .action(async (file: string, volume: string, flags: TransferFlags) => {
       checkVolume(volume);
       const database = await DatabaseFile.open(file);
@@ -67,12 +64,12 @@ export function addImportCommand(program: Command, context: CliContext): void {
 
 export function addExportCommand(program: Command, context: CliContext): void {
   addTargetOptions(
-    program.command('export').description('Write a volume, or a moment of one, to a SQLite database file.'),
+    program.command('export').description('Write a volume or a point in time to a SQLite database file.'),
   )
     .argument('<VOLUME[@WHEN]>')
     .argument('<FILE>')
-    .option('--force', 'overwrite the file')
-    .option('--json', 'summary as JSON')
+    .option('--force', 'overwrite the file if it exists')
+    .option('--json', 'print the summary as JSON')
     .action(async (volume: string, file: string, flags: TransferFlags) => {
       checkVolume(splitMoment(volume).name);
       const path = resolve(file);

@@ -47,25 +47,22 @@ export function addUpCommand(program: Command, context: CliContext): void {
   const command = program
     .command('up')
     .description(
-      'Start a cluster here: six storage nodes in three zones and a compute node. Ctrl-C stops all. ' +
-        'With --sql and SQL on stdin: run that and end.',
+      'Start a local cluster: six storage nodes in three zones, and a compute node. Ctrl-C stops it. ' +
+        'With --sql and SQL on stdin, run that SQL and exit.',
     )
-    .option('--data <DIR>', `where the data is (TIDEMARK_DATA; default ${DEFAULT_DATA})`)
-    .option(
-      '--port <N>',
-      `port of the client protocols, 0 for any free one (TIDEMARK_PORT; default ${DEFAULT_PORT})`,
-    )
+    .option('--data <DIR>', `data directory (TIDEMARK_DATA; default ${DEFAULT_DATA})`)
+    .option('--port <N>', `port for clients, 0 for any free port (TIDEMARK_PORT; default ${DEFAULT_PORT})`)
     .option('--host <H>', 'address that the compute node listens on', '127.0.0.1')
-    .option('--storage-nodes <N>', `storage nodes of a new cluster, at least ${MIN_STORAGE_NODES}`)
+    .option('--storage-nodes <N>', `number of storage nodes in a new cluster, at least ${MIN_STORAGE_NODES}`)
     .option(
       '--storage-processes <N>',
-      'processes that the storage nodes share: 1, 3 (one for each zone) or 6 (one for each node); default 3',
+      'number of processes for the storage nodes: 1, 3 (one per zone) or 6 (one per node); default 3',
     )
     .option(
       '--compute-nodes <N>',
-      'compute nodes, on --port and the ports after it: each serves every volume, also when others die; default 1',
+      'number of compute nodes, on consecutive ports from --port; each serves every volume, even if the others fail; default 1',
     )
-    .option('--ephemeral', 'keep the data in a temporary directory, removed at the end')
+    .option('--ephemeral', 'keep the data in a temporary directory that is deleted on exit')
     .option(
       '--encryption-key-file <FILE>',
       `${ENCRYPTION_SETTINGS.encryptionKeyFile.help} (TIDEMARK_ENCRYPTION_KEY_FILE)`,

@@ -20,11 +20,11 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
     program
       .command('upgrade')
       .description(
-        'Raise the level of the cluster, once every process runs the new release: there is no way back to the old one.',
+        'Raise the cluster level once every process runs the new release. You cannot downgrade afterwards.',
       ),
   )
-    .option('--yes', 'do not ask')
-    .option('--json', 'as JSON')
+    .option('--yes', 'skip the confirmation prompt')
+    .option('--json', 'print JSON')
     .action(async (flags: UpgradeFlags) => {
       const client = new AdminClient(targetOf(flags, context));
       const before = await client.level();

@@ -18,15 +18,15 @@ interface SettingsFlags extends VolumesFlags {
 type Switch = 'on' | 'off';
 
 export function addVolumesCommand(program: Command, context: CliContext): void {
-  const volumes = program.command('volumes').description('List, make and set volumes (databases).');
+  const volumes = program.command('volumes').description('List, create and configure volumes (databases).');
   addTargetOptions(
     volumes
       .command('list', { isDefault: true })
       .description(
-        'List the volumes, each below the one it was cloned from, and what they take on six nodes.',
+        'List the volumes and the space that they use on six nodes, with each clone below its parent.',
       ),
   )
-    .option('--json', 'as JSON')
+    .option('--json', 'print JSON')
     .action(async (flags: VolumesFlags) => {
       const list = await new TimelinesClient(targetOf(flags, context)).volumes();
       context.stdout.write(
@@ -35,10 +35,10 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
           : renderVolumes(list, context.style),
       );
     });
-  addTargetOptions(volumes.command('create').description('Make an empty volume.'))
-    .argument('<NAME>', 'a–z, 0–9 and "-"')
+  addTargetOptions(volumes.command('create').description('Create an empty volume.'))
+    .argument('<NAME>', 'volume name, of a–z, 0–9 and "-"')
     .addOption(foreignKeysOption().default('on'))
-    .option('--json', 'as JSON')
+    .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags) => {
       checkVolume(name);
       const target = targetOf(flags, context);
@@ -49,10 +49,10 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
           : `Volume ${name} is at ${targetUrl(withVolume(target, name))}\n`,
       );
     });
-  addTargetOptions(volumes.command('set').description('Change what is set for a volume.'))
+  addTargetOptions(volumes.command('set').description('Change the settings of a volume.'))
     .argument('<NAME>')
     .addOption(foreignKeysOption().makeOptionMandatory())
-    .option('--json', 'as JSON')
+    .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags) => {
       checkVolume(name);
       const client = new TimelinesClient(targetOf(flags, context));
@@ -69,6 +69,6 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
 export function foreignKeysOption(): Option {
   return new Option(
     '--foreign-keys <on|off>',
-    'whether rows may refer to rows that are not there; connections can say otherwise',
+    'enforce foreign key constraints; a connection can override this',
   ).choices(['on', 'off']);
 }

@@ -7,13 +7,13 @@ export const AUTH_SETTINGS = {
   authToken: {
     key: 'authToken',
     placeholder: 'TOKEN',
-    help: "the administrator's token: clients must show it, or a signed one",
+    help: 'administrator token; clients must send this token or a signed one',
     parse: text(),
   },
   authKeys: {
     key: 'authKeys',
     placeholder: 'FILE|URL',
-    help: 'public keys that sign tokens, read again when they change: PEM, or a JSON Web Key Set',
+    help: 'public keys that verify signed tokens, as PEM or a JSON Web Key Set; reloaded when they change',
     parse: text(),
   },
   authAudience: {

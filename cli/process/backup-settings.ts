@@ -13,37 +13,37 @@ export const BACKUP_SETTINGS = {
   backup: {
     key: 'backup',
     placeholder: 'URL',
-    help: 'back up continuously, to a directory or to s3://BUCKET/PREFIX',
+    help: 'back up continuously to a directory or to s3://BUCKET/PREFIX',
     parse: (value: string) => parseLocation(value).url,
   },
   backupDays: {
     key: 'backupDays',
     placeholder: 'N',
-    help: 'for how long every moment stays restorable; default 35',
+    help: 'days for which every point in time stays restorable; default 35',
     parse: wholeNumber(1),
   },
   backupVolumes: {
     key: 'backupVolumes',
     placeholder: 'LIST',
-    help: 'only these: main,app-*; default all',
+    help: 'volumes to back up, such as main,app-*; default all',
     parse: patterns,
   },
   backupIntervalMs: {
     key: 'backupIntervalMs',
     placeholder: 'MS',
-    help: 'how long commits gather for one upload; default 500',
+    help: 'how long commits are collected for one upload; default 500',
     parse: wholeNumber(1, MAX_INTERVAL_MS),
   },
   backupVerifyMs: {
     key: 'backupVerifyMs',
     placeholder: 'MS',
-    help: 'between trial restores of each volume, 0 for none; default a week',
+    help: 'interval between trial restores of each volume, 0 to disable them; default a week',
     parse: wholeNumber(0),
   },
   ...ENCRYPTION_SETTINGS,
   encryptionKeyFile: {
     ...ENCRYPTION_SETTINGS.encryptionKeyFile,
-    help: 'encrypt backups, with the master key in this file',
+    help: 'encrypt backups with the master key in this file',
   },
 } as const;
 

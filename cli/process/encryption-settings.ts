@@ -6,19 +6,19 @@ export const ENCRYPTION_SETTINGS = {
   encryptionKeyFile: {
     key: 'encryptionKeyFile',
     placeholder: 'FILE',
-    help: 'encrypt what is stored, with the master key in this file',
+    help: 'encrypt stored data with the master key in this file',
     parse: text(),
   },
   encryptionKeyCommand: {
     key: 'encryptionKeyCommand',
     placeholder: 'CMD',
-    help: 'or: with the master key that this command prints',
+    help: 'command that prints the master key, as an alternative to a key file',
     parse: text(),
   },
   encryptionKey: {
     key: 'encryptionKey',
     placeholder: 'KEY',
-    help: 'or: the master key itself; in the variable, as others see flags',
+    help: 'the master key itself; use the variable, because other users can see flags',
     parse: text(),
   },
 } as const;

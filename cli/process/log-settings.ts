@@ -6,7 +6,7 @@ export const LOG_SETTINGS = {
   logLevel: {
     key: 'logLevel',
     placeholder: 'LEVEL',
-    help: 'debug, info, warn or error; default info',
+    help: 'log level: debug, info, warn or error; default info',
     parse: (value: string): LogLevel => {
       if (isLogLevel(value)) return value;
       throw new TidemarkError('BAD_REQUEST', `"${value}" is not debug, info, warn or error`);
@@ -15,7 +15,7 @@ export const LOG_SETTINGS = {
   logFormat: {
     key: 'logFormat',
     placeholder: 'FORMAT',
-    help: 'json or text; default: text on a terminal',
+    help: 'log format: json or text; default: text on a terminal',
     parse: (value: string): 'json' | 'text' => {
       if (value === 'json' || value === 'text') return value;
       throw new TidemarkError('BAD_REQUEST', `"${value}" is not json or text`);

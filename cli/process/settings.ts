@@ -97,7 +97,7 @@ export function addFlags(command: Command, definitions: Definitions): void {
   addSharedFlags(command, definitions);
   command.option(
     '--config <FILE>',
-    'JSON file of settings, named like the flags in camelCase (TIDEMARK_CONFIG)',
+    'JSON file of settings; each key is a variable name in camelCase without its prefix, such as logLevel (TIDEMARK_CONFIG)',
   );
 }
 

@@ -9,20 +9,20 @@ export const TLS_SETTINGS = {
   tlsCert: {
     key: 'tlsCert',
     placeholder: 'FILE',
-    help: 'speak TLS, with this certificate (PEM); read again when it changes',
+    help: 'enable TLS with this certificate (PEM); reloaded when it changes',
     parse: text(),
   },
-  tlsKey: { key: 'tlsKey', placeholder: 'FILE', help: 'the private key of that certificate', parse: text() },
+  tlsKey: { key: 'tlsKey', placeholder: 'FILE', help: 'private key of the TLS certificate', parse: text() },
   clusterCa: {
     key: 'clusterCa',
     placeholder: 'FILE',
-    help: 'mutual TLS between processes: the CA that signs their certificates, and no others',
+    help: 'enable mutual TLS between processes with this CA, which must sign only their certificates',
     parse: text(),
   },
   allowPlain: {
     key: 'allowPlain',
     placeholder: 'WHO',
-    help: 'who may still connect without TLS: no, clients or all; default no',
+    help: 'which connections are still accepted without TLS: no, clients or all; default no',
     parse: parseAllowPlain,
   },
 } as const;
@@ -32,13 +32,13 @@ export const HTTPS_SETTINGS = {
   httpsCert: {
     key: 'httpsCert',
     placeholder: 'FILE',
-    help: 'another certificate to show to clients, of a public CA for example; default: --tls-cert',
+    help: 'separate certificate to present to clients, such as one from a public CA; default: --tls-cert',
     parse: text(),
   },
   httpsKey: {
     key: 'httpsKey',
     placeholder: 'FILE',
-    help: 'the private key of that certificate',
+    help: 'private key of the certificate for clients',
     parse: text(),
   },
 } as const;

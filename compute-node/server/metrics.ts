@@ -35,43 +35,41 @@ export function metricsText(
   const perBackup = (pick: (backup: VolumeBackup) => number): readonly Sample[] =>
     node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
   return prometheusText([
-    gauge('up_seconds', 'For how long the process has been running.', [[{}, process.uptime()]]),
-    counter('cpu_seconds_total', 'Processor time of the process.', [[{}, processorSeconds()]]),
-    gauge('memory_bytes', 'Memory of the process that is not swapped out.', [
-      [{}, process.memoryUsage.rss()],
-    ]),
+    gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
+    counter('cpu_seconds_total', 'CPU time of the process.', [[{}, processorSeconds()]]),
+    gauge('memory_bytes', 'Resident memory of the process.', [[{}, process.memoryUsage.rss()]]),
     gauge(
       'certificate_expiry_seconds',
-      'When the first of its certificates expires, on the Unix clock; only with TLS.',
+      'Earliest expiry of the certificates of the process, as Unix time; only with TLS.',
       tls === null ? [] : [[{}, tls.expiryMs / 1_000]],
     ),
     counter(
       'plain_accepted_total',
-      'Requests and WebSockets without TLS that --allow-plain let in.',
+      'Requests and WebSockets accepted without TLS because of --allow-plain.',
       tls === null ? [] : [[{}, tls.plainAdmitted]],
     ),
     counter(
       'request_exceptions_total',
-      'Requests that an unexpected exception ended; the log has each one.',
+      'Requests that failed with an unexpected exception; each one is logged.',
       [[{}, requestBugCount()]],
     ),
     gauge(
       'cluster_nodes_reachable',
-      'Responding storage nodes, of the six that keep the registers of the cluster.',
+      'Number of reachable storage nodes among the six that store the cluster registers.',
       probe === null ? [] : [[{}, probe.reachable]],
     ),
     gauge(
       'cluster_write_quorum',
-      '0 while fewer than four of those six respond, so that no volume can be opened.',
+      '0 while fewer than four of the six storage nodes with the cluster registers respond, so no volume can be opened.',
       probe === null ? [] : [[{}, probe.hasWriteQuorum ? 1 : 0]],
     ),
-    gauge('streams', 'Client streams open.', [[{}, sessions.streams]]),
+    gauge('streams', 'Open client streams.', [[{}, sessions.streams]]),
     gauge(
       'engines',
-      'SQL engines: of volumes, of moments of the past, and one kept ready for the next.',
+      'SQL engines by kind: for volumes, for past points in time, and one spare.',
       Object.entries(node.engines).map(([kind, count]) => [{ kind }, count]),
     ),
-    gauge('websockets', 'WebSockets open.', [[{}, sessions.webSockets]]),
+    gauge('websockets', 'Open WebSockets.', [[{}, sessions.webSockets]]),
     gauge(
       'vcl',
       'Volume complete LSN.',
@@ -84,12 +82,12 @@ export function metricsText(
     ),
     gauge(
       'head_lsn',
-      'LSN of the newest handed-over commit.',
+      'LSN of the latest submitted commit.',
       perVolume(({ log }) => log.headLsn),
     ),
     gauge(
       'writable',
-      '0 while no write can begin: too few storage nodes answer, or have room.',
+      '0 while writes cannot begin because too few storage nodes respond or have free space.',
       perVolume(({ log }) => (log.obstacle === null ? 1 : 0)),
     ),
     gauge(
@@ -99,47 +97,47 @@ export function metricsText(
     ),
     counter(
       'redo_bytes_total',
-      'Redo written, which is sent to each of six segments.',
+      'Bytes of redo written; each byte is sent to six segments.',
       perVolume(({ log }) => log.redoBytes),
     ),
     counter(
       'commits_total',
-      'Mini-transactions handed over.',
+      'Mini-transactions submitted.',
       perVolume(({ engine }) => engine.commits),
     ),
-    counter('append_messages_total', 'Messages with redo records, to all storage nodes together.', [
+    counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [
       [{}, node.appendsSent],
     ]),
     counter(
       'statements_total',
-      'Statements run.',
+      'Statements executed.',
       perVolume(({ engine }) => engine.statements),
     ),
     histogram(
       'statement_seconds',
-      'How long statements took, from their being sent to SQLite until their client had the result.',
+      'Statement latency, from submission to SQLite until the client has the result.',
       measured.map(({ name, ever }) => [{ volume: name }, ever.durations]),
     ),
     counter(
       'statement_failures_total',
-      'Statements that ended with an error.',
+      'Statements that failed.',
       perStatement(({ ever }) => ever.failures),
     ),
     counter(
       'statement_wait_seconds_total',
-      'Time that statements spent, by what they waited for: cpu, storage, lock, quorum or client.',
+      'Time spent in statements, by wait state: cpu, storage, lock, quorum or client.',
       measured.flatMap(({ name, ever }) =>
         Object.entries(ever.waitSeconds).map(([state, spent]) => [{ volume: name, state }, spent] as const),
       ),
     ),
     gauge(
       'connections',
-      'Engine connections.',
+      'Open SQL engine connections.',
       perVolume(({ engine }) => engine.connections),
     ),
     gauge(
       'page_cache_bytes',
-      'Bytes of pages cached.',
+      'Size of the cached pages.',
       perVolume(({ engine }) => engine.pageCache.bytes),
     ),
     counter(
@@ -149,22 +147,22 @@ export function metricsText(
     ),
     counter(
       'page_cache_misses_total',
-      'Page reads that asked storage.',
+      'Page reads that went to storage nodes.',
       perVolume(({ engine }) => engine.pageCache.misses),
     ),
     gauge(
       'storage_node_connected',
-      '1 while the append stream is up.',
+      '1 while the append stream to the storage node is connected.',
       perNode((n) => (n.connected ? 1 : 0)),
     ),
     gauge(
       'storage_node_lag_records',
-      'Records the node is behind the head.',
+      'Records by which the storage node lags behind the head of the log.',
       perNode((n) => n.lagRecords),
     ),
     gauge(
       'storage_node_queued_bytes',
-      'Bytes sent or queued and not acknowledged.',
+      'Bytes sent or queued but not yet acknowledged.',
       perNode((n) => n.queuedBytes),
     ),
     gauge(
@@ -179,12 +177,12 @@ export function metricsText(
     ),
     gauge(
       'backup_lag_seconds',
-      'For how long the oldest commit has waited that cannot be restored yet.',
+      'Age of the oldest commit that cannot be restored from the backup yet.',
       perBackup(({ lagMs }) => lagMs / 1000),
     ),
     gauge(
       'backup_failing_volumes',
-      'Volumes whose backup fails, or has failed its last trial restore.',
+      'Volumes whose backup is failing or whose last trial restore failed.',
       node.backup === null ? [] : [[{}, node.backup.volumes.failingCount]],
     ),
   ]);

@@ -11,7 +11,7 @@ const read = (path: string): string => readFileSync(join(root, path), 'utf8');
 
 const SOURCES = ['compute-node/server/metrics.ts', 'storage-node/metrics.ts'];
 const DEFINED = /\b(gauge|counter|histogram)\(\s*'(\w+)',\s*'([^']+)'/g;
-const TABLE = /\| name \| kind \| what it is \|\n(?:\|.*\n)+/g;
+const TABLE = /\| name \| kind \| description \|\n(?:\|.*\n)+/g;
 
 interface Figure {
   readonly kind: string;
@@ -32,7 +32,7 @@ it('stands in docs/metrics.md', async () => {
     const rows = figures.map(
       ({ kind, name, help }) => `| \`${name}\` | ${kind} | ${help.replace(/\.$/, '')} |\n`,
     );
-    return `| name | kind | what it is |\n| --- | --- | --- |\n${rows.join('')}`;
+    return `| name | kind | description |\n| --- | --- | --- |\n${rows.join('')}`;
   });
   const page = read('docs/metrics.md');
   expect(page.match(TABLE)).toHaveLength(tables.length);

@@ -16,7 +16,7 @@ const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/access.md')
 function roleText(need: RouteEntry): string {
   if ('anybody' in need) return 'no token';
   if ('anyToken' in need) return 'any token';
-  if ('computeNodes' in need) return 'for compute nodes';
+  if ('computeNodes' in need) return 'compute nodes only';
   if ('cluster' in need) return `\`${need.cluster}\` on \`*\``;
   if ('volume' in need) return `\`${need.volume}\``;
   return Object.entries('query' in need ? need.query : { ...need.body, ...need.optional })
@@ -29,7 +29,7 @@ function timelineRole({ on, example }: TimelineEntry): string {
     const isNew = part === 'name' && example.startsWith('CREATE');
     return `\`${role}\`${Object.keys(on).length > 1 ? ` on ${isNew ? 'name' : 'volume'}` : ''}`;
   });
-  return roles.length === 0 ? 'any; it lists what the client may read' : roles.join(', ');
+  return roles.length === 0 ? 'any role; lists only the volumes that the client may read' : roles.join(', ');
 }
 
 it('stands in docs/access.md', async () => {
@@ -39,7 +39,7 @@ it('stands in docs/access.md', async () => {
   const statements = (Object.entries(STATEMENTS) as [string, StatementEntry][]).map(
     ([kind, { role, pragmas = [] }]) => {
       const names = pragmas.length === 0 ? '' : `: ${pragmas.map((name) => `\`${name}\``).join(', ')}`;
-      return `| ${kind}${names} | ${role === null ? 'for nobody' : `\`${role}\``} |\n`;
+      return `| ${kind}${names} | ${role === null ? 'always forbidden' : `\`${role}\``} |\n`;
     },
   );
   const timelines = (Object.values(TIMELINE_STATEMENTS) as TimelineEntry[]).map(
