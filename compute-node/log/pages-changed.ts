@@ -1,4 +1,6 @@
-/** Pages with new versions, by LSN: the first was changed by `firstLsn`, the next by the LSN after that. */
+/**
+ * Pages with new versions, in LSN order: `firstLsn` changed the first, the next LSN the second, and so on.
+ */
 import type { Lsn, PageNumber } from '../../src/log/lsn.ts';
 
 export interface PagesChanged {

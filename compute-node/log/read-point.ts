@@ -1,14 +1,15 @@
 /**
- * What "the volume at LSN L" names, for an L that the head's timeline passes through: (run, LSN) as storage
- * nodes understand it. An L in the cut stretch before a run's first record names what that run started from:
- * the end of the run before it, which every node knows; after a return to an older point the run's own start,
- * as that older point itself may lie below the floor by now.
+ * Translates an LSN on the head's timeline into the (run, LSN) pair that storage nodes understand.
+ *
+ * An LSN in the cut before a run's first record maps to the state that the run started from. Normally that is
+ * the end of the previous run, which every node knows. After a backtrack it is the run's own start, because
+ * the backtrack's target may be below the GC horizon by now.
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import type { ReadPoint, Run } from '../../src/log/run.ts';
 import { runById } from '../../src/timeline/visibility.ts';
 
-/** null: nothing had been written yet. */
+/** Returns the read point for `at`, or null if nothing had been written by then. */
 export function readPointAt(
   { volume, runs }: { readonly volume: VolumeId; readonly runs: readonly Run[] },
   at: Lsn,
@@ -20,7 +21,7 @@ export function readPointAt(
     const parent: ReadPoint | null = run.parent;
     if (parent === null) return null;
     const next = parent.volume === volume ? runById(runs, parent.run) : null;
-    // A clone's first run: its parent lies in another volume, which the segments look up by the run itself.
+    // The parent of a clone's first run is in another volume. Segments find it through the run itself.
     if (next === null || (limit >= parent.lsn && parent.lsn !== next.lastLsn))
       return { run: run.id, lsn: (run.firstLsn - 1) as Lsn };
     limit = Math.min(limit, parent.lsn) as Lsn;

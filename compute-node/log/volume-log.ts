@@ -1,7 +1,7 @@
 /**
- * The seam between a volume's log client (writer core and its driver, on the main thread) and the SQL engine.
- * The engine hands over MTRs and asks for pages; it never waits for a quorum. Replies wait, in the session
- * layer, through `whenDurable` and `confirmReadable`.
+ * The interface between a volume's log client (the writer core and its driver, on the main thread) and the
+ * SQL engine. The engine submits MTRs and requests pages, and never waits for a quorum. The session layer
+ * holds back responses with `whenDurable` and `confirmReadable`.
  */
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Now } from '../../src/env/env.ts';
@@ -14,21 +14,21 @@ import type { ManifestValue, PgConfig, RetentionValue } from '../../src/register
 import type { PagesChanged } from './pages-changed.ts';
 import type { WriteObstacle } from './write-obstacle.ts';
 
-/** What became of one MTR at hand-over: LSNs are given, records are on their way. */
+/** The result of submitting an MTR. Its records have LSNs but are not durable yet. */
 export interface SubmittedMtr {
   readonly firstLsn: Lsn;
   readonly cpl: Lsn;
   readonly commitTimeMicros: number;
 }
 
-/** A change of one PG's members under way. */
+/** A membership change in progress for one PG. */
 export interface MemberChange {
   readonly pg: PgIndex;
   readonly from: readonly NodeId[];
   readonly to: readonly NodeId[];
   /**
-   * proposing: its proposal is not committed yet. filling: the newcomers are being hydrated. ending: how it
-   * ends is being committed.
+   * In `proposing` the proposal is not committed yet. In `filling` the newcomers are being hydrated. In
+   * `ending` the outcome is being committed.
    */
   readonly phase: 'proposing' | 'filling' | 'ending';
 }
@@ -37,136 +37,134 @@ export interface VolumeLog {
   readonly volume: VolumeId;
   readonly name: string;
   readonly epoch: Epoch;
-  /** LSN of the newest handed-over MTR (first − 1 of the run right after opening). */
+  /** The LSN of the newest submitted MTR. Right after opening, it is the run's first − 1. */
   readonly headLsn: Lsn;
   readonly vdl: Lsn;
 
   /**
-   * Gives LSNs to the MTR's records, in order, the last one the CPL (so cpl = headLsn before +
-   * changes.length), and sends them. Synchronous. Throws DEPOSED when the term is over, TOO_LARGE past LAL /
-   * 2 records, OVERLOADED when called while `writable` is false and the queue bound is reached.
+   * Synchronously assigns consecutive LSNs to the MTR's records and queues them for sending. The last record
+   * is the CPL, so cpl = previous headLsn + changes.length. Throws DEPOSED if the epoch has ended, TOO_LARGE
+   * above LAL / 2 records, and OVERLOADED if `writable` is false and the queue limit is reached.
    *
-   * `inLine`: so many stood in line for the writer lock when it was made.
+   * `inLine` is the number of transactions that were queued for the writer lock at the commit.
    */
   submit(mtr: Mtr, inLine?: number): SubmittedMtr;
 
   /**
-   * False while the engine should not start another write transaction (backpressure, LAL, or a quorum missing
-   * past the limit).
+   * False while the engine should not start a write transaction: under backpressure, near the LAL, or when a
+   * quorum has been missing for too long.
    */
   readonly writable: boolean;
-  /** Why records do not get on, as far as it is known; null: nothing is known to be in their way. */
+  /** The known reason why records are not becoming durable, or null if none is known. */
   readonly obstacle: WriteObstacle | null;
   /**
-   * Resolves when writable; rejects NO_QUORUM or DISK_FULL after `timeoutMs`, DEPOSED when the term is over.
+   * Resolves once the log is writable. Rejects with NO_QUORUM or DISK_FULL after `timeoutMs`, and with
+   * DEPOSED if the epoch has ended.
    */
   whenWritable(timeoutMs: number): Promise<void>;
 
   /**
-   * Resolves when VDL ≥ lsn. Rejects OUTCOME_UNKNOWN after the commit timeout, DEPOSED when this writer can
-   * harden nothing any more. The next writer may still recover what was handed over: a client whose commit
-   * that was must be told that its outcome is unknown.
+   * Resolves when VDL ≥ lsn. Rejects with OUTCOME_UNKNOWN after the commit timeout, and with DEPOSED if this
+   * writer can no longer make records durable. The next writer may still recover a submitted commit, so its
+   * client must be informed that the outcome is unknown.
    *
-   * `isPatient`: nobody but who asks stands still meanwhile, so that the records may wait for others to travel
-   * with (write/writer-turns.ts).
+   * `isPatient` means that the wait blocks only the caller, so the records may be delayed for a group commit
+   * (write/writer-turns.ts).
    */
   whenDurable(lsn: Lsn, isPatient?: boolean): Promise<void>;
 
   /**
-   * Resolves when it is proven that no newer writer had been able to serve before this call: at once under a
-   * read lease, else by three segments that confirm the epoch in requests sent after the call. Rejects
-   * DEPOSED or NO_QUORUM.
+   * Resolves once it is proven that no newer writer could have served before this call. Under a read lease it
+   * resolves immediately; otherwise three segments must confirm the epoch in requests sent after the call.
+   * Rejects with DEPOSED or NO_QUORUM.
    */
   confirmReadable(): Promise<void>;
 
   /**
-   * Newest versions visible at `at` (≤ VDL), in the order asked. Rejects GONE, NO_QUORUM (nobody could
-   * serve), DEPOSED.
+   * Returns the newest page versions visible at `at` (≤ VDL), in the requested order. Rejects with GONE,
+   * DEPOSED, or NO_QUORUM if no segment could serve them.
    */
   readPages(at: Lsn, pages: readonly PageNumber[]): Promise<readonly PageVersion[]>;
 
-  /** The lowest read point this compute node still reads at; holds the floor. */
+  /** Reports the lowest read point still in use on this compute node, which holds back the GC horizon. */
   reportReadPoint(lowest: Lsn): void;
 
-  /** Called after every advance of VDL. Returns the unsubscriber. */
+  /** Calls `listener` after every advance of the VDL. Returns a function that unsubscribes. */
   onVdl(listener: (vdl: Lsn) => void): () => void;
   /**
-   * Called once when the term is over for good (a higher epoch is proven): the engine's state is ahead of the
-   * truth, throw it away.
+   * Calls `listener` once when the epoch has ended for good (a higher epoch is proven). The engine's state
+   * may then be ahead of the durable log and must be discarded.
    */
   onDeposed(listener: (reason: Error) => void): () => void;
 
   status(): VolumeLogStatus;
-  /** Waits for what was handed over to harden (bounded), releases the lease promises, stops. */
+  /** Waits a bounded time for submitted MTRs to become durable, releases the lease promises, and stops. */
   close(): Promise<void>;
 }
 
-/** Of a volume that another compute node writes to. */
+/** The change notifications of a volume that another compute node writes to. */
 export interface OthersChanges {
-  /** Called before VDL covers them. */
+  /** Calls `listener` with changed pages before the VDL covers them. */
   onChanges(listener: (changed: PagesChanged) => void): () => void;
 }
 
-/** What others do with an open volume, beside what the engine does. */
+/** The operations on an open volume that components other than the engine need. */
 export interface AdministeredLog extends VolumeLog {
-  /** Each MTR, as it is handed over. */
+  /** Calls `listener` for each MTR as it is submitted. */
   onSubmitted(listener: (mtr: Mtr, submitted: SubmittedMtr) => void): () => void;
-  /** Called once, whatever ended it: another writer, a drop, its closing here. */
+  /** Calls `listener` once when the log ends for any reason: another writer, a drop or a local close. */
   onEnded(listener: (reason: TidemarkError) => void): () => void;
   readonly members: VolumeMembers;
   readonly past: VolumePast;
 }
 
-/** What naming a moment of the volume takes (src/timeline/resolve-moment.ts). */
+/** What is needed to resolve a point in time of the volume (src/timeline/resolve-moment.ts). */
 export interface VolumePast {
-  /** As committed. */
+  /** The committed manifest. */
   readonly manifest: ManifestValue;
-  /** Where its registers were when it was opened: tombstones lead on from there. */
+  /** The location of the volume's registers at opening. Tombstones lead from there to any later one. */
   readonly registers: RegisterPlace;
-  /** The newest commit stamp given out, or the head run's opening. */
+  /** The newest commit timestamp assigned, or the one recorded when the head run was opened. */
   readonly lastCommitMicros: number;
-  /** With this SCL a segment surely holds all that a read at `at` (≤ VDL) needs. */
+  /** Returns an SCL that guarantees that a segment can serve a read at `at` (≤ VDL). */
   requiredScl(pg: PgIndex, at: Lsn): Lsn;
   /**
-   * Holds the floor at or below `lsn` for so long: `holder` reads there. Asked again it lasts from then on; 0
-   * lets go.
+   * Keeps the GC horizon at or below `lsn` for `forMs`, on behalf of the reader `holder`. Another call
+   * restarts the period, and 0 releases the hold.
    */
   holdReadPoint(holder: string, lsn: Lsn, forMs: number): void;
-  /**
-   * Resolves when a write quorum of every PG has been told the VDL of now and has it on disk, or after a
-   * while.
-   */
+  /** Resolves when a write quorum of every PG has the current VDL on disk, or after a timeout. */
   announce(): Promise<void>;
-  /** The retention register was changed by somebody else than the writer. */
+  /** Notifies the writer that another component has changed the retention register. */
   noteRetention(committed: RetentionValue): void;
-  /** The first time since the last call that the newest stamp was ahead of the clock; null if it was not. */
+  /** Returns the first case since the last call of the newest timestamp being ahead of the clock, or null. */
   takeStampsAhead(): StampsAhead | null;
-  /** `lsn` was durable `windowMs` ago. */
+  /** Records that `lsn` was durable `windowMs` ago. */
   noteWindowStart(lsn: Lsn, windowMs: number): void;
-  /** The LSN and stamp of what the volume showed at that time; null if it did not exist yet. */
+  /** Returns the LSN and timestamp of the volume's state at that time, or null if it did not exist yet. */
   stateAt(micros: number): Promise<{ readonly lsn: Lsn; readonly micros: number } | null>;
 }
 
-/** The nodes that keep a volume, and how they change. */
+/** The storage nodes that hold a volume, and the operations that change them. */
 export interface VolumeMembers {
-  /** As committed. */
+  /** The committed PG configurations. */
   readonly pgs: readonly PgConfig[];
   readonly changes: readonly MemberChange[];
   /**
-   * The six of `pg` are to become `proposed`; goes on by itself. Throws BAD_REQUEST, CHANGE_UNDER_WAY,
-   * NODE_NOT_FOUND, DEPOSED.
+   * Starts changing the members of `pg` to `proposed`. The change completes in the background. Throws
+   * BAD_REQUEST, CHANGE_UNDER_WAY, NODE_NOT_FOUND or DEPOSED.
    */
   propose(pg: PgIndex, proposed: readonly NodeId[]): void;
   /**
-   * Takes the change under way back. Throws BAD_REQUEST when there is none, CHANGE_UNDER_WAY when it is being
-   * ended already.
+   * Reverts the change in progress. Throws BAD_REQUEST if there is none, and CHANGE_UNDER_WAY if it is
+   * already completing.
    */
   revert(pg: PgIndex): void;
-  /** Where the volume's registers are. */
+  /** The current location of the volume's registers. */
   readonly registers: RegisterPlace;
   /**
-   * Moves both; the name is the directory's to change. Asked for again it goes on where it had stopped.
-   * Rejects NO_QUORUM, DEPOSED.
+   * Moves both registers to `members`. The directory must update the name separately. A repeated call resumes
+   * an interrupted move. Rejects with NO_QUORUM or DEPOSED.
    */
   moveRegisters(members: readonly NodeId[]): Promise<RegisterPlace>;
 }
@@ -188,9 +186,9 @@ export interface VolumeLogStatus {
   /** How far the newest commit stamp is ahead of the clock. Absent while the clock is in order. */
   readonly stampsAheadMs?: number;
   readonly pgCount: number;
-  /** Redo sealed since the volume was opened here: what each of six segments is sent once. */
+  /** The bytes of redo packed into boxcars since opening. Each of the six segments receives them once. */
   readonly redoBytes: number;
-  /** There while no write can begin, and it is known why. */
+  /** The known reason why no write can begin, or null. */
   readonly obstacle: WriteObstacle | null;
   readonly nodes: readonly {
     readonly nodeId: string;
@@ -203,7 +201,7 @@ export interface VolumeLogStatus {
     readonly ackLatencyMs: number | null;
     readonly readLatencyMs: number | null;
     readonly scls: readonly { readonly pg: number; readonly scl: Lsn }[];
-    /** Of the newest records sent to it; null: it takes them. */
+    /** The node's refusal of the latest records sent to it, or null if it accepts them. */
     readonly refusal: { readonly code: string; readonly message: string } | null;
   }[];
 }

@@ -1,12 +1,12 @@
-/** What keeps a volume from taking writes, as its clients are told. */
+/** The reason why a volume accepts no writes, as reported to clients. */
 import { TidemarkError } from '../../src/base/errors.ts';
 
 export interface WriteObstacle {
   readonly code: 'DISK_FULL' | 'NO_QUORUM';
-  /** Which storage nodes, and what is the matter with each. */
+  /** The affected storage nodes, and the problem with each. */
   readonly why: string;
   readonly nextStep: string;
-  /** It does not go by itself, so that nobody needs to wait for that. */
+  /** True if the condition will not clear by itself, so waiting is pointless. */
   readonly isLasting: boolean;
 }
 

@@ -1,13 +1,13 @@
 /**
- * What a volume's holder tells its followers: which pages have new versions, once those are durable. No
- * records: a follower's cached versions end there, and it fetches a page when somebody reads it.
+ * The feed from a volume's primary to its read replicas lists the pages that have new durable versions. It
+ * carries no records: a replica invalidates its cached version and fetches the page when a query reads it.
  *
- * A writer's LSNs are dense, so a list of pages says it all: the first was changed by `firstLsn`, the next by
- * the LSN after that.
+ * A writer's LSNs are dense, so a list of pages is enough: the first page was changed by `firstLsn`, the
+ * second by the next LSN, and so on.
  *
  * Invariants
- * 1. News ends at a VDL, the end of an MTR, and begins where the news before it ended.
- * 2. There is no news of what was handed over before the feed began: it starts once that is durable.
+ * 1. Each update begins where the previous one ended, and ends at a VDL, which is the end of an MTR.
+ * 2. The feed omits MTRs submitted before it was created, so it starts only once they are durable.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { type Lsn, type PageNumber, toLsn } from '../../../src/log/lsn.ts';
@@ -22,22 +22,22 @@ interface Change {
 
 export class VolumeFeed {
   readonly #startLsn: Lsn;
-  /** Not durable yet. */
+  /** The changes that are not durable yet. */
   #waiting: Change[] = [];
   #told: Lsn;
 
-  /** `headLsn`: of the newest MTR that was handed over. */
+  /** `headLsn` is the LSN of the newest submitted MTR. */
   constructor(headLsn: Lsn) {
     this.#startLsn = headLsn;
     this.#told = headLsn;
   }
 
-  /** News goes on from there. */
+  /** The last LSN that was published. The next update starts after it. */
   get toldLsn(): Lsn {
     return this.#told;
   }
 
-  /** Followers may begin: all that they do not hear of is durable. */
+  /** True once replicas may start, because every MTR that the feed omits is durable. */
   hasStarted(vdl: Lsn): boolean {
     return vdl >= this.#startLsn;
   }
@@ -47,7 +47,7 @@ export class VolumeFeed {
     this.#waiting.push({ cpl, pages: changes.map(({ page }) => page) });
   }
 
-  /** null: nothing is new. */
+  /** Returns the changes that `vdl` has made durable, or null if there are none. */
   onVdl(vdl: Lsn): PagesChanged | null {
     let count = 0;
     while (count < this.#waiting.length && (this.#waiting[count] as Change).cpl <= vdl) count += 1;

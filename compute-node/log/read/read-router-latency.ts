@@ -1,22 +1,17 @@
 /**
- * What a storage node's page reads cost, as exponential averages of mean and deviation (RFC 6298's
- * estimator): the base of the choice among nodes and of when a read counts as late. Small reads and batches
- * are tracked apart, since a 256 KiB reply is rightly slower.
+ * Tracks a storage node's page-read latency as exponential averages of mean and deviation (the estimator of
+ * RFC 6298). The router uses it to choose a node and to decide when a read is late. Small reads and batches
+ * are tracked separately, because a 256 KiB reply is expected to be slower.
  */
 
 /** No read is hedged sooner: below this, a second request costs more than it saves. */
 export const MIN_HEDGE_MS = 5;
 const MAX_HEDGE_MS = 500;
-/**
- * Assumed of a node not measured yet: low enough to be tried, high enough not to be preferred to a fast one.
- */
+/** The latency assumed for an unmeasured node: low enough to get it tried, too high to beat a fast node. */
 const ASSUMED_MS = 1;
-/** Reads of so many pages or fewer are small. */
+/** A read of at most this many pages counts as small. */
 const SMALL_READ_PAGES = 4;
-/**
- * A node that was slow is tried again in time: what is held against it halves at this pace while it is not
- * asked.
- */
+/** An unused node's latency estimate decays with this half-life, so a slow node is eventually retried. */
 const FORGIVE_HALF_LIFE_MS = 1_000;
 
 interface Estimate {
@@ -46,7 +41,7 @@ export class NodeLatency {
     estimate.updatedAtMs = nowMs;
   }
 
-  /** Not answered after `elapsedMs`: it is at least that slow. */
+  /** Records that a read is still unanswered after `elapsedMs`, which is a lower bound on the latency. */
   onLate(elapsedMs: number, pageCount: number, nowMs: number): void {
     const estimate = this.#estimateOf(pageCount);
     if (estimate === null) this.#set(pageCount, { meanMs: elapsedMs, deviationMs: 0, updatedAtMs: nowMs });
@@ -60,14 +55,14 @@ export class NodeLatency {
     this.#inFlight = Math.max(0, this.#inFlight - 1);
   }
 
-  /** A new connection: what was measured on the old one says little. */
+  /** Resets the estimates for a new connection, to which the old measurements may not apply. */
   forget(): void {
     this.#small = null;
     this.#batch = null;
     this.#inFlight = 0;
   }
 
-  /** Lower is better: expected latency, times what already waits there. */
+  /** Returns the expected latency scaled by the reads in flight at this node. Lower is better. */
   score(pageCount: number, nowMs: number): number {
     const estimate = this.#estimateOf(pageCount);
     if (estimate === null) return ASSUMED_MS * (1 + this.#inFlight);
@@ -76,7 +71,7 @@ export class NodeLatency {
     return Math.max(held, Math.min(estimate.meanMs, ASSUMED_MS / 4)) * (1 + this.#inFlight);
   }
 
-  /** How long to wait for this node before asking a second one: about its 95th percentile. */
+  /** Returns how long to wait for this node before hedging: roughly its 95th percentile latency. */
   hedgeBudgetMs(pageCount: number): number {
     const estimate = this.#estimateOf(pageCount);
     if (estimate === null) return pageCount > SMALL_READ_PAGES ? 4 * MIN_HEDGE_MS : 2 * MIN_HEDGE_MS;

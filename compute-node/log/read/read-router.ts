@@ -1,17 +1,17 @@
 /**
- * Where a page read goes: to one segment that is known to suffice, the fastest by tracked latency; to a
- * second when the first is late; to the next when one cannot serve. There is no read quorum: a segment whose
- * SCL has reached the PG's tail at the read point has all it needs, and one that has not says BEHIND instead
- * of showing an older page.
+ * Routes each page read to the fastest segment that is known to be complete enough. It hedges to a second
+ * segment when the first is late, and moves on when one cannot serve. Reads need no quorum: a segment whose
+ * SCL has reached the PG's tail at the read point has all the data, and any other responds BEHIND rather than
+ * return an older page.
  *
- * Pure: events in, effects out. The driver carries `send` effects over the page streams and calls `step` with
- * what comes back and, at `nextDeadlineMs`, with a tick.
+ * The router is pure: events in, effects out. The driver sends `send` effects over the page streams, and
+ * calls `step` with each reply and with a tick at `nextDeadlineMs`.
  *
  * Invariants
- * 1. A fetch ends exactly once, in `done` or `failed`; late answers to its other attempts only teach latency.
- * 2. Of one fetch at most MAX_ATTEMPTS_IN_FLIGHT attempts are on the way, each to another node: two hung
- *    nodes (a zone) delay no read for long.
- * 3. A reply counts only when it holds exactly the pages asked for, none newer than the read point.
+ * 1. A fetch ends exactly once, in `done` or `failed`. Later replies only update the latency estimates.
+ * 2. A fetch has at most MAX_ATTEMPTS_IN_FLIGHT attempts in flight, each to a different node, so two hung
+ *    nodes (one zone) cannot delay a read for long.
+ * 3. A reply counts only if it holds exactly the requested pages, none newer than the read point.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -19,27 +19,27 @@ import type { Lsn, NodeId, PageNumber, PgIndex, RunId } from '../../../src/log/l
 import type { PageVersion, ReadPagesReply } from '../../../src/messages/pages.ts';
 import { NodeLatency } from './read-router-latency.ts';
 
-/** Pages of one request: 256 KiB of data, well below a message's limit. */
+/** The most pages in one request: 256 KiB of data, well below the message size limit. */
 export const MAX_PAGES_PER_FETCH = 64;
-/** Fetches on the way at a time; more wait in line, so that a scan cannot fill the streams. */
+/** The most concurrent fetches. Further fetches queue, so that a scan cannot fill the streams. */
 const MAX_FETCHES_IN_FLIGHT = 64;
 const MAX_ATTEMPTS_IN_FLIGHT = 3;
-/** An attempt without an answer for so long is given up; the node may be hung. */
+/** An attempt is abandoned after this time without a reply, because the node may be hung. */
 const ATTEMPT_TIMEOUT_MS = 2_000;
-/** Pause before all nodes are asked anew, after none could serve; doubled up to the second figure. */
+/** The pause before a retry after every node has failed. It doubles up to MAX_RETRY_PAUSE_MS. */
 const RETRY_PAUSE_MS = 20;
 const MAX_RETRY_PAUSE_MS = 250;
-/** For so long a node that lacks or distrusts a segment is asked for its pages only as a last resort. */
+/** For this long, a node whose segment is missing or suspect is used only as a last resort for that PG. */
 const AVOID_MS = 1_000;
-/** How long a fetch goes on looking for somebody who can serve. */
+/** How long a fetch keeps looking for a node that can serve it. */
 export const DEFAULT_READ_TIMEOUT_MS = 10_000;
 
-/** What the router knows of one copy of a PG; kept current by the writer. */
+/** What the router knows about one copy of a PG. The writer keeps it current. */
 export interface SegmentView {
   readonly nodeId: NodeId;
-  /** Highest SCL heard from it. */
+  /** The highest SCL that the segment has reported. */
   readonly scl: Lsn;
-  /** It acknowledged the install of this term's manifest, so that what it says about runs is final. */
+  /** True if the segment has installed this epoch's manifest, which makes its CUT refusals final. */
   readonly isInstalled: boolean;
 }
 
@@ -57,12 +57,12 @@ export type AttemptId = number;
 export type ReadEvent =
   | { readonly kind: 'start'; readonly fetchId: FetchId; readonly fetch: Fetch }
   | { readonly kind: 'reply'; readonly attempt: AttemptId; readonly reply: ReadPagesReply }
-  /** The attempt's stream went down (or was down): no answer will come. */
+  /** The attempt's stream is down, so no reply will come. */
   | { readonly kind: 'lost'; readonly attempt: AttemptId }
   | { readonly kind: 'node-up'; readonly node: NodeId }
   | { readonly kind: 'node-down'; readonly node: NodeId }
   | { readonly kind: 'tick' }
-  /** The term is over or the volume closes: everything outstanding fails with this. */
+  /** The epoch has ended or the volume is closing. All outstanding fetches fail with `reason`. */
   | { readonly kind: 'stop'; readonly reason: TidemarkError };
 
 export type ReadEffect =
@@ -74,11 +74,11 @@ interface ActiveFetch {
   readonly id: FetchId;
   readonly fetch: Fetch;
   readonly deadlineMs: number;
-  /** Nodes asked since the last pause. */
+  /** The nodes tried since the last pause. */
   readonly tried: Set<NodeId>;
   readonly attempts: Set<AttemptId>;
   hedgeAtMs: number;
-  /** Set while it pauses after nobody could serve. */
+  /** The time of the next retry after every node has failed; otherwise null. */
   retryAtMs: number | null;
   retryPauseMs: number;
   lastTrouble: string;
@@ -88,7 +88,7 @@ interface Attempt {
   readonly node: NodeId;
   readonly sentAtMs: number;
   readonly pageCount: number;
-  /** null once the fetch is over: the answer is awaited for its latency alone. */
+  /** The attempt's fetch, or null once it has ended and the reply only serves to measure latency. */
   fetchId: FetchId | null;
 }
 
@@ -97,7 +97,7 @@ export class ReadRouter {
   readonly #timeoutMs: number;
   readonly #latencies = new Map<NodeId, NodeLatency>();
   readonly #upNodes = new Set<NodeId>();
-  /** node/PG → until when it is asked last. */
+  /** For each PG and node, the time until which the node is a last resort. */
   readonly #avoided = new Map<string, number>();
   readonly #active = new Map<FetchId, ActiveFetch>();
   readonly #attempts = new Map<AttemptId, Attempt>();
@@ -148,7 +148,7 @@ export class ReadRouter {
     return effects;
   }
 
-  /** When the next tick is due; null while nothing waits for time to pass. */
+  /** The time of the next tick, or null if no deadline is pending. */
   get nextDeadlineMs(): number | null {
     let next = Number.POSITIVE_INFINITY;
     for (const fetch of this.#active.values()) {
@@ -161,7 +161,7 @@ export class ReadRouter {
     return next === Number.POSITIVE_INFINITY ? null : next;
   }
 
-  /** Average latency of small reads from a node, null before the first. */
+  /** Returns a node's average read latency, preferring that of small reads, or null before the first read. */
   readLatencyMs(node: NodeId): number | null {
     return this.#latencies.get(node)?.averageMs ?? null;
   }
@@ -192,7 +192,7 @@ export class ReadRouter {
     this.#tryNext(state, nowMs);
   }
 
-  /** Sends to the best node not asked yet; pauses when there is none and nothing is on the way. */
+  /** Sends to the best untried node. Pauses if there is none and no attempt is in flight. */
   #tryNext(state: ActiveFetch, nowMs: number): void {
     const node = this.#choose(state, nowMs);
     if (node === null) {
@@ -342,7 +342,7 @@ export class ReadRouter {
     }
   }
 
-  /** Nobody has answered in time: give up attempts that are long overdue, and ask one more node. */
+  /** Handles a late fetch: abandons the attempts that have timed out, and tries one more node. */
   #onLate(state: ActiveFetch, nowMs: number): void {
     for (const id of [...state.attempts]) {
       const attempt = this.#attempts.get(id);
@@ -404,7 +404,7 @@ function avoidKey(node: NodeId, pg: PgIndex): string {
   return `${pg}/${node}`;
 }
 
-/** What is wrong with a reply that claims to serve, null when nothing is. */
+/** Validates a successful reply. Returns a description of the defect, or null if the reply is valid. */
 function faultOf(reply: ReadPagesReply, fetch: Fetch): string | null {
   if (reply.pages.length !== fetch.pages.length) {
     return `${reply.pages.length} pages instead of ${fetch.pages.length}`;

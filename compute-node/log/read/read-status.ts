@@ -1,4 +1,4 @@
-/** The status of a log that is only read, of a volume's past or of one that another compute node writes. */
+/** Returns the status of a read-only log: a past point in time or a read replica. */
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { VolumeLog, VolumeLogStatus } from '../volume-log.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Who keeps a volume's pages, as a reader sees it that hears of no SCLs: a node that has served a PG is asked
- * again first. One that lacks what is needed says BEHIND.
+ * Tracks a volume's segments for a reader that receives no SCL reports. A node that has served a PG before is
+ * preferred. A node that lacks the data responds BEHIND.
  */
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
@@ -8,7 +8,7 @@ import type { PgConfig } from '../../../src/register/values.ts';
 import type { SegmentView } from './read-router.ts';
 
 export class ServedSegments {
-  /** With that SCL a segment holds all that is read of the PG. */
+  /** Returns the SCL that a segment needs to serve this reader's reads of the PG. */
   readonly #requiredScl: (pg: PgIndex) => Lsn;
   readonly #served: Set<NodeId>[] = [];
   #pgs: readonly (readonly NodeId[])[];
@@ -31,7 +31,7 @@ export class ServedSegments {
     return (this.#pgs[pg] ?? []).map((nodeId) => ({
       nodeId,
       scl: this.#servedBy(pg).has(nodeId) ? required : NO_LSN,
-      // What is said of a closed run or of the floor is committed, whoever says it.
+      // Closed runs and the GC horizon are committed facts, so any node's refusal about them is final.
       isInstalled: true,
     }));
   }

@@ -1,13 +1,13 @@
 /**
- * How the take-over's pure parts talk to storage nodes: a call goes out as an effect with a token, its answer
- * comes back as an event with the same token and is given to whoever made the call. No Promise: the driver
- * (or the simulator) owns time and network.
+ * Lets the pure parts of a takeover call storage nodes. A call leaves as an effect with a token, and its
+ * response returns as an event with the same token, which selects the callback. There are no promises,
+ * because the driver (or the simulator) owns time and the network.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods } from '../../../src/messages/methods.ts';
 
-/** `append` is one message on a stream and its one answer; the rest are unary. */
+/** `append` is one request and one response on a stream. The other methods are unary. */
 export type TakeOverMethod =
   | 'append'
   | 'fence'
@@ -29,7 +29,7 @@ export type OutgoingCall = {
 
 export type CallOutcome<Body> =
   | { readonly ok: true; readonly body: Body }
-  /** Not reached, or no answer in time: whether the node acted on it is unknown. */
+  /** The node was unreachable or timed out. It may or may not have acted on the request. */
   | { readonly ok: false; readonly message: string };
 
 export type CallEvent =
@@ -44,7 +44,7 @@ export class Calls {
   readonly #waiting = new Map<number, (outcome: CallOutcome<never>) => void>();
   #outgoing: OutgoingCall[] = [];
   #nextToken = 1;
-  /** Monotone clock reading of the step under way. */
+  /** The monotonic time of the current step. */
   nowMs = 0;
 
   send<M extends TakeOverMethod>(
@@ -58,7 +58,7 @@ export class Calls {
     this.#outgoing.push({ kind: 'call', token, node, method, body } as OutgoingCall);
   }
 
-  /** Gives an answer to its caller. One that nobody waits for any more is dropped. */
+  /** Passes a response to its callback, or drops it if the call is no longer awaited. */
   deliver(event: CallEvent): void {
     const onOutcome = this.#waiting.get(event.token);
     if (onOutcome === undefined) return;
@@ -68,7 +68,7 @@ export class Calls {
     onOutcome(outcome as CallOutcome<never>);
   }
 
-  /** From now on nobody waits for what is still under way. */
+  /** Stops waiting for all outstanding calls. */
   forgetAll(): void {
     this.#waiting.clear();
   }

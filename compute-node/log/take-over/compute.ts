@@ -1,22 +1,22 @@
 /**
- * Step 3 of a take-over: from what the fenced segments report, where the volume's durable log ends. A pure
- * function of one manifest and the reports at hand; called again whenever a report comes or goes.
+ * Step 3 of a takeover computes where the durable log ends from the reports of the fenced segments. It is a
+ * pure function of the manifest and those reports, and runs again whenever a report is added or withdrawn.
  *
- * Why the answer is right. A record that was acknowledged is on four of its PG's six. Three intact
- * inventories of the six meet every four (3 + 4 > 6), and after the fence nothing can be added. So what three
- * intact segments all lack was never durable, and what anyone holds may be kept: keeping more than was
- * acknowledged is allowed, keeping less is not. While a PG's members change there are two sets of six: its
- * writer may have counted by the old one alone or by both, so promises and inventories are needed from each.
+ * The result is correct because an acknowledged record is on four of its PG's six segments. Any three intact
+ * inventories overlap any four segments (3 + 4 > 6), and the fence prevents further appends. So a record that
+ * three intact segments all lack was never durable. A record that any segment holds may be kept: keeping more
+ * than was acknowledged is safe, keeping less is not. During a membership change the old writer may have
+ * counted the old member set alone or both sets, so promises and inventories are needed from each set.
  *
  * Invariants
- * 1. Only what the manifest's runs admit exists; everything else is a ghost and is not even looked at.
- * 2. No verdict without, in every PG, four promises and three intact inventories of each member set.
- * 3. The verdict's VDL is never below any VDL that a segment was told, nor below the head run's first − 1;
- *    where the records at hand do not reach that far without a gap, there is no verdict but a shortage: more
- *    nodes must answer, and nothing is ever cut on a guess.
- * 4. Above the highest reported VDL the log is dense over all PGs (one writer gave the LSNs of a run without
- *    a gap), so VCL is the end of the unbroken sequence, and every record's backlink must name its PG's tail
- *    at that point.
+ * 1. Only records that the manifest's runs admit exist. All others are ghosts and are ignored.
+ * 2. A result requires four promises and three intact inventories from each member set of every PG.
+ * 3. The computed VDL is never below a VDL that any segment received, nor below the head run's first − 1. If
+ *    the listed records do not reach that far without a gap, the result is a shortage: more nodes must
+ *    respond, and the log is never cut on a guess.
+ * 4. Above the highest reported VDL the log is dense across all PGs, because one writer allocates a run's
+ *    LSNs without gaps. So the VCL is the end of the unbroken sequence, and each record's backlink must name
+ *    its PG's tail at that point.
  */
 import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { toLsn } from '../../../src/log/lsn.ts';
@@ -27,16 +27,16 @@ import type { ManifestValue, PgConfig } from '../../../src/register/values.ts';
 import { admits, headRun } from '../../../src/timeline/visibility.ts';
 import { tailsBeforeHead } from '../../cluster/manifests.ts';
 
-/** One fenced segment: its promise is durable. */
+/** The report of one fenced segment, whose promise is durable. */
 export interface SegmentReport {
   readonly nodeId: NodeId;
-  /** True: what is above `vdl` and not in `entries` was never held. */
+  /** True if the segment never held a record above `vdl` that is missing from `entries`. */
   readonly intact: boolean;
   readonly scl: Lsn;
-  /** Highest VDL the segment was told, and tail(PG, vdl) that came with it. */
+  /** The highest VDL that the segment has received, and the tail(PG, vdl) that came with it. */
   readonly vdl: Lsn;
   readonly tail: Lsn;
-  /** All records held above `vdl`; null while the inventory is still being fetched. */
+  /** All its records above `vdl`, or null while the inventory is still being fetched. */
   readonly entries: readonly InventoryEntry[] | null;
 }
 
@@ -46,34 +46,36 @@ export interface PgReports {
 }
 
 export type Shortage =
-  /** Fewer than four promises of one member set. */
+  /** A member set has given fewer than four promises. */
   | { readonly kind: 'promises'; readonly pg: PgIndex; readonly have: number }
-  /** Fewer than three intact inventories of one member set. */
+  /** A member set has given fewer than three intact inventories. */
   | { readonly kind: 'inventories'; readonly pg: PgIndex; readonly have: number }
-  /** Something that must be durable is in no inventory. */
+  /** A record that must be durable is in no inventory. */
   | { readonly kind: 'missing'; readonly pg: PgIndex | null; readonly detail: string }
-  /** Two segments hold different records under one LSN: no number of further answers can settle it. */
+  /** Two segments hold different records with the same LSN. Further responses cannot resolve this. */
   | { readonly kind: 'conflict'; readonly pg: PgIndex; readonly detail: string };
 
 export interface DurableLog {
   readonly kind: 'durable';
-  /** Everything up to here was durable already: max(head run's first − 1, highest reported VDL). */
+  /** The LSN up to which the log was already durable: max(head run's first − 1, highest reported VDL). */
   readonly provenLsn: Lsn;
   readonly vcl: Lsn;
   readonly vdl: Lsn;
-  /** tail(PG, vdl) by position of the PG in the manifest. */
+  /** tail(PG, vdl) for each PG, in manifest order. */
   readonly tails: readonly Lsn[];
-  /** Newest commit stamp among the records listed up to `vdl`, 0 when there is none. */
+  /** The newest commit timestamp among the listed records up to `vdl`, or 0 if there is none. */
   readonly lastCommitTimeMicros: number;
-  /** False: the commit at `vdl` is in no inventory, because it was reported durable long since. */
+  /** False if no inventory lists the commit at `vdl`, because it had already been reported durable. */
   readonly isLastCommitListed: boolean;
-  /** Per PG (by position), ascending: the records in (provenLsn, vdl]. */
+  /** For each PG in manifest order, the records in (provenLsn, vdl], ascending. */
   readonly records: readonly (readonly InventoryEntry[])[];
 }
 
 export type ComputedLog = DurableLog | { readonly kind: 'shortage'; readonly shortages: readonly Shortage[] };
 
-/** `pgs` in the manifest's order, one per PG. */
+/**
+ * Computes the durable log, or what is missing to decide it. `pgs` has one entry per PG, in manifest order.
+ */
 export function computeDurable(manifest: ManifestValue, pgs: readonly PgReports[]): ComputedLog {
   const shortages = pgs.flatMap((pg, position) =>
     quorumShortages(QuorumSet.of(manifest.pgs[position] as PgConfig), pg),
@@ -107,23 +109,23 @@ function quorumShortages(quorum: QuorumSet, { pg, segments }: PgReports): Shorta
   return [];
 }
 
-/** One PG's part of the log: what is held of it, and its tail at the proven LSN. */
+/** One PG's part of the log: its tail at the proven LSN, and the records beyond. */
 interface PgChain {
   readonly pg: PgIndex;
   readonly tail: Lsn;
-  /** Commit stamp of the newest CPL seen at or below the proven LSN, 0 when none is listed. */
+  /** The commit timestamp of the newest listed CPL at or below the proven LSN, or 0 if none is listed. */
   readonly lastCommitTimeMicros: number;
-  /** The record at the proven LSN is this PG's, and listed. */
+  /** True if the record at the proven LSN belongs to this PG and is listed. */
   readonly isProvenListed: boolean;
-  /** Ascending, above the proven LSN. */
+  /** The records above the proven LSN, ascending. */
   readonly beyond: readonly InventoryEntry[];
   readonly shortages: readonly Shortage[];
 }
 
 /**
- * The PG's chain from the best known (LSN, tail) up to the proven LSN. All of it is durable, so a gap here is
- * data missing, not an end. PGs are told the VDL one by one: the best known point of this one may lie below
- * what another was told.
+ * Follows the PG's backlink chain from its best known (LSN, tail) up to the proven LSN. That range is
+ * durable, so a gap in it means missing data, not the end of the log. Each PG receives the VDL separately, so
+ * this PG's best known point may be below another's.
  */
 function followToProven(
   manifest: ManifestValue,
@@ -168,15 +170,17 @@ function followToProven(
 }
 
 /**
- * Whether the segment proves that it does not hold `lsn`, which is durable. One that was told a VDL beyond it
- * lists nothing down there: it may hold it beyond a gap.
+ * Returns true if the segment proves that it lacks the durable record `lsn`. A segment that has received a
+ * later VDL proves nothing: it does not list records that low, and may hold this one beyond a gap.
  */
 function denies(segment: SegmentReport, lsn: Lsn): boolean {
   if (segment.scl >= lsn || segment.vdl >= lsn) return false;
   return segment.entries?.every((entry) => entry.lsn !== lsn) === true;
 }
 
-/** Everything any segment of the PG holds and the runs admit, ascending, each record once. */
+/**
+ * Merges the PG's inventories into one ascending list of the records that the runs admit, without duplicates.
+ */
 function union(
   manifest: ManifestValue,
   reports: PgReports,
@@ -208,7 +212,9 @@ export function sameRecord(a: InventoryEntry, b: InventoryEntry): boolean {
   );
 }
 
-/** Above the proven LSN: the unbroken sequence over all PGs, cut back to its last CPL. */
+/**
+ * Follows the unbroken LSN sequence above the proven LSN across all PGs, and cuts it back to its last CPL.
+ */
 function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
   const owners = new Map<number, { readonly position: number; readonly record: InventoryEntry }>();
   for (const [position, chain] of chains.entries()) {
@@ -251,7 +257,7 @@ function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
   };
 }
 
-/** Math.max of arrays longer than an argument list may be. */
+/** Works like Math.max, for arrays that are too long for an argument list. */
 function maxOf(values: readonly number[]): number {
   return values.reduce((max, value) => Math.max(max, value), 0);
 }

@@ -1,17 +1,17 @@
 /**
- * Step 2 of a take-over: every segment of every PG is asked for its promise and for what it holds. Stragglers
- * are asked again until the take-over ends; each that answers improves the picture.
+ * Step 2 of a takeover requests a promise and an inventory from every segment of every PG. Stragglers are
+ * retried until the takeover ends, because each further report adds information.
  *
- * Owns the state per segment. Does not judge whether it suffices: that is take-over-compute.ts.
+ * This file keeps the state of each segment. compute.ts decides whether the reports are sufficient.
  *
  * Invariants
  * 1. A segment counts as reported only when its inventory is complete and has exactly as many records above
- *    its VDL as its promise announced. (A restart in between may have lost some: then it is asked anew.)
- * 2. A segment that shows another incarnation than its report is asked anew; its old report and
- *    acknowledgements count no more.
- * 3. A segment whose own watermark is above its SCL misses what it acknowledged: it is not intact, whatever
- *    it says of itself. Nor is one of a newcomer that was never told of it: it has nothing because nobody
- *    gave it anything.
+ *    its VDL as its promise announced. (A restart in between may have lost some. It is then fenced again.)
+ * 2. A segment whose incarnation differs from its report's is fenced again. Its old report and
+ *    acknowledgements no longer count.
+ * 3. A segment whose watermark is above its SCL has lost acknowledged records, so it is not intact, whatever
+ *    it claims. Nor is a newcomer that never learned of the membership change: it is empty only because it
+ *    was sent nothing.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, compareEpochs } from '../../../src/log/epoch.ts';
@@ -25,31 +25,31 @@ import type { CallOutcome, Calls } from './calls.ts';
 import type { PgReports, SegmentReport } from './compute.ts';
 import { isNewerManifest } from '../../cluster/manifests.ts';
 
-/** Pause before a segment that did not answer, or refused, is asked again. */
+/** The pause before retrying a segment that did not respond or refused. */
 const RETRY_PAUSE_MS = 150;
 
 export interface FencedSegment {
   readonly pg: PgIndex;
   readonly configVersion: number;
   readonly node: NodeId;
-  /** To be a member once the change under way is over, and none yet. */
+  /** True if the node becomes a member only when the current membership change completes. */
   readonly isNewcomer: boolean;
   state: 'idle' | 'fencing' | 'listing' | 'reported';
   retryAtMs: number;
-  /** Why it does not count (yet); null while there is nothing to say. */
+  /** The reason why the segment does not count yet, or null if no problem is known. */
   problem: string | null;
-  /** Its promise, with what it said of itself. Kept while listing and when reported. */
+  /** The segment's promise and self-reported state. It is set in the states `listing` and `reported`. */
   promise: FenceReply | null;
   entries: InventoryEntry[];
-  /** `entries` by LSN, once complete. */
+  /** `entries` indexed by LSN, once the inventory is complete. */
   listed: ReadonlyMap<Lsn, InventoryEntry>;
-  /** Its absences prove something. */
+  /** True if a record's absence from this segment proves that the segment never held it. */
   isIntact: boolean;
-  /** An append or install of the re-replication is under way. */
+  /** True while re-replication has an append or install in flight to this segment. */
   isSending: boolean;
-  /** What it has installed, null when nothing or unreadable. */
+  /** The manifest that the segment has installed, or null if it has none or it is unreadable. */
   installed: ManifestValue | null;
-  /** Records that this take-over sent it and it acknowledged, in this incarnation. */
+  /** The records from this takeover that the segment has acknowledged in its current incarnation. */
   readonly acked: Set<Lsn>;
 }
 
@@ -64,9 +64,9 @@ export class Fencing {
   readonly #context: FenceContext;
   readonly #manifest: ManifestValue;
   readonly #segments: readonly (readonly FencedSegment[])[];
-  /** Raised whenever a report comes or goes. */
+  /** A counter that rises whenever a report is added or withdrawn. */
   reportsVersion = 0;
-  /** Newest manifest found installed that is newer than the one this fence goes by. */
+  /** The newest manifest found on a segment, if it is newer than the one that this fence uses. */
   newerInstalled: ManifestValue | null = null;
 
   constructor(context: FenceContext, manifest: ManifestValue) {
@@ -92,12 +92,12 @@ export class Fencing {
     );
   }
 
-  /** By position of the PG in the manifest. */
+  /** Returns the segments of the PG at `position` in the manifest. */
   segmentsOf(position: number): readonly FencedSegment[] {
     return this.#segments[position] ?? [];
   }
 
-  /** Asks every segment whose turn has come. */
+  /** Sends a fence request to every idle segment whose retry time has come. */
   decide(): void {
     const { nowMs } = this.#context.calls;
     for (const segment of this.#segments.flat()) {
@@ -115,13 +115,13 @@ export class Fencing {
     }));
   }
 
-  /** How far the log of the PG is not needed any more, as the node said. */
+  /** Returns the LSN up to which the node reported that it no longer needs the PG's log. */
   sealableLsn(pg: PgIndex, node: NodeId): Lsn {
     const segment = this.segmentsOf(pg).find((candidate) => candidate.node === node);
     return segment?.promise?.sealableLsn ?? NO_LSN;
   }
 
-  /** Invariant 2, and for a segment that failed during recovery: forget what it said and ask again. */
+  /** Discards a segment's report and schedules another fence, after a failure or for invariant 2. */
   askAnew(segment: FencedSegment, problem: string): void {
     if (segment.promise !== null) this.reportsVersion += 1;
     segment.state = 'idle';
@@ -134,7 +134,7 @@ export class Fencing {
     segment.acked.clear();
   }
 
-  /** One line per segment that does not count, for the error that ends an unsuccessful take-over. */
+  /** Returns one line for each segment that does not count, for the error of a failed takeover. */
   problems(): readonly string[] {
     return this.#segments.flat().flatMap((segment) => {
       if (segment.state === 'reported' && segment.problem === null) return [];
@@ -222,7 +222,7 @@ export class Fencing {
     this.reportsVersion += 1;
   }
 
-  /** False: the segment shows a term beyond ours, so that this take-over is over. */
+  /** Records the segment's manifest. Returns false if it has a higher epoch, which ends this takeover. */
   #noteInstalled(segment: FencedSegment, reply: FenceReply): boolean {
     segment.installed = null;
     if (reply.installedManifest.length === 0) return true;
@@ -249,7 +249,7 @@ export class Fencing {
   }
 }
 
-/** An unfinished inventory is a promise all the same: it counts towards the four, not towards the three. */
+/** A segment with an unfinished inventory counts towards the four promises, but not the three inventories. */
 function toReport(segment: FencedSegment): SegmentReport | null {
   const { promise, node: nodeId } = segment;
   if (promise === null) return null;
@@ -259,8 +259,8 @@ function toReport(segment: FencedSegment): SegmentReport | null {
 }
 
 /**
- * A newcomer that has not heard of this change yet may have been here for an earlier one: what came since was
- * not owed to it.
+ * A newcomer that has not installed the current change is not intact. It may have data from an earlier
+ * change, but it was not sent the records written since.
  */
 function isIntact(segment: FencedSegment, promise: FenceReply): boolean {
   const { isNewcomer, installed, pg, configVersion } = segment;

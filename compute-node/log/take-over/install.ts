@@ -1,7 +1,7 @@
 /**
- * Step 6 of a take-over: the committed manifest is installed on the segments of every PG. Four of each (of
- * each member set) are needed; a moment more is given to the rest, so that the writer starts with all that
- * are alive. Segments hold their answer until the lease promises they gave to the old writer have run out.
+ * Step 6 of a takeover installs the committed manifest on the segments of every PG. It needs four segments of
+ * each member set, then waits briefly for the rest so that the writer starts with all live segments. A
+ * segment delays its response until its lease promises to the old writer have expired.
  */
 import { type Epoch, compareEpochs } from '../../../src/log/epoch.ts';
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
@@ -13,11 +13,11 @@ import type { CallOutcome, Calls } from './calls.ts';
 import { describeRefusal } from './fence.ts';
 import type { TakenOver } from './taken-over.ts';
 
-/** Pause before a segment that did not answer, or refused, is asked again. */
+/** The pause before retrying a segment that did not respond or refused. */
 const RETRY_PAUSE_MS = 150;
 /**
- * How long the fifth and sixth segments are waited for once every PG has four; the writer installs it on
- * those that are later.
+ * How long to wait for the fifth and sixth segments once every PG has four. The writer installs the manifest
+ * on any that are slower.
  */
 const STRAGGLER_GRACE_MS = 5;
 
@@ -62,7 +62,9 @@ export class Installing {
     );
   }
 
-  /** The segments that have it, once that is enough. */
+  /**
+   * Sends the installs that are due. Returns the installed segments once there are enough, otherwise null.
+   */
   decide(): TakenOver['installed'] | null {
     const { nowMs } = this.#context.calls;
     for (const target of this.#targets) {

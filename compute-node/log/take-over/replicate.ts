@@ -1,16 +1,16 @@
 /**
- * Step 4 of a take-over: the records between what was proven durable and the new VDL are brought to four
- * segments of their PG (of each member set), in their original bytes. Records come from a segment that holds
- * them (PullRecords) and go to those that do not (Append with `recovery`).
+ * Step 4 of a takeover copies each record between the proven LSN and the new VDL, byte for byte, until four
+ * segments of each member set of its PG hold it. Records are pulled from a segment that has them
+ * (PullRecords) and sent to those that do not (Append with `recovery`).
  *
  * Invariants
- * 1. A record counts as held by a segment only if an intact one listed it, or it acknowledged it to this
- *    take-over in the incarnation that its report comes from.
- * 2. What is sent is what the inventories listed: LSN, backlink, birth epoch and checksum are compared before
- *    a record goes anywhere.
- * 3. One append per segment is under way at a time, so that an answer belongs to exactly one boxcar.
+ * 1. A segment counts as holding a record only if it is intact and listed the record, or if it acknowledged
+ *    the record to this takeover in the same incarnation as its report.
+ * 2. Only records that match the inventories are sent. LSN, backlink, birth epoch and checksum are compared
+ *    first.
+ * 3. Each segment has at most one append in flight, so that a response belongs to exactly one boxcar.
  *
- * Only one window of records (at most one message) per PG is in memory.
+ * Each PG keeps only one window of records (at most one message) in memory.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MAX_BOXCAR_BYTES } from '../../../src/base/limits.ts';
@@ -31,7 +31,7 @@ import { type DurableLog, sameRecord } from './compute.ts';
 import { type FencedSegment, type Fencing, describeRefusal } from './fence.ts';
 import { isNewerManifest } from '../../cluster/manifests.ts';
 
-/** Pause before a segment that refused a record, or could not supply one, is tried again. */
+/** The pause before retrying a segment that refused a record or could not supply one. */
 const RETRY_PAUSE_MS = 150;
 
 export interface ReplicationContext {
@@ -43,12 +43,12 @@ export interface ReplicationContext {
 }
 
 interface PgProgress {
-  /** Every record before this position has its four holders. */
+  /** Every record before this position is on four segments. */
   cursor: number;
-  /** Records pulled and not yet at four segments, by LSN. */
+  /** The pulled records that are being replicated, by LSN. */
   window: ReadonlyMap<Lsn, RedoRecord>;
   isPulling: boolean;
-  /** Segments that could not supply the record at the cursor, and until when they are left alone. */
+  /** The nodes that could not supply the record at the cursor, and the time until which each is skipped. */
   readonly poorUntilMs: Map<NodeId, number>;
 }
 
@@ -73,7 +73,7 @@ export class Replication {
     }));
   }
 
-  /** Sends what is missing. True when every record of `log` is at four segments of its PG. */
+  /** Sends missing records. Returns true once every record of `log` is on four segments of its PG. */
   decide(log: DurableLog): boolean {
     if (this.#reportsVersion !== this.#fencing.reportsVersion) {
       this.#reportsVersion = this.#fencing.reportsVersion;
@@ -147,7 +147,7 @@ export class Replication {
   ): Map<Lsn, RedoRecord> | null {
     if (!outcome.ok) return null;
     const { refusal } = outcome.body;
-    // One in quarantine says so, and supplies what it holds.
+    // A quarantined segment reports QUARANTINED but still supplies the records that it has.
     if (refusal !== null && refusal.code !== 'QUARANTINED') {
       this.#isRefused(holder, refusal);
       return null;
@@ -201,7 +201,7 @@ export class Replication {
     const { promise } = segment;
     calls.send(segment.node, 'append', request, (outcome) => {
       segment.isSending = false;
-      // Asked anew meanwhile: whatever this answer says is in the next inventory.
+      // If the segment was fenced again meanwhile, its new inventory supersedes this response.
       if (segment.promise === promise) this.#onAppended(segment, boxcar.records, outcome);
     });
   }
@@ -226,8 +226,8 @@ export class Replication {
   }
 
   /**
-   * A segment that slept through earlier terms does not know the run these records belong to, and would take
-   * them for ghosts. The manifest is committed, so it may have it.
+   * Installs the committed manifest on a segment that missed earlier epochs. Otherwise the segment would not
+   * know the run of these records and would reject them as ghosts.
    */
   #bringUpToDate(segment: FencedSegment): void {
     const { calls, clusterId, epoch } = this.#context;
@@ -281,7 +281,7 @@ function isOnWriteQuorum(
   );
 }
 
-/** The next records of the window that the segment does not hold, at most one boxcar's worth. */
+/** Returns the next records of the window that the segment lacks, up to the size of one boxcar. */
 function lackedBy(
   segment: FencedSegment,
   records: readonly InventoryEntry[],

@@ -1,11 +1,10 @@
 /**
- * Keeps a volume's manifest small: every opening adds a run, so each take-over seals old ones once there are
- * too many (src/timeline/sealed-runs.ts). A handful of the newest closed runs always stay as they are: a
- * storage node that has forgotten a little gets their records from its peers' logs, while one that lacks
- * sealed ones copies all its pages.
+ * Keeps a volume's manifest small. Every opening adds a run, so a takeover seals old runs once there are too
+ * many (src/timeline/sealed-runs.ts). The newest closed runs always stay unsealed: a storage node that lacks
+ * their records can get them from its peers' logs, but one that lacks sealed records must copy all its pages.
  *
- * Invariant: a run is sealed only when a write quorum of every PG says that it needs the log of it no more
- * (storage-node/core/pages/lasting.ts).
+ * Invariant: a run is sealed only when a write quorum of every PG reports that it no longer needs the run's
+ * log (storage-node/core/pages/lasting.ts).
  */
 import { KIB } from '../../../src/base/limits.ts';
 import { type Lsn, type NodeId, NO_LSN, type PgIndex } from '../../../src/log/lsn.ts';
@@ -15,16 +14,16 @@ import type { ManifestValue, RetentionValue } from '../../../src/register/values
 import { sealRuns } from '../../../src/timeline/sealed-runs.ts';
 import { closingTail } from '../../../src/timeline/visibility.ts';
 
-/** Closed runs that are left as they are; sealing begins when there are twice as many. */
+/** The number of closed runs that stay unsealed. Sealing starts when there are more than twice as many. */
 export const KEPT_RUNS = 16;
-/** Fewer are, where a volume has so many PGs that their tails would take more than this. */
+/** Fewer runs stay unsealed if the volume has so many PGs that their tails would exceed this size. */
 const KEPT_BYTES = 128 * KIB;
 const TAIL_BYTES = 9;
 
 export interface SealOptions {
   readonly retention: RetentionValue;
   readonly keptRuns: number;
-  /** As the segment said when it was fenced; NO_LSN when it has not. */
+  /** Returns the sealable LSN that the segment reported when it was fenced, or NO_LSN if it has not. */
   readonly sealableLsn: (pg: PgIndex, node: NodeId) => Lsn;
 }
 

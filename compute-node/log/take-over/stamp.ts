@@ -1,7 +1,7 @@
 /**
- * The commit stamp of the newest durable commit, when no inventory lists it (all that was committed had been
- * reported durable): the record itself is asked for. Time stays monotone over writers by it. A stamp that
- * cannot be had is no reason to stay down: then the one known at the head run's opening serves.
+ * Fetches the timestamp of the newest durable commit when no inventory lists it, which happens when all
+ * commits had been reported durable. This keeps timestamps monotonic across writers. If the record cannot be
+ * fetched, the takeover continues with the timestamp that was known when the head run was opened.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -14,7 +14,7 @@ import type { CallOutcome, Calls } from './calls.ts';
 import type { DurableLog } from './compute.ts';
 import type { FencedSegment, Fencing } from './fence.ts';
 
-/** One that does not answer is asked again after the others. */
+/** A segment that does not respond is retried after the others. */
 const TRIES_PER_SEGMENT = 3;
 
 export interface StampContext {
@@ -27,10 +27,10 @@ export class StampProbe {
   readonly #context: StampContext;
   readonly #manifest: ManifestValue;
   readonly #fencing: Fencing;
-  /** How often each segment may still be asked. */
+  /** The number of attempts left for each segment. */
   readonly #triesLeft = new Map<FencedSegment, number>();
   #isAsking = false;
-  /** Answers, for the VDL they were asked for. */
+  /** The fetched timestamp, and the VDL that it belongs to. */
   #found: { readonly lsn: Lsn; readonly micros: number } | null = null;
 
   constructor(context: StampContext, manifest: ManifestValue, fencing: Fencing) {
@@ -39,7 +39,7 @@ export class StampProbe {
     this.#fencing = fencing;
   }
 
-  /** Stamp of the last commit at or before the log's VDL; null while it is being asked for. */
+  /** Returns the timestamp of the last commit at or before the log's VDL, or null while fetching it. */
   decide(log: DurableLog): number | null {
     const head = headRun(this.#manifest.runs);
     const known = Math.max(log.lastCommitTimeMicros, head.lastCommitTimeMicros);
@@ -65,7 +65,7 @@ export class StampProbe {
       pg: holder.pg,
       afterLsn: toLsn(lsn - 1),
       throughLsn: lsn,
-      // One chunk comes in any case, and it is the one.
+      // The response always has at least one chunk, and the first chunk holds the record.
       maxBytes: 1,
       scl: NO_LSN,
       vdl: NO_LSN,

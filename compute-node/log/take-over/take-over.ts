@@ -1,19 +1,20 @@
 /**
- * Taking over a volume: how a compute node becomes its writer after a start, a crash or a failover. Always
- * the same six steps: win the epoch, fence, compute, re-replicate, commit, install. Pure: `step(event, now)`
- * returns what to send; after every event one decision function looks at the whole state.
+ * A takeover makes a compute node a volume's writer after a start, a crash or a failover. It always has the
+ * same six steps: win the epoch, fence, compute, re-replicate, commit, install. This core is pure:
+ * `step(event, now)` returns what to send, and one decision function examines the whole state after each
+ * event.
  *
  * Invariants
- * 1. Nothing is sent to a segment before the epoch was won at the manifest register and the manifest learned
+ * 1. Nothing is sent to a segment until the epoch is won at the manifest register and the manifest found
  *    there is committed.
- * 2. Nothing is cut before the manifest that cuts it is committed: a take-over that dies half-way leaves
- *    nothing to guess.
- * 3. That manifest is computed once, from reports that allowed a verdict (take-over-compute.ts), after every
- *    record up to the verdict's VDL was at four segments of its PG.
- * 4. Success is told only when four segments of every PG have installed it.
- * 5. Any proof of a higher epoch ends the take-over: DEPOSED. It never raises its own number; the driver
- *    starts a new one.
- * 6. A volume whose retention register, read after the epoch was won, says dropped is never opened.
+ * 2. The log is not cut until the manifest that cuts it is committed, so an interrupted takeover leaves no
+ *    ambiguous state.
+ * 3. That manifest is computed once, from sufficient reports (compute.ts), after every record up to the
+ *    computed VDL is on four segments of its PG.
+ * 4. Success is reported only when four segments of every PG have installed that manifest.
+ * 5. Any proof of a higher epoch ends the takeover with DEPOSED. The core never raises its own epoch; the
+ *    driver starts a new attempt.
+ * 6. A volume is never opened if its retention register, read after the epoch was won, marks it as dropped.
  */
 import { assertNever } from '../../../src/base/assert.ts';
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
@@ -48,18 +49,18 @@ import type { TakenOver } from './taken-over.ts';
 export interface TakeOverOptions {
   readonly name: NameValue & { readonly volume: VolumeId };
   readonly cluster: ClusterValue;
-  /** Fresh and random for this attempt; above every epoch seen so far. */
+  /** A fresh epoch with a random id, higher than every epoch seen so far. */
   readonly epoch: Epoch;
-  /** What a volume starts from whose manifest register was never written. */
+  /** The manifest to start from if the manifest register was never written. */
   readonly origin: ManifestValue;
-  /** Backtrack: the new run goes on from this point of the volume; null: from its newest commit. */
+  /** The backtrack target that the new run continues from, or null to continue from the newest commit. */
   readonly rewindTo: NewTerm['rewindTo'];
   readonly crc32: Crc32;
-  /** How long storage nodes are waited for before the take-over gives up. */
+  /** How long the takeover waits for storage nodes before it gives up. */
   readonly timeoutMs: number;
-  /** That the cluster is at; absent: the highest there is. */
+  /** The cluster's level. The default is the highest level. */
   readonly level?: number;
-  /** Closed runs that are not sealed yet (seal.ts). */
+  /** The number of closed runs to leave unsealed (seal.ts). */
   readonly keptRuns?: number;
 }
 
@@ -67,12 +68,12 @@ export type TakeOverEvent = CallEvent | { readonly kind: 'start' } | { readonly 
 
 export type TakeOverOutcome =
   | { readonly kind: 'done'; readonly takenOver: TakenOver }
-  /** `promised`: the higher epoch that proves DEPOSED, else null. */
+  /** `promised` is the higher epoch behind a DEPOSED error, and null for other errors. */
   | { readonly kind: 'failed'; readonly error: TidemarkError; readonly promised: Epoch | null };
 
 export type TakeOverEffect = OutgoingCall | TakeOverOutcome;
 
-/** Step 5: what is proposed to the manifest register, and why. */
+/** The manifest that step 5 proposes, and the inputs that it was computed from. */
 interface NextTerm {
   readonly manifest: ManifestValue;
   readonly log: DurableLog;
@@ -90,8 +91,8 @@ export class TakeOver {
   #outcome: TakeOverOutcome | null = null;
 
   /**
-   * What everything goes by: learned at the register, or adopted from a segment that had a newer one
-   * installed.
+   * The manifest that the takeover works from. It comes from the register, or from a segment that had a newer
+   * one installed.
    */
   #base: ManifestValue | null = null;
   #fencing: Fencing | null = null;
@@ -150,7 +151,7 @@ export class TakeOver {
     }
   }
 
-  /** The six steps, each as far as it goes now. */
+  /** Advances through the six steps as far as the current state allows. */
   #decide(): void {
     this.#register.decide();
     const { learned } = this.#register;
@@ -187,7 +188,7 @@ export class TakeOver {
     if (headRun(manifest.runs).lastLsn !== null && !isOrigin(manifest)) throw dropped(name);
   }
 
-  /** Steps 2 to 4; what to commit once they are through. */
+  /** Runs steps 2 to 4. Returns what to commit once they are complete, otherwise null. */
   #decideNext(base: ManifestValue): NextTerm | null {
     this.#fencing ??= new Fencing(this.#context, base);
     this.#replication ??= new Replication(this.#context, base, this.#fencing);
@@ -230,8 +231,8 @@ export class TakeOver {
   }
 
   /**
-   * What a segment has installed was committed: it is the truth, although the register did not show it. All
-   * is asked anew by it.
+   * Restarts the fence with a newer manifest found on a segment. An installed manifest must have been
+   * committed, so it is authoritative even though the register did not show it.
    */
   #adopt(manifest: ManifestValue): void {
     this.#checkBase(manifest);
@@ -359,7 +360,7 @@ function describeShortage(shortage: Shortage): string {
   }
 }
 
-/** Whether what the point shows is still kept; a segment would refuse to read it otherwise. */
+/** Throws GONE if the point's history is no longer retained, because segments would refuse to read it. */
 function checkKept(
   manifest: ManifestValue,
   point: NonNullable<NewTerm['rewindTo']>,

@@ -1,4 +1,4 @@
-/** What a successful take-over hands to the volume's writer. */
+/** The result of a successful takeover, from which the volume's writer starts. */
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../../src/register/place.ts';
@@ -7,23 +7,23 @@ import type { ManifestValue, NameValue, RetentionValue } from '../../../src/regi
 export interface TakenOver {
   readonly name: NameValue & { readonly volume: VolumeId };
   readonly epoch: Epoch;
-  /** Committed: its head run is open, opened at the VDL found + LAL + 1 (or at 1), with this epoch. */
+  /** The committed manifest. Its head run is open in this epoch, from the recovered VDL + LAL + 1 (or 1). */
   readonly manifest: ManifestValue;
-  /** Register version under which `manifest` was committed; later versions by this writer follow it. */
+  /** The register version at which `manifest` was committed. The writer's later versions follow it. */
   readonly manifestVersion: number;
-  /** Where the manifest register is by now. */
+  /** The current location of the manifest register. */
   readonly registerPlace: RegisterPlace;
   readonly retention: RetentionValue;
   /**
-   * VCL = VDL = first − 1 of the head run; and the LSN the parent run was closed at (what readers see as the
-   * newest).
+   * `vdl` is the head run's first − 1, and equals the VCL. `closedAtLsn` is where the previous run was
+   * closed, which readers see as the newest LSN.
    */
   readonly vdl: Lsn;
   readonly closedAtLsn: Lsn;
-  /** tail(PG, closedAtLsn) by PG index: the first new record's backlink. */
+  /** tail(PG, closedAtLsn) by PG index. It is the backlink of the PG's first new record. */
   readonly tails: readonly Lsn[];
   readonly lastCommitTimeMicros: number;
-  /** Segments whose install was acknowledged, at least four of each PG. */
+  /** The segments that acknowledged the install: at least four of each PG. */
   readonly installed: readonly {
     readonly pg: PgIndex;
     readonly nodeId: NodeId;

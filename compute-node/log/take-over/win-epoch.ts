@@ -1,10 +1,10 @@
 /**
- * The two registers a take-over deals with, as proposers (src/register/proposer.ts) over the take-over's own
- * calls.
+ * Accesses the two registers that a takeover needs, by running proposers (src/register/proposer.ts) over the
+ * takeover's calls.
  *
- * The manifest register is *held*: its ballot is the epoch, and once won it takes version after version until
- * somebody else's promise is met. The retention register belongs to everyone and is only read, with a ballot
- * of our own where the acceptors disagree.
+ * The takeover holds the manifest register. Its ballot is the epoch, and once that is won it can commit
+ * successive versions until it meets a higher promise. The retention register is shared and is only read
+ * here, with a ballot of our own if the acceptors disagree.
  */
 import { assert, assertNever } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -27,7 +27,7 @@ import {
 } from '../../../src/register/proposer.ts';
 import type { Calls } from './calls.ts';
 
-/** Pause before acceptors that did not answer are asked again. */
+/** The pause before retrying acceptors that did not respond. */
 const RETRY_PAUSE_MS = 150;
 
 export interface RegisterContext {
@@ -43,16 +43,16 @@ interface Outcomes {
 }
 
 /**
- * The manifest register, won by the epoch: where the name says it is, and on from there as long as a
- * tombstone says that it has moved. The tombstone is committed under our epoch before the new place is asked,
- * so that whoever wrote it can go on nowhere but there.
+ * Wins the manifest register with the epoch. It starts at the location in the name register and follows
+ * tombstones. Each tombstone is committed under our epoch before the new location is contacted, so that the
+ * tombstone's author can continue only there.
  */
 export class ManifestRegister {
   readonly #context: RegisterContext;
   readonly #volume: VolumeId;
   #place: RegisterPlace;
   #held: HeldRegister;
-  /** What a register that has moved begins with. */
+  /** The value from the last tombstone, which is the initial value at the new location. */
   #before: Uint8Array | null = null;
 
   constructor(context: RegisterContext, volume: VolumeId, place: RegisterPlace) {
@@ -65,7 +65,7 @@ export class ManifestRegister {
   get place(): RegisterPlace {
     return this.#place;
   }
-  /** What the epoch's win showed; its value null: nothing was ever written. Null until that is known. */
+  /** The content found on winning the epoch, or null until then. `value` is null if it was never written. */
   get learned(): { readonly value: Uint8Array | null } | null {
     const { learned } = this.#held;
     if (learned === null || decodeMoved(learned.value) !== null) return null;
@@ -100,7 +100,7 @@ export class ManifestRegister {
   }
 }
 
-/** A register at one place, won by the epoch. */
+/** A register at one location, acquired with the epoch as the ballot. */
 class HeldRegister {
   readonly #context: RegisterContext;
   readonly #key: string;
@@ -130,15 +130,15 @@ class HeldRegister {
     );
   }
 
-  /** What the epoch's win showed, committed; null until then. */
+  /** The committed content found on winning the epoch, or null until then. */
   get learned(): RegisterContent | null {
     return this.#learned;
   }
-  /** Won, and nothing of ours is on its way. */
+  /** True if the epoch is won and no proposal is in flight. */
   get isCommitted(): boolean {
     return this.#state === 'held';
   }
-  /** Of the value committed last. */
+  /** The version of the last committed value. */
   get version(): number {
     return this.#version;
   }
@@ -146,7 +146,7 @@ class HeldRegister {
     return this.#problem?.message ?? 'no answer yet';
   }
 
-  /** Starts, and asks again what had no quorum. Throws what no further asking mends. */
+  /** Starts acquiring the register, or retries a proposal that had no quorum. Throws if it cannot retry. */
   decide(): void {
     if (this.#state === 'new') {
       this.#state = 'acquiring';
@@ -179,22 +179,22 @@ class HeldRegister {
 }
 
 /**
- * Reads a volume's register that others may be changing, or moving; goes on until it knows a committed value.
+ * Reads a volume register that other nodes may be changing or moving. Retries until it has a committed value.
  */
 export class RegisterReader {
   readonly #context: RegisterContext;
   readonly #register: VolumeRegister;
   readonly #volume: VolumeId;
   #place: RegisterPlace;
-  /** What a register that has moved begins with. */
+  /** The value from the last tombstone, which is the initial value at the new location. */
   #before: Uint8Array | null = null;
   #attempts = 0;
-  /** Number of the highest ballot that stood in the way. */
+  /** The number of the highest ballot that has blocked a read. */
   #highest = 0;
   #isReading = false;
   #nextAtMs = 0;
   #problem: TidemarkError | null = null;
-  /** Committed (version 0: nothing ever was); null while not known. */
+  /** The committed content (version 0 if it was never written), or null while it is unknown. */
   result: RegisterContent | null = null;
 
   constructor(context: RegisterContext, register: VolumeRegister, volume: VolumeId, place: RegisterPlace) {
@@ -242,7 +242,7 @@ export class RegisterReader {
     this.#isReading = false;
   }
 
-  /** A ballot is never used twice: the epoch's random id, and the count of attempts under it. */
+  /** Returns a unique ballot, made from the epoch's random id and the attempt count. */
   #nextBallot(): Epoch {
     const { epoch } = this.#context;
     return {
@@ -252,7 +252,7 @@ export class RegisterReader {
   }
 }
 
-/** Drives one proposer over the calls; the function returned feeds it events. */
+/** Drives one proposer over the takeover's calls. Returns the function that feeds it events. */
 function runProposer(
   context: RegisterContext,
   key: string,

@@ -1,7 +1,6 @@
 /**
- * Who still reads where, of one volume, as its writer knows: its own engine, which tells its lowest whenever
- * that moves, and readers beside it, each of which counts until a time of its own. A reader past its time
- * holds nothing up.
+ * Tracks the read points in use on one volume, for its writer. The engine reports its lowest read point
+ * whenever that changes. Every other reader holds its read point until an expiry time.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 
@@ -13,12 +12,12 @@ export class LiveReadPoints {
     this.#ownLowest = lowest;
   }
 
-  /** `holder` reads at `lsn`; told again, what it says now counts. */
+  /** Records that the reader `holder` reads at `lsn`, replacing its previous hold. */
   hold(holder: string, lsn: Lsn, untilMs: number): void {
     this.#held.set(holder, { lsn, untilMs });
   }
 
-  /** null: the engine has not told yet, so it may read anywhere. */
+  /** Returns the lowest read point, or null if the engine has not reported yet and may read anywhere. */
   lowest(nowMs: number): Lsn | null {
     if (this.#ownLowest === null) return null;
     let lowest = this.#ownLowest;

@@ -1,6 +1,7 @@
 /**
- * The sealed boxcars of one PG that some segment may still need, in order of sending. Boxcars are named by
- * ordinal, counted from the opening; running totals make "how much lies between two ordinals" a subtraction.
+ * Buffers, in sending order, the closed boxcars of one PG that a segment may still need. A boxcar is
+ * identified by its ordinal, counted from the opening. Running totals give the size of a range by
+ * subtraction.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -10,9 +11,9 @@ export interface SealedBoxcar {
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
   readonly recordCount: number;
-  /** MTRs that end in it. */
+  /** The number of MTRs that end in this boxcar. */
   readonly commitCount: number;
-  /** One object for all six, encoded once; sent under the configuration that is committed by then. */
+  /** The request, encoded once for all six segments. It is sent with the then current `configVersion`. */
   readonly request: AppendRequest;
   readonly sealedAtMs: number;
 }
@@ -23,28 +24,28 @@ interface Slot {
   readonly recordsBefore: number;
 }
 
-/** Released slots are cut off the array in pieces of this many. */
+/** Released slots are removed from the array once this many have accumulated. */
 const COMPACT_SLOTS = 256;
 
 export class BoxcarBuffer {
   #slots: Slot[] = [];
-  /** Ordinal of slots[0], and of the oldest boxcar not released yet. */
+  /** `#slotBase` is the ordinal of slots[0], and `#first` is that of the oldest unreleased boxcar. */
   #slotBase = 0;
   #first = 0;
   #totalBytes = 0;
   #totalRecords = 0;
 
-  /** Ordinal of the oldest boxcar still here. */
+  /** The ordinal of the oldest buffered boxcar. */
   get base(): number {
     return this.#first;
   }
 
-  /** Ordinal that the next boxcar gets. */
+  /** The ordinal that the next boxcar will get. */
   get end(): number {
     return this.#slotBase + this.#slots.length;
   }
 
-  /** Of all that was ever pushed. */
+  /** The total size of all boxcars ever pushed. */
   get pushedBytes(): number {
     return this.#totalBytes;
   }
@@ -61,7 +62,7 @@ export class BoxcarBuffer {
     return slot.boxcar;
   }
 
-  /** Bytes of the boxcars from `from` (or the oldest still here) up to and without `to`. */
+  /** Returns the size of the buffered boxcars in the range [from, to). */
   bytesBetween(from: number, to: number): number {
     return Math.max(0, this.#bytesBefore(to) - this.#bytesBefore(from));
   }
@@ -70,7 +71,7 @@ export class BoxcarBuffer {
     return Math.max(0, this.#recordsBefore(to) - this.#recordsBefore(from));
   }
 
-  /** Lets go of all boxcars before `ordinal`. */
+  /** Releases all boxcars before `ordinal`. */
   releaseBefore(ordinal: number): void {
     assert(ordinal <= this.end, `release of ${ordinal}, only ${this.end} were sealed`);
     if (ordinal <= this.#first) return;

@@ -1,10 +1,10 @@
 /**
- * The volume's protection groups and who keeps them, as they change while it is written: a version of the
- * manifest is committed first, then installed at the segments that it names, then written under.
+ * Applies changes to the volume's PGs and their members while the volume is being written. Each manifest
+ * version is first committed, then installed on the segments that it names, and only then used for writes.
  *
- * Invariant: records of a PG go out only once the manifest that names it is committed, and to a segment only
- * once it has installed this term's manifest. While an MTR waits for its PG, every later MTR waits behind it:
- * recovery must never find the later one alone.
+ * Invariant: a PG's records are sent only after a manifest that names the PG is committed, and only to
+ * segments that have installed this epoch's manifest. While an MTR waits for its PG, all later MTRs wait
+ * behind it, because recovery must never find a later MTR without the earlier one.
  */
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
@@ -15,7 +15,7 @@ import { ChangeWatch } from './writer-members.ts';
 import type { WriterParts } from './writer-parts.ts';
 import type { WriterEvent } from './writer-types.ts';
 
-/** Which question an install's answer belongs to. */
+/** Identifies the install request that a response belongs to. */
 type InstallAnswer = { readonly node: NodeId; readonly pg: PgIndex; readonly version: number };
 
 export class Configuration {
@@ -24,39 +24,39 @@ export class Configuration {
   readonly #installs: Installs;
   readonly #changeWatch = new ChangeWatch();
 
-  /** `retention`: the committed value. */
+  /** `retention` is the committed retention value. */
   constructor(parts: WriterParts, counting: Counting, retention: Uint8Array) {
     this.#parts = parts;
     this.#counting = counting;
     this.#installs = new Installs(parts.term, parts.manifests, retention);
   }
 
-  /** A newer value was committed. */
+  /** Records a newly committed retention value. */
   setRetention(committed: Uint8Array): void {
     this.#installs.setRetention(committed);
   }
 
-  /** `tail`: the PG's last record before this term. */
+  /** `tail` is the PG's last record before this epoch. */
   addPg(config: PgConfig, tail: Lsn, isCommitted: boolean): void {
     const { manifests, sending, tracker } = this.#parts;
     tracker.addPg(config.pg, manifests.quorumOf(config.pg), tail);
     sending.addPg(config, isCommitted);
   }
 
-  /** There are to be so many PGs. */
+  /** Plans new PGs until the volume has `count` of them. */
   plan(count: number): void {
     const { manifests } = this.#parts;
     if (count <= manifests.plannedCount) return;
     for (const config of manifests.plan(count)) this.addPg(config, NO_LSN, false);
   }
 
-  /** Whether an MTR waits that needs PGs up to this one. */
+  /** Returns true if an MTR that needs PGs up to `highestPg` must be held back. */
   mustWait(highestPg: PgIndex): boolean {
     const { held, manifests } = this.#parts;
     return !held.isEmpty || highestPg >= manifests.committedCount;
   }
 
-  /** Commits what is asked for and stands in no version yet. */
+  /** Proposes a manifest version with the pending changes, if there are any. */
   propose(nowMs: number): void {
     const proposal = this.#parts.manifests.nextProposal(nowMs);
     if (proposal === null) return;
@@ -81,25 +81,25 @@ export class Configuration {
     sending.sealAll(nowMs);
   }
 
-  /** The same value is proposed again. */
+  /** Schedules a retry of the same proposal. */
   onNotCommitted(version: number, nowMs: number): void {
     this.#parts.manifests.onFailed(version, nowMs);
   }
 
-  /** Changes of members whose newcomers are filled come to their end. */
+  /** Completes the membership changes whose newcomers have caught up. */
   onTick(nowMs: number): void {
     const { manifests, tracker } = this.#parts;
     this.#changeWatch.endFilled(manifests, tracker);
     this.propose(nowMs);
   }
 
-  /** The lane's segment is to have the committed manifest, unless it has it. */
+  /** Installs the committed manifest on the lane's segment, if the segment needs it. */
   install(lane: Lane): void {
     const effect = this.#installs.request(lane);
     if (effect !== null) this.#parts.emit(effect);
   }
 
-  /** The node has lost, or never had, this term's manifest. */
+  /** Schedules a reinstall on a node that has lost, or never had, this epoch's manifest. */
   installAgain(node: NodeLink, nowMs: number): void {
     this.#installs.again(node, nowMs);
   }
@@ -120,7 +120,7 @@ export class Configuration {
     if (lane !== undefined) this.#installs.failed(lane, nowMs);
   }
 
-  /** Undefined: the answer is to an earlier question, or nobody's any more. */
+  /** Returns the lane that awaits this response, or undefined if the response is stale. */
   #installingLane({ node, pg, version }: InstallAnswer): Lane | undefined {
     const lane = this.#parts.sending.streams[pg]?.laneOf(node);
     return lane !== undefined && this.#installs.isAwaited(lane, version) ? lane : undefined;

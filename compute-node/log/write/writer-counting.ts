@@ -1,18 +1,18 @@
 /**
- * How durable the volume is: what its segments report, counted by the quorums in force.
+ * Computes the volume's durable LSNs from the segments' reports, using the current quorum sets.
  *
  * Invariants
- * 1. Only SCLs count that a segment itself reported under this epoch. What a segment said before a restart is
- *    forgotten; PGCL, VCL and VDL never go back (the trackers').
- * 2. While a PG's members change, whatever counts is counted in both member sets, from before the proposal
- *    leaves until its end is committed.
+ * 1. An SCL counts only if the segment itself reported it in this epoch. Reports from before a segment's
+ *    restart are discarded, but the trackers never lower the PGCL, VCL or VDL.
+ * 2. During a membership change both member sets must reach a quorum, from before the proposal is sent until
+ *    its outcome is committed.
  */
 import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import type { AppendReply } from '../../../src/messages/log.ts';
 import type { Lane } from './writer-lane.ts';
 import type { WriterParts } from './writer-parts.ts';
 
-/** A segment's own word, under this epoch. */
+/** A report that the segment itself made in this epoch. */
 export type SclReport = Pick<AppendReply, 'incarnation' | 'scl' | 'hydrated' | 'configVersion'>;
 
 export class Counting {
@@ -30,8 +30,8 @@ export class Counting {
     const pg = lane.pgIndex as PgIndex;
     const stream = sending.streamOf(lane);
     const before = tracker.vdl;
-    // An SCL past what was sent proves nothing, and one of an incarnation left behind is stale: neither moves
-    // the lane.
+    // An SCL beyond the last record sent proves nothing, and one from an earlier incarnation is stale.
+    // Neither advances the lane.
     if (scl > tracker.lastSentLsnOf(pg)) return;
     if (report.configVersion < lane.countsFrom) return;
     tracker.onScl(pg, lane.nodeId, incarnation, scl, hydrated);
@@ -46,7 +46,7 @@ export class Counting {
     sending.pumpNode(lane.node, nowMs);
   }
 
-  /** Invariant 2: from the next report on. */
+  /** Switches the trackers to the current quorum sets (invariant 2). */
   applyRules(nowMs: number): void {
     const { manifests, sending, tracker } = this.#parts;
     const before = tracker.vdl;

@@ -1,4 +1,4 @@
-/** What is said of a volume whose writer takes no MTR, or whose term is over. */
+/** The errors of a writer that cannot accept an MTR or whose epoch has ended. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
 
@@ -44,7 +44,9 @@ export function unknownAtClose(name: string): TidemarkError {
   );
 }
 
-/** The term was ended by others: the engine's state may be ahead of the truth. */
+/**
+ * Returns true if the epoch was ended from outside, so the engine's state may be ahead of the durable log.
+ */
 export function isEndOfTerm({ code }: TidemarkError): boolean {
   return code === 'DEPOSED' || code === 'VOLUME_DROPPED';
 }

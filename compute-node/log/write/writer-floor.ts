@@ -1,17 +1,15 @@
 /**
- * How far the history window reaches back: the durable LSN at moments of the past, kept in
- * memory by the writer, at most one a second. A new writer knows nothing of the time before it opened: what
- * the volume showed at the window's start is learned from the storage nodes until its own samples cover the
- * window.
+ * Finds the LSN at the start of the history window from in-memory samples of the VDL, taken at most once a
+ * second. A new writer has no samples from before it opened the volume, so it learns the window's start from
+ * the storage nodes until its own samples cover the window.
  *
- * Invariant: the floor offered is ≤ every LSN that was the VDL at a moment within the window, and ≤ the
- * lowest read point.
+ * Invariant: the proposed GC horizon is ≤ every VDL within the window, and ≤ the lowest read point.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 
 const MIN_SPACING_MS = 1_000;
-/** A long window is sampled more coarsely: the floor then lags by a ten-thousandth of it. */
+/** A long window is sampled less often. The GC horizon then lags by a ten-thousandth of the window. */
 const MAX_SAMPLES = 10_000;
 
 interface Sample {
@@ -24,7 +22,7 @@ export class FloorWindow {
   #newest: Sample;
   readonly #openedAtMs: number;
 
-  /** `lsn`: what readers see as the newest at opening. */
+  /** `lsn` is the newest LSN that readers see at opening. */
   constructor(lsn: Lsn, nowMs: number) {
     this.#newest = { atMs: nowMs, lsn };
     this.#openedAtMs = nowMs;
@@ -39,12 +37,12 @@ export class FloorWindow {
     this.#samples.push(this.#newest);
   }
 
-  /** Whether that time is known from samples. */
+  /** Returns true if the samples cover the time `atMs`. */
   covers(atMs: number): boolean {
     return atMs >= this.#openedAtMs;
   }
 
-  /** What the volume showed at a time before this writer opened it. */
+  /** Records the volume's LSN at a time before this writer opened it. */
   learn(lsn: Lsn, atMs: number): void {
     assert(!this.covers(atMs), 'learned is only what samples do not tell');
     if (this.#samples.some((sample) => sample.atMs <= atMs && sample.lsn >= lsn)) return;
@@ -55,8 +53,8 @@ export class FloorWindow {
   }
 
   /**
-   * The highest floor that the window and the readers allow. `lowestReadPoint` null: nobody has told, so
-   * nothing is let go.
+   * Returns the highest GC horizon that the window and the readers allow. Returns null if no sample is old
+   * enough, or if `lowestReadPoint` is null because the engine has not reported yet.
    */
   floorAt(nowMs: number, windowMs: number, lowestReadPoint: Lsn | null): Lsn | null {
     if (lowestReadPoint === null) return null;

@@ -1,26 +1,26 @@
 /**
- * When a boxcar is on a quorum, those who waited for its commits are answered, and most are back with the
- * next one in a moment. A boxcar that leaves at once, with the commits that others have handed over
- * meanwhile, makes them wait for it; and so two crews take turns, with two boxcars where one would do.
+ * Delays the next boxcar for a group commit. When a boxcar reaches a quorum, its clients get their responses
+ * and most soon commit again. If the next boxcar left immediately with the commits already pending, the
+ * returning clients would wait behind it. Two groups would then alternate, using two boxcars instead of one.
  *
- * So the next one waits until as many commits are there as were answered and pending together. It waits no
- * longer than boxcars have lately lost by being in each other's way (writer-window.ts): where they have not,
- * and for a client by itself, that is not at all. Clients come back to any protection group, so all of the
- * volume's are one crowd. PostgreSQL's `commit_delay` and `commit_siblings` do the same with fixed numbers.
+ * So the next boxcar waits until it has as many commits as were acknowledged and pending together. It waits
+ * no longer than the recent queueing delay of boxcars (writer-window.ts), so there is no wait without
+ * contention or for a single client. Clients may return to any PG, so the count covers the whole volume.
+ * PostgreSQL's `commit_delay` and `commit_siblings` do the same with fixed numbers.
  */
 export class Gathering {
   #expected = 0;
   #untilMs = 0;
 
-  /** `answered` commits have come to a quorum, `pending` ones wait already. */
+  /** Starts a wait after `answered` commits have reached a quorum while `pending` commits are queued. */
   begin(answered: number, pending: number, patienceMs: number, nowMs: number): void {
     this.#expected = answered + pending;
     this.#untilMs = nowMs + patienceMs;
   }
 
   /**
-   * How long `pending` commits are still to wait for others; 0: they may leave. What is left of an MTR that
-   * has begun to leave is none.
+   * Returns how much longer `pending` commits should wait for others, or 0 to send them now. The remainder of
+   * a partly sent MTR never waits.
    */
   leftMs(pending: number, nowMs: number): number {
     return pending === 0 || pending >= this.#expected ? 0 : Math.max(0, this.#untilMs - nowMs);

@@ -1,8 +1,9 @@
 /**
- * Which protection groups a volume is to have: the next one is planned as soon as the highest page comes near
- * the end of the last, so that it is committed (writer-manifests.ts) before a record needs it.
+ * Plans the volume's protection groups. The next PG is planned as the highest page approaches the end of the
+ * last one, so that it is committed (writer-manifests.ts) before a record needs it.
  *
- * Invariant: members of a planned PG never change before it is committed: records already link to it.
+ * Invariant: the members of a planned PG never change before it is committed, because records already link to
+ * it.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
@@ -10,12 +11,12 @@ import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import { type ClusterValue, FIRST_CONFIG_VERSION, type PgConfig } from '../../../src/register/values.ts';
 import { avoidDraining, placeSix } from '../../cluster/placement.ts';
 
-/** A manifest that names so many PGs still fits a message: 80 TiB with PGs of 10 GiB. */
+/** A manifest with this many PGs still fits in one message. With 10 GiB PGs, the limit is 80 TiB. */
 export const MAX_PGS = 8_192;
 
 /**
- * PGs that a volume whose highest page is `page` should have: the next one is made when the last is half
- * full.
+ * Returns how many PGs a volume needs if its highest page is `page`. The next PG is added when the last one
+ * is half full.
  */
 export function wantedPgs(page: number, pgPages: number): number {
   return Math.min(MAX_PGS, Math.floor((page - 1 + Math.ceil(pgPages / 2)) / pgPages) + 1);
@@ -28,7 +29,10 @@ export function checkPgFits(pg: PgIndex): void {
   });
 }
 
-/** PGs after `known`, up to `count` in all, on the nodes that hold least of this volume. */
+/**
+ * Plans the PGs after `known`, up to `count` in total, on the nodes with the fewest of this volume's
+ * segments.
+ */
 export function planPgs(
   known: readonly PgConfig[],
   count: number,

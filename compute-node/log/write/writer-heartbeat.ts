@@ -1,24 +1,24 @@
 /**
- * What a heartbeat tells one node about the volume's PGs: PG 0 always, for it carries the lease; the others
- * when their segment may not know the VDL yet, or lags. A quiet PG hears of the VDL in no other way, so what
- * was told and may be lost is told again: after a refusal (`NodeLink.forgetTold`), and all of it now and
- * then.
+ * Selects the PGs that a heartbeat to one node reports on. PG 0 is always included, because it carries the
+ * lease. Another PG is included if its segment lags or may not know the VDL yet. An idle PG learns the VDL
+ * only this way, so the VDL is resent after a refusal (`NodeLink.forgetTold`) and periodically for all PGs.
  */
 import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import type { HeartbeatVolume } from '../../../src/messages/heartbeats.ts';
 import type { VolumeTracker } from '../../../src/quorum/volume-tracker.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 
-/** PGs of one message; the rest follow in the next ones. */
+/** The most PGs in one heartbeat. The rest follow in later heartbeats. */
 const MAX_PGS = 500;
-/** So many heartbeats of a node apart: a heartbeat may be lost with its stream. */
+/** All PGs are resent at this interval, in heartbeats, because a broken stream can lose a heartbeat. */
 const ALL_PGS_EVERY = 50;
 
 export class HeartbeatNews {
   #turn = 0;
 
   /**
-   * `pgCount`: committed PGs; others are nobody's business yet. `isAll`: the node is to keep what it is told.
+   * `pgCount` is the number of committed PGs; planned PGs are left out. `isAll` includes unchanged PGs too,
+   * for a heartbeat that the node must persist.
    */
   pgsFor(node: NodeLink, tracker: VolumeTracker, pgCount: number, isAll: boolean): HeartbeatVolume['pgs'] {
     const { vdl } = tracker;
@@ -37,7 +37,7 @@ export class HeartbeatNews {
     return pgs;
   }
 
-  /** When there are too many for one message: PG 0's first, the others from a place that moves on. */
+  /** Rotates the lanes if they do not fit in one heartbeat, keeping PG 0 first. */
   #inTurn(lanes: readonly Lane[]): readonly Lane[] {
     if (lanes.length <= MAX_PGS) return lanes;
     this.#turn = (this.#turn + MAX_PGS) % lanes.length;

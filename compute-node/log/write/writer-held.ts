@@ -1,7 +1,7 @@
 /**
- * MTRs that wait for a protection group that the committed manifest does not name yet, and every MTR behind
- * them. Their LSNs are given; they go out in order, whole: were a later one sent first, recovery could meet
- * it without the one before.
+ * Holds the MTRs that need a PG which the committed manifest does not name yet, and all MTRs after them. They
+ * already have LSNs, and are released whole and in order. If a later MTR were sent first, recovery could find
+ * it without its predecessor.
  */
 import { recordSizeBytes } from '../../../src/log/codec.ts';
 import type { PgIndex } from '../../../src/log/lsn.ts';
@@ -34,7 +34,7 @@ export class HeldMtrs {
     for (const { record } of records) this.#bytes += recordSizeBytes(record);
   }
 
-  /** Takes out, in order, what needs no PG beyond the first `pgCount`, up to the first MTR that does. */
+  /** Removes and returns the records of the leading MTRs that need only the first `pgCount` PGs. */
   release(pgCount: number): readonly PlacedRecord[] {
     const stays = this.#mtrs.findIndex((mtr) => mtr.highestPg >= pgCount);
     const released = stays === -1 ? this.#mtrs : this.#mtrs.slice(0, stays);

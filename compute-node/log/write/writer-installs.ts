@@ -1,7 +1,7 @@
 /**
- * The manifest on its way to the segments: each gets the committed one before it gets records under it, and
- * again whenever that may be what it lacks. An answer counts for the version that was asked for last: a late
- * one of an earlier version says nothing of this one.
+ * Installs the manifest on the segments. Each segment gets the committed manifest before any records under
+ * it, and again whenever it may have lost it. A response counts only for the version that was requested last;
+ * a late response for an earlier version is ignored.
  */
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
@@ -29,7 +29,7 @@ export class Installs {
     this.#retention = committed;
   }
 
-  /** What to ask the lane's segment, null when it needs nothing or its PG is not committed yet. */
+  /** Returns the install request for the lane, or null if none is needed or its PG is not committed yet. */
   request(lane: Lane): InstallEffect | null {
     const pg = lane.pgIndex as PgIndex;
     if (lane.install !== 'needed' || pg >= this.#manifests.committedCount) return null;
@@ -38,12 +38,12 @@ export class Installs {
     return this.#effectFor(lane.nodeId, pg);
   }
 
-  /** For a node that has left the PG, so that it knows at once. Nothing depends on its answer. */
+  /** Returns an install that informs a node promptly that it has left the PG. The response is ignored. */
   farewell(node: NodeLink, pg: PgIndex): InstallEffect {
     return this.#effectFor(node.nodeId, pg);
   }
 
-  /** Whether an answer to `version` is the one that the lane waits for. */
+  /** Returns true if the lane is waiting for the response to the install of `version`. */
   isAwaited(lane: Lane, version: number): boolean {
     return lane.install === 'asked' && lane.installVersion === version;
   }
@@ -53,7 +53,7 @@ export class Installs {
     lane.pause(nowMs);
   }
 
-  /** The node has lost, or never had, this term's manifest. */
+  /** Schedules a reinstall on a node that has lost, or never had, this epoch's manifest. */
   again(node: NodeLink, nowMs: number): void {
     for (const lane of node.lanes) if (lane.install === 'done') this.failed(lane, nowMs);
   }

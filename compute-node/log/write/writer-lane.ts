@@ -1,15 +1,15 @@
 /**
- * The way of one PG's boxcars to one of its six segments: what was sent, what was acknowledged, whether the
- * segment is ready to take more. `NodeLink` is the node behind it, shared by the lanes of all PGs that have a
- * segment there.
+ * A lane carries one PG's boxcars to one segment. It tracks what was sent, what was acknowledged, and whether
+ * the segment can accept more. `NodeLink` holds the state of a storage node, which the lanes of all its
+ * segments share.
  *
  * Invariants
  * 1. base ≤ acked ≤ next ≤ end, as ordinals of the PG's buffer (acked may trail base while the lane is
  *    dropped).
- * 2. Only boxcars below `acked` may be let go on this lane's account, and `acked` moves by the segment's own
- *    SCL. A restart of the segment (another incarnation) moves it back to what the segment still holds.
- * 3. A lane that does not count holds nothing in the buffer: one that is dropped, or leads to a segment that
- *    is not hydrated. The latter gets what is sent anyway, and the rest from its peers.
+ * 2. A lane allows only boxcars below `acked` to be released, and only the segment's own SCL advances
+ *    `acked`. A restart of the segment (a new incarnation) moves it back to what the segment still holds.
+ * 3. A lane retains nothing in the buffer if it is dropped or its segment is not hydrated. An unhydrated
+ *    segment still receives new boxcars, and gets the rest from its peers.
  */
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
@@ -18,21 +18,21 @@ import type { BoxcarBuffer, SealedBoxcar } from './writer-buffer.ts';
 
 const FIRST_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 2_000;
-/** Weight of the newest sample in the average acknowledgement latency. */
+/** The weight of the newest sample in the average acknowledgement latency. */
 const LATENCY_WEIGHT = 1 / 16;
 
 export class NodeLink {
   readonly nodeId: NodeId;
   readonly lanes: Lane[] = [];
   isUp = false;
-  /** The transport asked to hold. */
+  /** True while the transport applies backpressure. */
   isFull = false;
   unackedBytes = 0;
   inFlightBytes = 0;
   ackLatencyMs: number | null = null;
-  /** Of the newest records sent to it; null: it takes them. */
+  /** The node's refusal of the latest records sent to it, or null if it accepts them. */
   refusal: Refusal | null = null;
-  /** Sent to it about this volume. */
+  /** The number of heartbeats sent to the node for this volume. */
   heartbeats = 0;
 
   constructor(nodeId: NodeId) {
@@ -46,32 +46,32 @@ export class NodeLink {
         : this.ackLatencyMs + (elapsedMs - this.ackLatencyMs) * LATENCY_WEIGHT;
   }
 
-  /** What it was told of the VDL may not have arrived. */
+  /** Forgets which VDL was sent to the node, because the message may have been lost. */
   forgetTold(): void {
     for (const lane of this.lanes) lane.toldVdl = NO_LSN;
   }
 }
 
-/** `needed`: the segment has not acknowledged this term's manifest; `asked`: the call is on the way. */
+/** `needed` means that the segment has not acknowledged this epoch's manifest; `asked` that it was sent. */
 export type InstallState = 'needed' | 'asked' | 'done';
 
 export class Lane {
   readonly node: NodeLink;
   readonly pgIndex: number;
   /**
-   * Reports made under an earlier configuration are of a time before the segment became a newcomer (again):
-   * they prove nothing.
+   * The first configuration version whose reports count. Earlier reports date from before the segment last
+   * became a newcomer, and prove nothing.
    */
   readonly countsFrom: number;
   install: InstallState = 'needed';
-  /** Of the manifest that it was last asked to install. */
+  /** The manifest version of the latest install request. */
   installVersion = 0;
-  /** The SCL that the segment's present incarnation reported, also for the choice of whom to read from. */
+  /** The SCL that the segment's current incarnation has reported. The read router uses it too. */
   scl: Lsn = NO_LSN;
   incarnation: string | null = null;
-  /** Of the log there, not in page form yet, as last told. */
+  /** The last reported size of the segment's log that is not coalesced into pages yet. */
   backlogBytes = 0;
-  /** Highest VDL that a message to it carried since its stream came up or it last refused one. */
+  /** The highest VDL sent to the segment since its stream came up or it last refused a message. */
   toldVdl: Lsn = NO_LSN;
   isDropped = false;
   #isHydrated: boolean;
@@ -117,7 +117,7 @@ export class Lane {
     return this.node.nodeId;
   }
 
-  /** It has this term's manifest and all history: it can be asked for pages. */
+  /** True if the segment has this epoch's manifest and its full history, so it can serve pages. */
   get isInstalled(): boolean {
     return this.install === 'done' && this.#isHydrated;
   }
@@ -131,7 +131,7 @@ export class Lane {
   }
 
   /**
-   * The next boxcar to send, null when there is none or the segment, its node or the transport is not ready.
+   * Returns the next boxcar to send, or null if there is none or the segment, node or transport is not ready.
    */
   peek(nowMs: number, maxInFlightBytes: number): SealedBoxcar | null {
     if (!this.#isHydrated) this.#next = Math.max(this.#next, this.#buffer.base);
@@ -147,14 +147,14 @@ export class Lane {
     this.#charge();
   }
 
-  /** After a boxcar was sealed, or the buffer let some go. */
+  /** Updates the node's byte counts after a boxcar was added to the buffer or released from it. */
   onBufferChanged(): void {
     this.#charge();
   }
 
   /**
-   * The segment's own report, made under this term. A late one of an earlier incarnation must not come here
-   * (the tracker knows).
+   * Applies a report that the segment made in this epoch. The caller must use the tracker to filter out late
+   * reports from earlier incarnations.
    */
   onScl(report: { incarnation: string; scl: Lsn; hydrated: boolean }, nowMs: number): void {
     const { incarnation, scl } = report;
@@ -187,7 +187,7 @@ export class Lane {
     this.#charge();
   }
 
-  /** Everything not acknowledged goes out again: the stream is new, or a boxcar was refused. */
+  /** Resends everything unacknowledged, after a reconnect or a refused boxcar. */
   rewind(): void {
     this.#acked = Math.max(this.#acked, this.#buffer.base);
     this.#next = this.#acked;
@@ -202,7 +202,7 @@ export class Lane {
     this.rewind();
   }
 
-  /** The segment refused; ask again in a while. */
+  /** Backs off after a refusal, then resends. */
   pause(nowMs: number): void {
     if (this.isPaused(nowMs)) return;
     this.#pausedUntilMs = nowMs + this.#pauseMs;
@@ -211,8 +211,7 @@ export class Lane {
   }
 
   /**
-   * True once when boxcars were sent long ago and nothing has moved since; waits twice as long for the next
-   * time.
+   * Returns true once if sent boxcars have gone unacknowledged for too long, and doubles the next timeout.
    */
   isSilent(nowMs: number, resendMs: number): boolean {
     if (
@@ -226,16 +225,14 @@ export class Lane {
     return true;
   }
 
-  /**
-   * The configuration changed: it is installed first, then goes out again what was sent under the old one.
-   */
+  /** Requires an install of the new configuration, after which unacknowledged boxcars are resent. */
   reinstall(): void {
     this.install = 'needed';
     this.#pausedUntilMs = 0;
     this.rewind();
   }
 
-  /** Its segment belongs to the PG no more. */
+  /** Removes the lane, because its segment has left the PG. */
   leave(): void {
     this.drop();
     const at = this.node.lanes.indexOf(this);
@@ -243,8 +240,8 @@ export class Lane {
   }
 
   /**
-   * Out of the live set: it will catch up by itself, from its peers and from what is still buffered when it
-   * speaks again.
+   * Removes the lane from the live set. The segment catches up from its peers, and from whatever is still
+   * buffered when it next reports.
    */
   drop(): void {
     this.isDropped = true;
@@ -258,8 +255,8 @@ export class Lane {
   }
 
   /**
-   * The restarted segment holds what it now reports and nothing else is sure: back to the oldest boxcar that
-   * may lack.
+   * Rewinds to the oldest buffered boxcar, because a restarted segment is known to hold only what it now
+   * reports.
    */
   #restart(): void {
     this.#acked = this.#buffer.base;

@@ -1,7 +1,7 @@
 /**
- * When a change of members may end by itself: once the newcomers are hydrated and hold what the PG has, the
- * new six can do without the old. Nobody has to be told: whoever writes the volume next goes on where its
- * predecessor stopped.
+ * Completes a membership change automatically once the newcomers are hydrated and have caught up, so that the
+ * new set no longer needs the old one. This needs no coordination: the volume's next writer resumes a change
+ * where its predecessor stopped.
  */
 import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import type { PgTracker } from '../../../src/quorum/pg-tracker.ts';
@@ -12,12 +12,12 @@ import type { VolumeManifests } from './writer-manifests.ts';
 
 export class ChangeWatch {
   /**
-   * PGCL of the changing PGs a while ago: a newcomer as busy as the others is always a little behind the
-   * newest.
+   * The PGCL of each changing PG at the previous tick. Under load, even a healthy newcomer is always slightly
+   * behind the current PGCL.
    */
   #pgclBefore = new Map<PgIndex, Lsn>();
 
-  /** Asks for the end of every change whose newcomers are filled. Called on every tick. */
+  /** Requests completion of every change whose newcomers have caught up. Called on every tick. */
   endFilled(manifests: VolumeManifests, tracker: VolumeTracker): void {
     const pgcls = new Map<PgIndex, Lsn>();
     for (const change of manifests.changes()) {
@@ -32,8 +32,8 @@ export class ChangeWatch {
 }
 
 /**
- * Four of the new six hold all that is complete, and each newcomer is hydrated and held what was complete a
- * tick ago.
+ * Returns true if four of the new six have reached the PGCL, and each newcomer is hydrated and has reached
+ * the PGCL of the previous tick.
  */
 function isFilled({ from, to }: MemberChange, known: PgTracker, pgclBefore: Lsn): boolean {
   const newcomers = to.filter((node) => !from.includes(node));

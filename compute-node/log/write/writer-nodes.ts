@@ -1,6 +1,6 @@
 /**
- * The storage nodes that hold segments of a volume, as its writer sees them: whose stream is up, and who
- * holds up more than its share.
+ * Tracks the storage nodes that hold a volume's segments, for its writer: which streams are up, and which
+ * nodes have too much unacknowledged data.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
@@ -9,7 +9,7 @@ import { NodeLink } from './writer-lane.ts';
 
 export class NodeLinks {
   readonly #links = new Map<NodeId, NodeLink>();
-  /** Nodes whose streams are up, also those that hold nothing of this volume yet. */
+  /** The nodes whose streams are up, including those that hold no segment of this volume yet. */
   readonly #upNodes = new Set<NodeId>();
   readonly #maxUnackedBytes: number;
 
@@ -25,7 +25,7 @@ export class NodeLinks {
     return this.#links.get(node);
   }
 
-  /** Of all nodes that keep a segment of the PG; made where there was none. */
+  /** Returns the links to all nodes that host the PG, and creates any that are missing. */
   of(config: PgConfig): readonly NodeLink[] {
     return QuorumSet.of(config).nodes.map((node) => this.#to(node));
   }
@@ -40,7 +40,7 @@ export class NodeLinks {
     return this.#set(node, false);
   }
 
-  /** One that keeps no segment any more is nobody's concern. */
+  /** Removes the link if its node no longer holds a segment of this volume. */
   forgetIfIdle(link: NodeLink): void {
     if (link.lanes.length === 0) this.#links.delete(link.nodeId);
   }
@@ -49,7 +49,7 @@ export class NodeLinks {
     return link.unackedBytes > this.#maxUnackedBytes;
   }
 
-  /** Some node holds up more than its share and cannot be spared: the engine waits. */
+  /** True if a node is over its limit of unacknowledged bytes and cannot be dropped. The engine must wait. */
   get isBacklogged(): boolean {
     for (const link of this.#links.values()) if (this.isPastBound(link)) return true;
     return false;

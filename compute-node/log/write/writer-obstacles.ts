@@ -1,13 +1,13 @@
 /**
- * What the writer knows of storage nodes that take no records, put into words: an operator reads them in the
- * error of a write, and must find the machine and the disk by them.
+ * Describes why storage nodes accept no records. The text appears in the error of a write, and must let an
+ * operator identify the machine and the disk.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { listed, type Shortages, shortageText } from '../../../src/messages/shortages.ts';
 import type { WriteObstacle } from '../write-obstacle.ts';
 import type { NodeLink } from './writer-lane.ts';
 
-/** Too many disks are nearly full. `isLasting`: and not only while stores merge their tables. */
+/** Reports too many nearly full disks. `isLasting` means that the shortage is not just a compaction spike. */
 export function roomObstacle(shortages: Shortages, isLasting: boolean): WriteObstacle {
   return {
     code: 'DISK_FULL',
@@ -17,7 +17,7 @@ export function roomObstacle(shortages: Shortages, isLasting: boolean): WriteObs
   };
 }
 
-/** Too few nodes take records; null: none of them is known to be in trouble. */
+/** Reports the nodes that accept no records, or returns null if no node has a known problem. */
 export function quorumObstacle(links: Iterable<NodeLink>, shortages: Shortages): WriteObstacle | null {
   const unreachable: NodeId[] = [];
   const refusals: string[] = [];

@@ -1,17 +1,16 @@
 /**
- * How fast new MTRs may come while storage nodes are behind with their background work. What they have not
- * brought into page form lies in their memory, and reads are made of it; a writer that went on at full speed
- * would fill them up until they refuse, and then nothing is durable for as long as they take to clear it. So
- * it is slowed down before that, as far as a write quorum needs it: a node or two that are slow by themselves
- * hold nobody up.
+ * Throttles new MTRs while storage nodes are behind with coalescing. Records that are not yet in page form
+ * occupy a node's memory and must be applied on reads. At full speed the writer would fill the nodes until
+ * they refuse appends, and nothing would become durable until they had caught up. So the writer slows down
+ * earlier, but only if no write quorum keeps up: one or two slow nodes do not throttle it.
  */
 import type { PgIndex } from '../../../src/log/lsn.ts';
 
 export class Pace {
   readonly #bytesPerSecond: number;
-  /** PGs of which no write quorum keeps up. */
+  /** The PGs in which no write quorum keeps up. */
   readonly #behind = new Set<PgIndex>();
-  /** Taken since the pace was set and not made up for by time. */
+  /** The bytes accepted while throttled that the rate has not yet paid off. */
   #debtBytes = 0;
   #countedAtMs = 0;
 
@@ -19,7 +18,7 @@ export class Pace {
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /** Nothing should come just now. Never for long: something is always let through. */
+  /** True while new MTRs should wait. The debt shrinks over time, so writes never stop entirely. */
   get isHolding(): boolean {
     return this.#debtBytes > 0;
   }

@@ -1,13 +1,11 @@
 /**
- * One protection group as its writer sees it: records that wait to be sent, the boxcars sent, and the lanes
- * to its six segments (and to the newcomers while members change). Batching lives here: a boxcar goes out
- * while few are on the way without a quorum (writer-window.ts); records that come meanwhile form the next
- * one.
+ * The writer's state for one protection group: the queued records, the sent boxcars, and the lanes to its six
+ * segments (and to newcomers during a membership change). Batching happens here. A boxcar is sent only while
+ * few others await a quorum (writer-window.ts), and records that arrive meanwhile form the next one.
  *
  * Invariants
- * 1. Boxcars leave in the order of their records, each exactly one piece of the PG's backlink chain, encoded
- *    once.
- * 2. A boxcar is let go only when it is on a quorum and every lane that counts has it.
+ * 1. Boxcars are sent in record order. Each is one contiguous part of the PG's backlink chain, encoded once.
+ * 2. A boxcar is released only when it is on a quorum and every counted lane has acknowledged it.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { encodeBoxcar, recordContext, recordSizeBytes } from '../../../src/log/codec.ts';
@@ -23,9 +21,9 @@ import { BoxcarWindow } from './writer-window.ts';
 
 export class PgStream {
   readonly pg: PgIndex;
-  /** Seed of its records' checksums. */
+  /** The seed of the checksums of this PG's records. */
   readonly context: number;
-  /** False until the manifest that names it is committed: nothing goes out before. */
+  /** False until a manifest that names this PG is committed. Nothing is sent before then. */
   isCommitted: boolean;
   readonly buffer = new BoxcarBuffer();
   readonly #term: Term;
@@ -35,7 +33,7 @@ export class PgStream {
   #pending: RedoRecord[] = [];
   #pendingBytes = 0;
   #pendingCpls = 0;
-  /** Ordinal of the oldest boxcar without a quorum. */
+  /** The ordinal of the oldest boxcar that has not reached a quorum. */
   #hardening = 0;
 
   constructor(
@@ -57,14 +55,14 @@ export class PgStream {
     return this.#ways;
   }
 
-  /** Of the committed manifest. */
+  /** The PG's configuration version in the committed manifest. */
   get configVersion(): number {
     return this.#config.configVersion;
   }
 
   /**
-   * Another configuration is committed: newcomers get a lane, those that left lose theirs (and are returned),
-   * and all install it before they get more.
+   * Applies a newly committed configuration. Newcomers get a lane, departed nodes lose theirs, and every
+   * segment must install it before it receives more records. Returns the departed nodes.
    */
   reconfigure(config: PgConfig, nodes: readonly NodeLink[]): readonly NodeLink[] {
     const before = this.#ways;
@@ -90,22 +88,22 @@ export class PgStream {
     return this.#pending.length > 0;
   }
 
-  /** MTRs that end in what is not sealed yet. */
+  /** The number of MTRs that end in records not yet packed into a boxcar. */
   get pendingCommits(): number {
     return this.#pendingCpls;
   }
 
-  /** What is not sealed yet fills a boxcar. */
+  /** Returns true if the pending records fill a boxcar. */
   hasFullBoxcar({ maxBoxcarBytes }: WriterLimits): boolean {
     return this.#pendingBytes >= maxBoxcarBytes;
   }
 
-  /** How much longer than they need boxcars have taken lately. */
+  /** The recent queueing delay of boxcars. */
   get delayMs(): number {
     return this.#window.delayMs;
   }
 
-  /** Bytes handed over that no quorum has yet, by a measure that only shrinks at sealing. */
+  /** The submitted bytes that are not on a quorum yet, whether pending or already in boxcars. */
   get hardeningBytes(): number {
     return this.#pendingBytes + this.buffer.bytesBetween(this.#hardening, this.buffer.end);
   }
@@ -117,8 +115,8 @@ export class PgStream {
   }
 
   /**
-   * Seals what the window lets go; each boxcar carries the durable point known now. Returns whether anything
-   * was sealed.
+   * Packs pending records into as many boxcars as the window allows. Each carries the current durable point.
+   * Returns true if it made a boxcar.
    */
   seal(limits: WriterLimits, point: { vdl: Lsn; tail: Lsn }, nowMs: number): boolean {
     if (this.#pending.length === 0) return false;
@@ -136,8 +134,8 @@ export class PgStream {
   }
 
   /**
-   * PGCL moved: there is room for more. Returns how many MTRs end in the boxcars that have come to a quorum
-   * by it.
+   * Advances to a new PGCL, which frees room in the window. Returns the number of MTRs that end in the
+   * boxcars that have just reached a quorum.
    */
   onPgcl(pgcl: Lsn, nowMs: number): number {
     let commits = 0;
@@ -151,7 +149,7 @@ export class PgStream {
     return commits;
   }
 
-  /** Lets go of what nobody needs any more (invariant 2). */
+  /** Releases the boxcars that are no longer needed (invariant 2). */
   release(): void {
     let upTo = this.#hardening;
     for (const lane of this.lanes) if (lane.isCounted) upTo = Math.min(upTo, lane.ackedOrdinal);
@@ -159,8 +157,8 @@ export class PgStream {
   }
 
   /**
-   * Four others (of each member set) hold more of the log than this lane's segment: the volume does not need
-   * it to go on.
+   * Returns true if four other segments of each member set are ahead of this lane, so that the volume can
+   * continue without it.
    */
   canSpare(lane: Lane): boolean {
     const ahead = this.lanes.filter(
@@ -169,7 +167,7 @@ export class PgStream {
     return QuorumSet.of(this.#config).isWriteQuorum((node) => ahead.some((other) => other.nodeId === node));
   }
 
-  /** More full boxcars may be on the way than small ones: bounded by bytes then. */
+  /** Returns true if another boxcar may be sent. Full boxcars may exceed the window, up to a byte limit. */
   #mayStart(limits: WriterLimits): boolean {
     const inFlight = this.buffer.end - this.#hardening;
     if (inFlight < this.#window.boxcars) return true;

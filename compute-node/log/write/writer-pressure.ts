@@ -1,9 +1,9 @@
 /**
- * When the engine is to wait before it hands over more: too much is on its way to a quorum, nothing gets on,
- * storage nodes are behind with their work, or their disks are nearly full.
+ * Decides when the engine must wait before it submits more: too much data awaits a quorum, the VDL has
+ * stalled, storage nodes are behind with coalescing, or their disks are nearly full.
  *
- * Invariant: head ≤ VDL + LAL. Room for any legal MTR is kept free under the LAL, so that one that has begun
- * is not refused.
+ * Invariant: head ≤ VDL + LAL. Room for the largest legal MTR is reserved under the LAL, so that a
+ * transaction that has begun is not refused.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
@@ -16,7 +16,7 @@ import { Pace } from './writer-pace.ts';
 import type { WriterParts } from './writer-parts.ts';
 import { Room } from './writer-room.ts';
 
-/** An engine that hands over MTRs although it was told to wait is refused past this many times the bound. */
+/** If the engine ignores backpressure, MTRs are refused beyond this multiple of `maxHardeningBytes`. */
 const HARD_BOUND_FACTOR = 16;
 
 export class Pressure {
@@ -24,7 +24,7 @@ export class Pressure {
   readonly #lal: number;
   readonly #pace: Pace;
   readonly #room = new Room();
-  /** Since when VDL has stood below the head without moving; null while nothing hardens. */
+  /** The time since which the VDL has been stuck below the head, or null if everything is durable. */
   #waitingSinceMs: number | null = null;
   #isStalled = false;
 
@@ -46,13 +46,13 @@ export class Pressure {
     );
   }
 
-  /** What keeps records from getting on, as far as it is known. */
+  /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
     const { isOut, isLasting, shortages } = this.#room;
     return isOut ? roomObstacle(shortages, isLasting) : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
-  /** Throws TOO_LARGE, OVERLOADED when so many records cannot be taken now. */
+  /** Throws TOO_LARGE or OVERLOADED if `count` records cannot be accepted now. */
   check(count: number): void {
     if (count > this.#lal / 2) throw tooManyRecords(count, Math.floor(this.#lal / 2));
     const { limits, tracker } = this.#parts;
@@ -68,7 +68,7 @@ export class Pressure {
     this.#waitingSinceMs ??= nowMs;
   }
 
-  /** VDL has moved. */
+  /** Resets the stall timer after the VDL has advanced. */
   onVdl(nowMs: number): void {
     this.#isStalled = false;
     this.#waitingSinceMs = this.#parts.tracker.outstandingRecords > 0 ? nowMs : null;
@@ -81,18 +81,18 @@ export class Pressure {
     this.#isStalled = this.#waitingSinceMs !== null && nowMs - this.#waitingSinceMs >= stallMs;
   }
 
-  /** What the node's heartbeats say of its disk. */
+  /** Records the disk state from a node's heartbeat response. */
   onSpace(node: NodeId, shortage: DiskSpace | null, nowMs: number): void {
     this.#room.note(node, shortage);
     this.#updateRoom(nowMs);
   }
 
-  /** Nothing is known of its disk any more. */
+  /** Forgets the disk state of a disconnected node. */
   onNodeDown(node: NodeId): void {
     this.#room.note(node, null);
   }
 
-  /** What the lane's segment has not brought into page form. */
+  /** Records how much of its log the lane's segment has not coalesced yet. */
   onBacklog(lane: Lane, bytes: number): void {
     lane.backlogBytes = bytes;
     const { limits, manifests, sending } = this.#parts;

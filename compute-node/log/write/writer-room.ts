@@ -1,12 +1,12 @@
 /**
- * Whether the disks of enough storage nodes have room for more, as their heartbeats tell. Free space comes
- * and goes as stores merge their tables: what lasts only for seconds is waited for.
+ * Tracks from heartbeats whether enough storage nodes have free disk space. Compaction makes free space
+ * fluctuate, so writers wait out a shortage that lasts only seconds.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { DiskSpace } from '../../../src/messages/status.ts';
 import type { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 
-/** Two or three readings of the disk (storage-node/driver/gauges.ts). */
+/** This time spans two or three readings of the disk (storage-node/driver/gauges.ts). */
 const LASTING_MS = 5_000;
 
 export class Room {
@@ -14,15 +14,15 @@ export class Room {
   #outSinceMs: number | null = null;
   #isForLong = false;
 
-  /** `shortage` null: there is enough, or nothing is known any more. */
+  /** Records a node's shortage. `shortage` is null if the node has enough space or its state is unknown. */
   note(node: NodeId, shortage: DiskSpace | null): void {
     if (shortage === null) this.shortages.delete(node);
     else this.shortages.set(node, shortage);
   }
 
   /**
-   * `quorums`: of all PGs. What is written to one that is blocked could not become durable, nor anything
-   * after it.
+   * Checks the `quorums` of all PGs. One blocked PG blocks the volume, because neither its records nor any
+   * later ones could become durable.
    */
   update(quorums: Iterable<QuorumSet>, nowMs: number): void {
     const isOut = this.shortages.size > 0 && this.#isBlocked(quorums);
@@ -34,7 +34,7 @@ export class Room {
     return this.#outSinceMs !== null;
   }
 
-  /** It has been so for a while: somebody has to make room. */
+  /** True if the shortage has persisted, so an operator must free space. */
   get isLasting(): boolean {
     return this.#isForLong;
   }

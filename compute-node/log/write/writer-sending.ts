@@ -1,10 +1,10 @@
 /**
- * The way of a volume's records out: sealed into boxcars as each PG's window lets them go, pumped into the
- * lanes to the storage nodes as these take them, let go of once nobody needs them.
+ * Sends a volume's records. It packs them into boxcars as each PG's window allows, feeds the boxcars to the
+ * lanes as the storage nodes accept them, and releases them once they are no longer needed.
  *
  * Invariants
  * 1. A segment leaves the live set only when four others of its PG are ahead of it.
- * 2. `hardeningBytes` is what is queued or sent and not on a quorum yet, over all PGs.
+ * 2. `hardeningBytes` counts the queued and sent bytes of all PGs that are not on a quorum yet.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { RedoRecord } from '../../../src/log/record.ts';
@@ -28,7 +28,7 @@ export class Sending {
   readonly #gathering = new Gathering();
   readonly #turns = new LockTurns();
   #isHurried = false;
-  /** PGs with records to seal. */
+  /** The PGs with records that are not in a boxcar yet. */
   readonly #unsealed = new Set<PgStream>();
   readonly #hardeningOf: number[] = [];
   #hardeningBytes = 0;
@@ -47,7 +47,7 @@ export class Sending {
     this.#emit = emit;
   }
 
-  /** By number of their PG. */
+  /** The streams, indexed by PG. */
   get streams(): readonly PgStream[] {
     return this.#streams;
   }
@@ -56,7 +56,7 @@ export class Sending {
     return this.#hardeningBytes;
   }
 
-  /** Sealed since the term began. */
+  /** The bytes packed into boxcars in this epoch. */
   get redoBytes(): number {
     return this.#streams.reduce((sum, { buffer }) => sum + buffer.pushedBytes, 0);
   }
@@ -77,12 +77,12 @@ export class Sending {
     this.#unsealed.add(stream);
   }
 
-  /** An MTR is queued. `inLine`: see VolumeLog.submit. */
+  /** Records that an MTR was queued. See VolumeLog.submit for `inLine`. */
   onCommit(inLine: number, nowMs: number): void {
     this.#turns.onCommit(inLine, nowMs);
   }
 
-  /** What is queued waits for no others. */
+  /** Sends the queued records without a group-commit delay. */
   hurry(nowMs: number): void {
     if (this.#unsealed.size === 0) return;
     this.#isHurried = true;
@@ -106,7 +106,7 @@ export class Sending {
     if (answered > 0) this.#gathering.begin(answered, this.#pendingCommits(), stream.delayMs, nowMs);
   }
 
-  /** Lets go of the boxcars that nobody needs any more. */
+  /** Releases the boxcars that are no longer needed. */
   release(stream: PgStream): void {
     stream.release();
     this.#note(stream);
@@ -133,7 +133,7 @@ export class Sending {
     for (const { node } of stream.lanes) this.boundNode(node);
   }
 
-  /** Invariant 1, lane by lane. */
+  /** Drops the lanes of a node that is too far behind, where invariant 1 allows it. */
   boundNode(node: NodeLink): void {
     if (!this.#nodes.isPastBound(node)) return;
     const spared = node.lanes.filter(
@@ -152,7 +152,7 @@ export class Sending {
     });
   }
 
-  /** For how long nothing is sealed, because others are about to come. */
+  /** Returns the group-commit delay: how long to wait for more commits before making a boxcar. */
   #gatheringMs(nowMs: number): number {
     if (this.#isHurried) return 0;
     let delayMs = 0;
@@ -182,7 +182,7 @@ export class Sending {
     if (!stream.hasPending) this.#unsealed.delete(stream);
   }
 
-  /** Invariant 2. */
+  /** Updates `hardeningBytes` (invariant 2). */
   #note(stream: PgStream): void {
     const bytes = stream.hardeningBytes;
     this.#hardeningBytes += bytes - this.#hardeningOf[stream.pg]!;

@@ -1,8 +1,8 @@
 /**
- * A writer's term: what tells it from every other, and how it ends.
+ * A writer's term is the lifetime of its epoch. This file holds its identity and decides when it ends.
  *
- * Invariant: a refusal that names a higher promised epoch, or says that the volume was dropped, ends the term
- * for good: nothing is sent, counted or acknowledged afterwards.
+ * Invariant: a refusal that names a higher promised epoch, or reports the volume as dropped, ends the term
+ * for good. Nothing is sent, counted or acknowledged afterwards.
  */
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import { compareEpochs, type Epoch } from '../../../src/log/epoch.ts';
@@ -11,7 +11,7 @@ import type { Refusal } from '../../../src/messages/refusal.ts';
 import { deposedError, volumeClosed, volumeDropped } from './writer-errors.ts';
 import type { WriterEffect } from './writer-types.ts';
 
-/** What is the same in every request of a term. */
+/** The values that all requests of one epoch share. */
 export interface Term {
   readonly clusterId: string;
   readonly volume: VolumeId;
@@ -19,7 +19,7 @@ export interface Term {
   readonly crc32: Crc32;
 }
 
-/** Somebody else's doing, unlike a close. */
+/** An end of the term that was caused from outside, unlike a close. */
 export type TermEnd = Extract<WriterEffect, { kind: 'deposed' | 'dropped' }>;
 
 export class TermLife {
@@ -44,7 +44,7 @@ export class TermLife {
     return this.#end?.kind === 'deposed' ? this.#end.by : null;
   }
 
-  /** Throws why the writer takes nothing any more. */
+  /** Throws if the writer was deposed, or the volume was dropped or closed. */
   checkIsOpen(): void {
     if (this.#end?.kind === 'deposed') throw deposedError(this.#term.epoch, this.#end.by);
     if (this.#end?.kind === 'dropped') throw volumeDropped(this.#term.volume);
@@ -56,8 +56,8 @@ export class TermLife {
   }
 
   /**
-   * Returns whether the term is over. A storage node says that a volume was dropped only on the word of the
-   * committed retention value.
+   * Ends the term if the refusal requires it, and returns true if it has ended. VOLUME_DROPPED is reliable,
+   * because a storage node reports it only from a committed retention value.
    */
   isEndedBy(refusal: Refusal | null): boolean {
     if (refusal?.code === 'VOLUME_DROPPED') this.#endBy({ kind: 'dropped' });

@@ -1,17 +1,17 @@
 /**
- * Writers that take several requests for a transaction come one after the other: each holds the writer lock
- * until it commits, and the others stand in line. A boxcar that leaves at once has one commit in it.
+ * Computes the group-commit delay for interactive transactions. These span several requests and hold the
+ * writer lock until they commit, while others queue for it. Without a delay, each boxcar has one commit.
  *
- * Whoever was just answered would only join the end of the line. So his commit may wait for the next one,
- * as long as that costs less than it spares: the commits that wait lose a turn each, and everybody in line
- * loses what boxcars cost by being in each other's way (writer-window.ts). Where they cost nothing, and for
- * a client by itself, nobody waits; nor longer for one who takes his time than turns usually take.
+ * A client that gets its response would only rejoin the end of the lock queue. So its commit may wait for the
+ * next one while that saves more than it costs. Each waiting commit loses one lock hold time, whereas each
+ * queued client loses the queueing delay of boxcars (writer-window.ts). There is no wait without that delay
+ * or for a single client, and the wait for a slow transaction is bounded by the usual lock time.
  */
-/** With turns as long as this there are few boxcars, whatever they hold. */
+/** Above this average lock time, the group-commit delay is skipped, because appends are already rare. */
 const LONGEST_TURN_MS = 50;
-/** Weight of the newest turn in their average. */
+/** The weight of the newest lock time in the average. */
 const STEP = 1 / 8;
-/** A turn that takes longer than so many usual ones is not waited for. */
+/** A commit waits at most this many average lock times for the next one. */
 const LATE_AFTER_TURNS = 2;
 
 export class LockTurns {
@@ -19,7 +19,7 @@ export class LockTurns {
   #committedAtMs = 0;
   #turnMs = LONGEST_TURN_MS;
 
-  /** Others stood in line when the newest commit was made: one of them has his turn now. */
+  /** True if transactions were queued at the last commit, so one of them holds the writer lock now. */
   get isTaken(): boolean {
     return this.#inLine > 0;
   }
@@ -33,7 +33,7 @@ export class LockTurns {
     this.#committedAtMs = nowMs;
   }
 
-  /** How long `pending` commits are still to wait for the next one; 0: they may leave. */
+  /** Returns how much longer `pending` commits should wait for the next one, or 0 to send them now. */
   leftMs(pending: number, delayMs: number, nowMs: number): number {
     if (pending === 0 || this.#turnMs >= LONGEST_TURN_MS) return 0;
     if (pending * this.#turnMs >= this.#inLine * delayMs) return 0;

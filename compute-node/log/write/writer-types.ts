@@ -1,6 +1,6 @@
 /**
- * The seam between the writer's pure core and its driver: events in, effects out. The driver carries effects
- * to the storage nodes and comes back with events; the simulator does the same with a network of its own.
+ * The interface between the writer's pure core and its driver: events in, effects out. The driver sends
+ * effects to the storage nodes and returns events. The simulator does the same over a simulated network.
  */
 import type { Crc32 } from '../../../src/base/crc32.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
@@ -15,49 +15,50 @@ import type { ManifestProposal } from './writer-manifests.ts';
 
 export interface WriterOptions {
   readonly takenOver: TakenOver;
-  /** As it is known when asked: nodes come and go. */
+  /** Returns the current cluster configuration, which changes as nodes join and leave. */
   readonly cluster: () => ClusterValue;
   readonly crc32: Crc32;
   readonly limits?: Partial<WriterLimits>;
 }
 
 export interface WriterLimits {
-  /** Boxcars of one PG on the way without a quorum; records that come meanwhile form the next batch. */
+  /**
+   * The most boxcars of one PG that may await a quorum. Records that arrive meanwhile form the next batch.
+   */
   readonly maxBoxcarsInFlight: number;
-  /** Record bytes of one boxcar. */
+  /** The most record bytes in one boxcar. */
   readonly maxBoxcarBytes: number;
-  /** Handed over and not yet hardened, over all PGs: past it the engine waits. */
+  /** The engine waits while more than this many submitted bytes, across all PGs, are not on a quorum. */
   readonly maxHardeningBytes: number;
   /**
-   * Buffered for one node that has not acknowledged them: past it the node is dropped from the live set, or
+   * The most unacknowledged bytes buffered for one node. Beyond it, the node is dropped from the live set or
    * the engine waits.
    */
   readonly maxUnackedBytesPerNode: number;
-  /** Sent to one node and not acknowledged: the rest waits here rather than in the transport. */
+  /** The most bytes in flight to one node. The rest waits in the writer rather than in the transport. */
   readonly maxInFlightBytesPerNode: number;
   /**
-   * Of the log at a storage node, not in page form there: past it at so many that no write quorum is below,
-   * MTRs are taken at `pacedBytesPerSecond`.
+   * The limit on a segment's uncoalesced log. If no write quorum is within it, MTRs are throttled to
+   * `pacedBytesPerSecond`.
    */
   readonly maxBacklogBytes: number;
   readonly pacedBytesPerSecond: number;
-  /** Without any progress of VDL for so long, new write transactions are held back. */
+  /** New write transactions are held back once the VDL has not advanced for this long. */
   readonly stallMs: number;
-  /** A node that took appends and is silent for so long gets them again. */
+  /** Appends are resent to a node that has not acknowledged them within this time. */
   readonly resendMs: number;
 }
 
 export type WriterEvent =
   /**
-   * The turn in which MTRs were handed over is at its end, or the time of a `flush-later` has come: send what
-   * may go.
+   * Sends whatever may be sent. It follows an event loop turn that submitted MTRs, or a `flush-later` delay.
    */
   | { readonly kind: 'flush' }
-  /** Somebody waits for what was handed over, and others for him: it is to leave without waiting for more. */
+  /** Sends without a group-commit delay, because a caller that waits for durability is blocking others. */
   | { readonly kind: 'hurry' }
   | { readonly kind: 'node-up'; readonly node: NodeId }
   | { readonly kind: 'node-down'; readonly node: NodeId }
-  /** The transport asks to hold / takes more again. */
+  /** The transport has applied (`node-full`) or lifted (`node-drained`) backpressure. */
   | { readonly kind: 'node-full'; readonly node: NodeId }
   | { readonly kind: 'node-drained'; readonly node: NodeId }
   | { readonly kind: 'append-reply'; readonly node: NodeId; readonly reply: AppendReply }
@@ -67,13 +68,13 @@ export type WriterEvent =
       readonly incarnation: string;
       readonly grant: HeartbeatGrant;
     }
-  /** What the node's heartbeats say of its disk has changed. */
+  /** The disk state in the node's heartbeat responses has changed. */
   | { readonly kind: 'node-space'; readonly node: NodeId; readonly shortage: DiskSpace | null }
   | {
       readonly kind: 'install-reply';
       readonly node: NodeId;
       readonly pg: PgIndex;
-      /** Of the manifest that was to be installed. */
+      /** The manifest version in the install request. */
       readonly version: number;
       readonly reply: InstallReply;
     }
@@ -84,11 +85,11 @@ export type WriterEvent =
       readonly version: number;
     }
   | { readonly kind: 'manifest-committed'; readonly version: number }
-  /** Not known to be committed; the same value is proposed again. */
+  /** The version is not known to be committed. The same value will be proposed again. */
   | { readonly kind: 'manifest-failed'; readonly version: number }
-  /** The register will take nothing more from this epoch. */
+  /** The register accepts no more versions from this epoch. */
   | { readonly kind: 'manifest-refused'; readonly promised: Epoch }
-  /** About every 50 ms. */
+  /** The driver's periodic tick (TICK_MS in io/written-log.ts). */
   | { readonly kind: 'tick' }
   | { readonly kind: 'close' };
 
@@ -97,11 +98,11 @@ export type WriterEffect =
   | {
       readonly kind: 'install';
       readonly node: NodeId;
-      /** Of the manifest in the request. */
+      /** The manifest version in the request. */
       readonly version: number;
       readonly request: InstallRequest;
     }
-  /** Records wait for others, so long at most: a `flush` is due then, whatever was asked for before. */
+  /** Requests a `flush` after the group-commit delay `afterMs`. It replaces any earlier request. */
   | { readonly kind: 'flush-later'; readonly afterMs: number }
   | ({ readonly kind: 'commit-manifest' } & ManifestProposal)
   | { readonly kind: 'durable'; readonly vcl: Lsn; readonly vdl: Lsn }

@@ -1,30 +1,32 @@
 /**
- * How many boxcars of a PG may be on their way without a quorum. Where the network takes the time, a commit
- * should not wait for the one before it; where the processors do, each boxcar is work for seven processes,
- * and few large ones get more done.
+ * Adapts how many boxcars of a PG may await a quorum. If network latency dominates, a commit should not wait
+ * for the previous one. If CPU dominates, a few large boxcars are more efficient, because each boxcar is work
+ * for seven processes.
  *
- * Which of the two it is shows as in TCP Vegas (Brakmo and Peterson, 1995): boxcars that take far longer than
- * the quickest did are waiting for each other, and the next ones may as well wait here, and travel together.
+ * The two cases are distinguished as in TCP Vegas (Brakmo and Peterson, 1995). Boxcars that take much longer
+ * than the fastest one are queueing, so later records may as well wait here and be sent together.
  */
 const SHRINK_ABOVE = 3;
 const GROW_BELOW = 2;
-/** Of one boxcar: eight of them decide about one more or less. */
+/** The adjustment per boxcar: it takes eight boxcars to change the window by one. */
 const STEP = 1 / 8;
 /**
- * That boxcars are in each other's way is forgotten slowly: they are not while they travel together, and
- * would be at once if they stopped that.
+ * The delay estimate decays slowly, because batching hides contention that would return as soon as batching
+ * stopped.
  */
 const FORGET_STEP = 1 / 64;
-/** One that waited for nodes to come back says nothing of what others cost it. */
+/**
+ * Delay samples are capped at this, because a boxcar that waited out an outage says nothing about queueing.
+ */
 const MOST_DELAY_MS = 10;
-/** After so many boxcars the quickest one is looked for anew: the network may have become another. */
+/** The minimum latency is measured again after this many boxcars, because the network may have changed. */
 const QUICKEST_OF = 4_096;
 
 export class BoxcarWindow {
   readonly #most: number;
   #size: number;
   #quickestMs = Number.POSITIVE_INFINITY;
-  /** Of those counted by `noted`. */
+  /** The minimum latency among the last `#noted` boxcars. */
   #nextQuickestMs = Number.POSITIVE_INFINITY;
   #noted = 0;
   #delay = 0;
@@ -38,12 +40,12 @@ export class BoxcarWindow {
     return Math.floor(this.#size);
   }
 
-  /** How much longer than the quickest one boxcars have taken lately; MOST_DELAY_MS at most. */
+  /** The recent average latency of boxcars above the minimum, at most MOST_DELAY_MS. */
   get delayMs(): number {
     return this.#delay;
   }
 
-  /** A boxcar is on a quorum, so long after it was sealed. */
+  /** Records that a boxcar reached a quorum `elapsedMs` after it was made. */
   note(elapsedMs: number): void {
     this.#noteQuickest(elapsedMs);
     const change = Math.min(elapsedMs - this.#quickestMs, MOST_DELAY_MS) - this.#delay;

@@ -1,15 +1,15 @@
 /**
- * The volume's one writer: gives LSNs to the engine's MTRs, sends their records to six segments per PG, and
- * knows how durable the volume is (Aurora paper, section 4). Pure: events in, effects out (writer-types.ts);
- * the driver does the I/O.
+ * The volume's single writer assigns LSNs to the engine's MTRs, sends their records to six segments per PG,
+ * and tracks how much of the log is durable (Aurora paper, section 4). It is pure: events in, effects out
+ * (writer-types.ts). The driver does the I/O.
  *
- * All events change state and end in the same few decisions: seal what the window lets go, pump what the
- * lanes take, let go of what nobody needs.
+ * Every event updates the state and leads to the same few decisions: make the boxcars that the window allows,
+ * send what the lanes accept, and release what is no longer needed.
  *
- * Invariant: LSNs are dense from the head run's first, an MTR's last record is its CPL (asserted by the
- * tracker), and commit stamps rise, over terms too. Each part states and keeps its own: how the term ends
- * (writer-term.ts), what counts as durable (writer-counting.ts), what is committed before it is written to
- * (writer-configuration.ts), how much may be on its way (writer-pressure.ts).
+ * Invariant: LSNs are dense from the head run's first LSN, an MTR's last record is its CPL (the tracker
+ * asserts this), and commit timestamps rise, even across epochs. Each part states its own invariants: how the
+ * epoch ends (writer-term.ts), what counts as durable (writer-counting.ts), what must be committed before a
+ * write (writer-configuration.ts), and how much may be in flight (writer-pressure.ts).
  */
 import { assert, assertNever } from '../../../src/base/assert.ts';
 import { MAX_BOXCAR_BYTES, MAX_UNACKED_BYTES_PER_NODE, MIB } from '../../../src/base/limits.ts';
@@ -61,7 +61,7 @@ const DEFAULT_LIMITS: WriterLimits = {
   stallMs: 2_000,
   resendMs: 2_000,
 };
-/** Refusals of a segment that lacks something else than the manifest. */
+/** These refusals do not indicate a missing manifest, so they cause no reinstall. */
 const HAS_THE_MANIFEST: ReadonlySet<string> = new Set([
   'DISK_FULL',
   'OVERLOADED',
@@ -145,7 +145,7 @@ export class VolumeWriter {
     return this.#tracker.vdl;
   }
 
-  /** The newest stamp given out; at first that of the head run's opening. */
+  /** The newest commit timestamp assigned; initially the one recorded when the head run was opened. */
   get lastCommitMicros(): number {
     return this.#lastCommitTimeMicros;
   }
@@ -154,36 +154,34 @@ export class VolumeWriter {
     return this.#manifests.manifest;
   }
 
-  /** Who decides for a committed PG. */
+  /** Returns the quorum set of a committed PG. */
   quorumOf(pg: PgIndex): QuorumSet {
     return this.#manifests.quorumOf(pg);
   }
 
-  /** Changes of members under way. */
+  /** The membership changes in progress. */
   get memberChanges(): readonly MemberChange[] {
     return this.#manifests.changes();
   }
 
-  /** The six of `pg` are to become `proposed`: begins with the next step. Throws what makes it impossible. */
+  /** Requests new members for `pg`, starting at the next step. Throws if the change is not possible. */
   proposeMembers(pg: PgIndex, proposed: readonly NodeId[]): void {
     this.#life.checkIsOpen();
     this.#manifests.proposeMembers(pg, proposed);
   }
 
-  /** Where the manifest register is. */
+  /** The current location of the manifest register. */
   get registerPlace(): RegisterPlace {
     return this.#manifests.place;
   }
 
-  /** The manifest register goes there: begins with the next step. */
+  /** Requests a move of the manifest register, starting at the next step. */
   moveRegister(to: RegisterPlace): void {
     this.#life.checkIsOpen();
     this.#manifests.moveRegister(to);
   }
 
-  /**
-   * Takes a change of members back that has not ended yet. Throws when there is none, or when it is too late.
-   */
+  /** Reverts a membership change in progress. Throws if there is none, or if it is already completing. */
   revertMembers(pg: PgIndex): void {
     this.#life.checkIsOpen();
     this.#manifests.endChange(pg, 'revert');
@@ -198,7 +196,7 @@ export class VolumeWriter {
     return this.#life.isOpen && !this.#pressure.isHolding;
   }
 
-  /** What keeps records from getting on, as far as it is known. */
+  /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
     return this.#life.isOpen ? this.#pressure.obstacle : null;
   }
@@ -208,7 +206,7 @@ export class VolumeWriter {
     return this.#nodes.all;
   }
 
-  /** The copies of a committed PG; none for one that does not exist yet. */
+  /** Returns the lanes to a PG's segments, or none if the PG does not exist yet. */
   segmentsOf(pg: PgIndex): readonly Lane[] {
     return this.#sending.streams[pg]?.lanes ?? [];
   }
@@ -217,19 +215,19 @@ export class VolumeWriter {
     return this.#manifests.committedCount;
   }
 
-  /** Sealed since the term began. */
+  /** The bytes packed into boxcars in this epoch. */
   get redoBytes(): number {
     return this.#sending.redoBytes;
   }
 
-  /** With this SCL a segment surely holds all that a read at `at` ≤ VDL needs. */
+  /** Returns an SCL that guarantees that a segment can serve a read at `at` (≤ VDL). */
   requiredScl(pg: PgIndex, at: Lsn): Lsn {
     return this.#tracker.requiredScl(pg, at);
   }
 
   /**
-   * Gives LSNs to an MTR's records and queues them; `step({kind: 'flush'})` sends. All checks come before the
-   * first LSN is given, so that a refused MTR leaves no trace. `inLine`: see VolumeLog.submit.
+   * Assigns LSNs to an MTR's records and queues them; `step({kind: 'flush'})` sends them. All checks run
+   * before the first LSN is assigned, so a refused MTR leaves no trace. See VolumeLog.submit for `inLine`.
    */
   submit(mtr: Mtr, now: Now, inLine = 0): SubmittedMtr {
     const count = mtr.changes.length;
@@ -280,7 +278,7 @@ export class VolumeWriter {
     return effects;
   }
 
-  /** What to say to a node about this volume in the next heartbeat; null when it holds no segment of it. */
+  /** Returns this volume's part of the next heartbeat to a node, or null if the node has no segment of it. */
   heartbeatFor(
     nodeId: NodeId,
     isRelease: boolean,
@@ -293,7 +291,7 @@ export class VolumeWriter {
     return { volume: this.volume, epoch: this.epoch, release: isRelease, pgs, retention, keep };
   }
 
-  /** A newer retention value was committed. */
+  /** Records a newly committed retention value. */
   setRetention(committed: Uint8Array): void {
     this.#configuration.setRetention(committed);
   }
@@ -387,12 +385,12 @@ export class VolumeWriter {
   }
 
   /**
-   * The node's own matter: it gets the boxcars again later, and the manifest first where that may be what it
-   * lacks.
+   * Handles a refusal that concerns only this node. The boxcars are resent later, after a reinstall if the
+   * node may lack the manifest.
    */
   #onRefusal(lane: Lane, refusal: Refusal, nowMs: number): void {
     lane.toldVdl = NO_LSN;
-    // Sent before another configuration was committed: it goes out again once that is installed there.
+    // The boxcar predates a configuration change. It is resent once the node has installed that change.
     if (refusal.code === 'STALE_CONFIG') return;
     if (lane.isPaused(nowMs)) return;
     lane.pause(nowMs);
@@ -410,7 +408,7 @@ export class VolumeWriter {
     if (this.#life.isEndedBy(grant.refusal)) return;
     if (grant.refusal !== null) {
       this.#withNode(nodeId, (node) => node.forgetTold());
-      // It has lost, or never had, this term's manifest: an idle volume would not notice by its appends.
+      // The node lacks this epoch's manifest. An idle volume sends no appends that would reveal this.
       const isLacking = grant.refusal.code === 'BEHIND' || grant.refusal.code === 'NO_SEGMENT';
       if (isLacking) this.#withNode(nodeId, (node) => this.#configuration.installAgain(node, nowMs));
       return;
@@ -438,7 +436,7 @@ export class VolumeWriter {
     }
   }
 
-  /** Nothing decided in this step goes out any more, except what was durable before. */
+  /** Discards this step's effects, except durability notices and log messages, and reports the end. */
   #onEnded(end: TermEnd): void {
     this.#effects = this.#effects.filter((effect) => effect.kind === 'durable' || effect.kind === 'log');
     this.#effects.push(end);

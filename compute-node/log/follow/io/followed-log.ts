@@ -1,12 +1,12 @@
 /**
- * A volume that another compute node holds, as the SQL engine sees a volume: it goes on as the holder tells,
- * and nothing can be written. Pages come from the storage nodes, asked exactly as the holder asks them.
+ * The log of a read replica, as the SQL engine sees it. It advances with the primary's feed and accepts no
+ * writes. It reads pages from the storage nodes exactly as the primary does.
  *
  * Invariants
- * 1. It shows the holder's VDL as it was a moment ago: whole MTRs, in order, all of them durable.
- * 2. Whoever keeps pages hears that they have changed before the VDL shown covers the change, so that a
- *    page fetched earlier is not taken for the new one.
- * 3. Without its holder's word it ends: what it showed stays true, but nobody can tell how old it is.
+ * 1. It shows a recent VDL of the primary: whole MTRs, in order, all of them durable.
+ * 2. Page caches learn of a change before the visible VDL covers it, so that a page fetched earlier is never
+ *    mistaken for the new version.
+ * 3. It ends when the feed ends: its data is still correct, but its staleness is unknown.
  */
 import { assert } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -31,14 +31,14 @@ import { readStatus } from '../../read/read-status.ts';
 import { ServedSegments } from '../../read/served-segments.ts';
 import type { OthersChanges, SubmittedMtr, VolumeLog, VolumeLogStatus } from '../../volume-log.ts';
 
-/** Who reads says so more often than the holder forgets it (floor-keeper.ts). */
+/** A replica reports its read point more often than the primary expires it (floor-keeper.ts). */
 const TELL_READ_POINT_MS = 5_000;
 
-/** Where a follower begins. */
+/** The state that a read replica starts from. */
 export interface FollowedStart {
   readonly manifest: ManifestValue;
   readonly vdl: Lsn;
-  /** By PG: with this SCL a segment holds all that is read at `vdl`. */
+  /** For each PG, the SCL that a segment needs to serve reads at `vdl`. */
   readonly requiredScls: readonly Lsn[];
 }
 
@@ -48,9 +48,9 @@ export interface FollowedLogOptions {
   readonly links: StorageLinks;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** To the holder, which keeps the history from there on. */
+  /** Reports the lowest read point to the primary, which keeps the history from there on. */
   readonly tellReadPoint: (lsn: Lsn) => void;
-  /** Called once, at the end. */
+  /** Called once, when the log is closed. */
   readonly onClosed: () => void;
 }
 
@@ -116,7 +116,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     return this.#vdl;
   }
 
-  /** There is nothing newer here. */
+  /** Equals the VDL, because a replica sees only durable commits. */
   get headLsn(): Lsn {
     return this.#vdl;
   }
@@ -125,7 +125,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     return null;
   }
 
-  /** From the holder: VDL covers these now. */
+  /** Applies an update from the primary and advances the VDL past it. */
   take({ firstLsn, pages }: PagesChanged): void {
     if (this.#ended !== null) return;
     assert(firstLsn === this.#vdl + 1, `news from LSN ${firstLsn} on, after ${this.#vdl}`);
@@ -138,13 +138,13 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     for (const listener of this.#vdlListeners) listener(this.#vdl);
   }
 
-  /** The volume's members have changed, or it has grown. */
+  /** Adopts a new manifest after a membership change or after the volume has grown. */
   setManifest(manifest: ManifestValue): void {
     this.#manifest = manifest;
     this.#segments.setMembers(manifest.pgs);
   }
 
-  /** The holder says no more of it. */
+  /** Ends the log because the primary's feed has stopped. */
   end(reason: TidemarkError): void {
     if (this.#ended !== null) return;
     this.#ended = reason;
@@ -154,7 +154,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     for (const listener of [...this.#endListeners]) listener(reason);
   }
 
-  /** False: it has not come so far within `timeoutMs`, or will not any more. */
+  /** Waits for the VDL to reach `lsn`. Returns false after `timeoutMs`, or if the log ends first. */
   reaches(lsn: Lsn, timeoutMs: number): Promise<boolean> {
     if (this.#ended !== null) return Promise.resolve(false);
     if (lsn <= this.#vdl) return Promise.resolve(true);
@@ -180,12 +180,12 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     return Promise.reject(this.#writtenElsewhere());
   }
 
-  /** All there is to read here is durable. */
+  /** Never waits, because everything that a replica can read is durable. */
   whenDurable(): Promise<void> {
     return this.#ended === null ? Promise.resolve() : Promise.reject(this.#ended);
   }
 
-  /** Whoever wants the newest has asked the holder for it first. */
+  /** Never waits: a caller that needs the newest data has already asked the primary for its LSN. */
   confirmReadable(): Promise<void> {
     return this.whenDurable();
   }

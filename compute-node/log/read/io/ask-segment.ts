@@ -1,6 +1,6 @@
 /**
- * Questions that any segment of a PG able to answer may answer: one is asked, the next one when it refuses,
- * fails or is late, all over again until the time is up.
+ * Sends a request that any up-to-date segment of a PG can answer. It tries one segment, moves to the next on
+ * a refusal, a failure or a delay, and repeats the round until the timeout.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Clock, Timer, Timers } from '../../../../src/env/env.ts';
@@ -10,7 +10,7 @@ import { pause } from '../../../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
-/** A node that has not answered after so long gets company. */
+/** If a node has not responded within this time, the request also goes to the next node. */
 const HEDGE_MS = 50;
 const RETRY_PAUSE_MS = 50;
 const DEFAULT_TIMEOUT_MS = 5_000;
@@ -26,12 +26,12 @@ export interface AskOptions {
 export type SegmentQuestion = 'findCommit' | 'changedPages';
 
 interface Round<M extends SegmentQuestion> {
-  /** null: all were asked in vain. */
+  /** The first successful reply, or null if every node failed. */
   readonly reply: StorageNodeMethods[M]['reply'] | null;
   readonly problems: readonly string[];
 }
 
-/** Rejects NO_QUORUM; `what` is what nobody could say. */
+/** Rejects with NO_QUORUM if no segment responds in time. `what` describes the request in that error. */
 export async function askSegment<M extends SegmentQuestion>(
   options: AskOptions,
   nodes: readonly NodeId[],
@@ -55,7 +55,7 @@ export async function askSegment<M extends SegmentQuestion>(
   }
 }
 
-/** Each node once: the next as soon as one cannot say, or is late. */
+/** Tries each node once, and moves to the next as soon as one fails or is late. */
 function askInTurn<M extends SegmentQuestion>(
   { clients, timers }: AskOptions,
   nodes: readonly NodeId[],

@@ -1,7 +1,7 @@
 /**
- * Pages of a volume with records in given stretches of LSNs, over all its PGs
- * (storage-node/core/pages/change-index.ts). A clone's nodes are asked for stretches of its parents, too:
- * they have them as bases, even when the parent is gone.
+ * Finds the pages of a volume that have records in given LSN ranges, across all its PGs
+ * (storage-node/core/pages/change-index.ts). A clone's nodes also answer for ranges of its ancestors, which
+ * they keep as bases even after the ancestor is dropped.
  */
 import type { Lsn, PageNumber, PgIndex } from '../../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
@@ -10,8 +10,8 @@ import type { LsnStretch } from '../../../../src/timeline/ancestry.ts';
 import { type AskOptions, askSegment } from './ask-segment.ts';
 
 /**
- * `requiredScl`: with it a segment holds all of its PG in the stretch; at or below the stretch's beginning:
- * the PG has nothing in it. Rejects NO_QUORUM when nobody of a PG can answer.
+ * `requiredScl` gives the SCL that a segment needs to hold all of its PG's records in a range. A value at or
+ * below the start of the range means the PG has none. Rejects with NO_QUORUM if no segment of a PG responds.
  */
 export async function changedPages(
   options: AskOptions,

@@ -1,7 +1,7 @@
 /**
- * The newest commit of a volume within bounds, over all its PGs: one segment per PG is asked (ask-segment.ts;
- * storage-node/core/pages/commit-index.ts). A commit belongs to the PG of its last record, so the newest of
- * all PGs' is the volume's.
+ * Finds a volume's newest commit within given bounds by querying one segment of each PG (ask-segment.ts;
+ * storage-node/core/pages/commit-index.ts). A commit belongs to the PG of its last record, so the result is
+ * the newest commit that any PG reports.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../../../src/log/lsn.ts';
@@ -24,9 +24,9 @@ export interface CommitBounds {
 }
 
 /**
- * `tailOf`: with that SCL a segment holds all of its PG up to `throughLsn` on the open run (the writer knows
- * better than its last LSN). null: the run has no such commit. Rejects NO_QUORUM when nobody of a PG can
- * answer.
+ * Returns null if the run has no commit within the bounds. For the open run, `tailOf` gives the SCL that a
+ * segment needs to hold its PG up to `throughLsn`; the writer knows a tighter value than the default. Rejects
+ * with NO_QUORUM if no segment of a PG responds.
  */
 export async function findCommit(
   options: AskOptions,
@@ -59,8 +59,8 @@ export async function findCommit(
 }
 
 /**
- * What the volume showed at a time: the newest commit stamped by then, or else the start of the run that was
- * the head. null if the volume did not exist yet.
+ * Returns the volume's state at a time: the newest commit stamped by then, or else the start of the run that
+ * was the head. Returns null if the volume did not exist yet.
  */
 export async function stateAt(
   options: AskOptions,

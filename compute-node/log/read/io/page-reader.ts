@@ -1,6 +1,6 @@
 /**
- * Page reads of one open volume: cuts what the engine asks for into fetches, runs the pure router
- * (read/read-router.ts) over the page streams, and puts the answers together in the order asked.
+ * Reads pages for one open volume. It splits the engine's request into fetches, drives the pure router
+ * (read/read-router.ts) over the page streams, and returns the pages in the requested order.
  */
 import { assert, assertNever } from '../../../../src/base/assert.ts';
 import type { TidemarkError } from '../../../../src/base/errors.ts';
@@ -27,14 +27,14 @@ import {
 } from '../read-router.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
 
-/** What the reader needs to know of the volume; the writer core gives it. */
+/** What the reader needs to know about the volume. On the primary, the writer core provides it. */
 export interface ReadableLog {
   readonly volume: VolumeId;
   readonly vdl: Lsn;
   readonly manifest: ManifestValue;
   segmentsOf(pg: PgIndex): readonly SegmentView[];
   requiredScl(pg: PgIndex, at: Lsn): Lsn;
-  /** The node held all that a read of that PG needed. */
+  /** Called when a node has served a read of the PG, which shows that its segment was complete enough. */
   onServed?(pg: PgIndex, node: NodeId): void;
 }
 
@@ -123,7 +123,7 @@ export class PageReader {
     return versions;
   }
 
-  /** Everything outstanding, and whatever is asked later, fails with `reason`. */
+  /** Fails all outstanding and future reads with `reason`. */
   stop(reason: TidemarkError): void {
     this.#step({ kind: 'stop', reason });
     this.#leave();
@@ -176,7 +176,7 @@ export class PageReader {
     return pending;
   }
 
-  /** One timer, for the earliest deadline; a later one is found when it fires. */
+  /** Keeps one timer for the earliest deadline. When it fires, the next deadline is scheduled. */
   #schedule(): void {
     const nextMs = this.#router.nextDeadlineMs;
     if (nextMs === null || nextMs >= this.#timerAtMs) return;

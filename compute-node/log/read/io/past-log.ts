@@ -1,8 +1,8 @@
 /**
- * A volume at one read point of its past, as the SQL engine sees a volume: the newest is that point and stays
- * it, nothing is written, and what is read needs no confirmation, as it never changes. Storage nodes are
- * asked for pages exactly as the writer asks them; one that does not hold the point yet says BEHIND, and when
- * its history is collected, GONE.
+ * A volume frozen at a past read point, as the SQL engine sees it. The VDL stays at that point, writes are
+ * refused, and reads need no confirmation because the data never changes. It reads pages exactly as the
+ * writer does. A storage node responds BEHIND if it has not reached the point, and GONE once that history is
+ * collected.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Clock, Timers } from '../../../../src/env/env.ts';
@@ -20,22 +20,22 @@ import { ServedSegments } from '../served-segments.ts';
 
 export const READONLY_REASON = 'a moment of the past is read-only; clone it to write to it';
 
-/** How old the members of the PGs may be when a page is read: nodes come and go while a moment is open. */
+/** A read refreshes PG membership that is older than this: nodes can change while the log is open. */
 const MEMBERS_AGE_MS = 10_000;
 
 export interface PastLogOptions {
-  /** As clients see it: NAME@lsn:N. */
+  /** The name that clients see: NAME@lsn:N. */
   readonly name: string;
   readonly point: ReadPoint;
   readonly manifest: ManifestValue;
-  /** By PG: with this SCL a segment holds all that the point needs. */
+  /** For each PG, the SCL that a segment needs to serve the point. */
   readonly requiredScls: readonly Lsn[];
-  /** The volume's PGs as they are now. */
+  /** Reads the current membership of the volume's PGs. */
   readonly readMembers: () => Promise<readonly PgConfig[]>;
   readonly links: StorageLinks;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Called once, at the end. */
+  /** Called once, when the log is closed. */
   readonly onClosed: () => void;
 }
 
@@ -85,12 +85,12 @@ export class PastLog implements VolumeLog {
     return Promise.reject(new TidemarkError('UNSUPPORTED', READONLY_REASON));
   }
 
-  /** All there is to read is durable. */
+  /** Never waits, because everything at a past read point is durable. */
   whenDurable(): Promise<void> {
     return Promise.resolve();
   }
 
-  /** It is what it was, whoever writes the volume by now. */
+  /** Never waits, because a change of writer cannot affect a past read point. */
   confirmReadable(): Promise<void> {
     return Promise.resolve();
   }
@@ -100,7 +100,7 @@ export class PastLog implements VolumeLog {
     return this.#reader.readPages(at, pages);
   }
 
-  /** Who opened the moment sees to it that the floor knows (opened-pasts.ts). */
+  /** Does nothing: opened-pasts.ts holds back the GC horizon for this read point. */
   reportReadPoint(): void {}
 
   onVdl(): () => void {
@@ -124,23 +124,20 @@ export class PastLog implements VolumeLog {
     this.#options.onClosed();
   }
 
-  /** In the background: what is known is still right for most nodes. */
+  /** Refreshes in the background, because the cached membership is still correct for most nodes. */
   #refreshMembers(): void {
     const nowMs = this.#options.clock.now().monotonicMs;
     if (this.#isClosed || nowMs - this.#membersAtMs < MEMBERS_AGE_MS) return;
     this.#membersAtMs = nowMs;
     this.#options.readMembers().then(
       (pgs) => this.#segments.setMembers(pgs),
-      // Looked at again with a later read.
+      // A later read retries.
       () => {},
     );
   }
 }
 
-/**
- * The point's run as the newest, and those it goes on from: later runs, and branches that were rewound, are
- * not seen.
- */
+/** Returns the point's run and its ancestors, oldest first. Later runs and rewound branches are left out. */
 export function runsSeenBy(runs: readonly Run[], { volume, run: id }: ReadPoint): readonly Run[] {
   const seen: Run[] = [];
   for (let run = runById(runs, id); run !== null; ) {

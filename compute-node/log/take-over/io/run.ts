@@ -1,10 +1,10 @@
 /**
- * Takes a volume over, over the network: looks whether a live compute node holds it, then runs attempts of
- * the pure take-over (compute-node/log/take-over/take-over.ts), each with a fresh epoch above every one seen,
- * until one succeeds or the limit is reached.
+ * Drives a takeover over the network. It first checks for a live primary, then runs attempts of the pure
+ * takeover (compute-node/log/take-over/take-over.ts) until one succeeds or a limit is reached. Each attempt
+ * uses a fresh epoch above all epochs seen so far.
  *
- * Heartbeats only *suggest* that a holder is gone; what decides is the epoch. A wrong guess here costs the
- * other writer its term, never data.
+ * Heartbeats only suggest that a primary is gone; the epoch decides. A wrong guess deposes the other writer
+ * but never loses data.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Crc32 } from '../../../../src/base/crc32.ts';
@@ -28,24 +28,24 @@ import {
   surveyVolume,
 } from '../../../cluster/io/holder.ts';
 
-/** How long storage nodes are waited for, over all attempts. */
+/** How long to wait for storage nodes, across all attempts. */
 const DEFAULT_TIMEOUT_MS = 20_000;
-/** Turns of the core without an event: its retries and deadlines. */
+/** The interval of the ticks that drive the core's retries and deadlines. */
 const TICK_MS = 10;
 /**
- * Whoever was faster is heard as soon as it has the volume, and is given that long, and longer each time; at
- * random, so that two of them fall out of step.
+ * After a lost race, the winner gets this long to appear in heartbeats. The pause grows with each lost race
+ * and is randomized, so that two candidates do not keep colliding.
  */
 const RIVAL_PAUSE_MS = 500;
 const RIVAL_LOOK_MS = 20;
-/** Lost races after which a candidate leaves the volume to the others. */
+/** A candidate gives up after losing more than this many races. */
 const MAX_LOST_RACES = 6;
-/** What the storage nodes have not heard for so long has ended, where its address says so, too. */
+/** A primary counts as dead after this long without heartbeats, if a probe of its address agrees. */
 const ENDED_AFTER_MS = 300;
-/** Between two looks whether a holder has let go that was about to; and how long that may take. */
+/** The poll interval and the timeout while waiting for a primary that is about to release the volume. */
 const RELEASE_LOOK_MS = 5;
 const RELEASE_TIMEOUT_MS = 10_000;
-/** Pause before nodes that were too few are tried anew. */
+/** The pause before a retry after too few nodes responded. */
 const QUORUM_PAUSE_MS = 200;
 const WRITER_ID_CHARS = 16;
 
@@ -53,23 +53,25 @@ export interface TakeOverVolumeOptions {
   readonly name: NameValue;
   readonly cluster: ClusterValue;
   readonly clients: StorageNodeClients;
-  /** Of the compute node that takes over: what it held itself is no obstacle. */
+  /** The id of the compute node that takes over. Its own heartbeats do not block the takeover. */
   readonly computeId: string;
-  /** This one is about to let the volume go: it is waited for. */
+  /** The id of a primary that is about to release the volume. The takeover waits for it. */
   readonly awaits?: string;
-  /** At the holder's address nobody is, or somebody else. Absent: that cannot be told. */
+  /**
+   * Probes whether the primary's address is dead or belongs to another process. Absent if there is no probe.
+   */
   readonly hasEnded?: (holder: VolumeHolder) => Promise<boolean>;
-  /** A rival is at work that nobody may hear yet: it is given so long, unless this take-over was ordered. */
+  /** How long to wait for a rival that may not send heartbeats yet. Ignored with `force` or `awaits`. */
   readonly patienceMs?: number;
-  /** Take the volume even from a live holder (failover, on somebody's word). */
+  /** Takes the volume even from a live primary, for a requested failover. */
   readonly force: boolean;
   /**
-   * Of the term that this compute node has just ended itself, its promises given back, or of a clone that it
-   * has just made: then nobody else holds the volume, and nobody is looked for at first. Whoever was faster
-   * still wins by a higher epoch, or loses the term it has just begun.
+   * The epoch that this node has just closed and released, or the epoch of a clone that it has just created.
+   * No other primary is expected then, so the first attempt skips the check for one. A faster rival either
+   * wins with a higher epoch or is deposed.
    */
   readonly ownLastEpoch?: Epoch | null;
-  /** Backtrack: see TakeOverOptions. */
+  /** The target of a backtrack. See TakeOverOptions. */
   readonly rewindTo?: NewTerm['rewindTo'];
   readonly random: Random;
   readonly clock: Clock;
@@ -85,8 +87,8 @@ export interface TakeOverVolumeOptions {
 type Options = TakeOverVolumeOptions & { readonly name: NameValue & { readonly volume: VolumeId } };
 
 /**
- * Rejects VOLUME_HELD, VOLUME_DROPPED, VOLUME_NOT_FOUND, NO_QUORUM, DATA_AT_RISK, or DEPOSED (others kept
- * winning).
+ * Takes the volume over. Rejects with VOLUME_HELD, VOLUME_DROPPED, VOLUME_NOT_FOUND, NO_QUORUM, DATA_AT_RISK,
+ * or DEPOSED if rivals kept winning.
  */
 export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<TakenOver> {
   const { name, clock, random, logger, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
@@ -108,7 +110,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
       const survey = await surveyVolume({ ...options, name: options.name, deadlineMs });
       const silenceMs = options.force ? 0 : await missingSilence(options, survey);
       if (silenceMs > 0 && survey.holder !== null) {
-        // Heard all the time, it lives: what its address says is wrong.
+        // A primary that keeps sending heartbeats is alive, whatever the probe of its address showed.
         const isEnough = survey.holder.computeId === options.awaits ? RELEASE_TIMEOUT_MS : ENDED_AFTER_MS;
         if (awaitedMs > isEnough) throw new VolumeHeld(name.name, survey.holder);
         awaitedMs += silenceMs;
@@ -131,7 +133,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
     highest = Math.max(highest, epoch.number, end.promised?.number ?? 0);
     const pauseMs = pauseBefore(end.error, random);
     if (end.error.code === 'DEPOSED') {
-      // Who has not looked for a holder first may just have aimed too low.
+      // An attempt that skipped the survey may only have chosen too low an epoch, without any rival.
       const hasRival = !isFirst || ownLastEpoch === null;
       if (hasRival) rivalUntilMs = clock.now().monotonicMs + RIVAL_PAUSE_MS * (1 + lostRaces + random.next());
       lostRaces += 1;
@@ -148,8 +150,8 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
 }
 
 /**
- * What `ownLastEpoch` is once the volume has been closed here; null: it was not open, or others have ended
- * its term.
+ * Returns a function that gives `ownLastEpoch` once the volume has been closed here. That function returns
+ * null if the volume was not open, or if this node was deposed.
  */
 export async function epochOnceClosed(
   opening: Promise<{ readonly log: VolumeLog }> | null,
@@ -164,15 +166,16 @@ export async function epochOnceClosed(
   return () => (isDeposed ? null : log.epoch);
 }
 
-/** null: trying again would not help. */
+/** Returns the pause before the next attempt, or null if a retry would not help. */
 function pauseBefore(error: TidemarkError, random: Random): number | null {
   if (error.code === 'DEPOSED') return 0;
   return error.code === 'NO_QUORUM' ? QUORUM_PAUSE_MS * (0.5 + random.next()) : null;
 }
 
 /**
- * How much longer the volume's holder has to be silent to count as gone. A look at its address alone would not
- * do: another process may have it by now, and the holder be reached by another way. Throws VOLUME_HELD.
+ * Returns how much longer the primary must stay silent to count as dead. Throws VOLUME_HELD if it is alive.
+ * Probing its address is not enough: another process may have that address while the primary is still
+ * reachable another way.
  */
 async function missingSilence(options: Options, { holder }: VolumeSurvey): Promise<number> {
   const { name, computeId, awaits } = options;
@@ -185,8 +188,8 @@ async function missingSilence(options: Options, { holder }: VolumeSurvey): Promi
 }
 
 /**
- * Whether the holder has ended. null: its address has said nothing for so long that the storage nodes may have
- * missed it by now, and are the quicker way to know.
+ * Probes whether the primary has ended. Returns null if the probe takes so long that the heartbeats may have
+ * expired meanwhile, in which case the storage nodes give a quicker answer.
  */
 function lookAtAddress({ hasEnded, timers }: Options, holder: VolumeHolder): Promise<boolean | null> {
   if (hasEnded === undefined) return Promise.resolve(false);

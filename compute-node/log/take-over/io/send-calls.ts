@@ -1,11 +1,10 @@
 /**
- * The calls of one take-over attempt: unary ones with a deadline each, recovery's appends on a stream per
- * node of its own. Every call is answered to the core exactly once, `unanswered` included; after `close` none
- * is.
+ * Sends the calls of one takeover attempt. Unary calls each have a deadline, and recovery appends use a
+ * dedicated stream per node. The core gets exactly one `answered` or `unanswered` event per call, and none
+ * after `close`.
  *
- * A stream's replies name volume and PG, not the message they answer. The core has one append per (node, PG)
- * under way, and a stream on which one was given up is closed, so a reply can only belong to the one that
- * waits.
+ * A stream reply names the volume and PG, but not the request. That is unambiguous because the core has one
+ * append in flight per (node, PG), and a stream is closed when an append on it is abandoned.
  */
 import { assertNever } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
@@ -18,8 +17,8 @@ import type { CallEvent, OutgoingCall, TakeOverMethod } from '../calls.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 
 /**
- * A fence, a register step: one journal write. An install may be held for a lease term, twice over when the
- * node has just started.
+ * A fence or a register step takes one journal write. A node may delay an install for one lease term, or for
+ * two if it has just started.
  */
 const TIMEOUT_MS: Readonly<Record<TakeOverMethod, number>> = {
   append: 5_000,
@@ -123,7 +122,7 @@ class AppendLane {
       onUp: () => this.#sendAll(),
       onReply: (reply) => this.#onReply(reply),
       onDown: (reason) => this.#giveUp(reason),
-      // At most one append per PG is on its way: there is nothing to hold back.
+      // At most one append per PG is in flight, so no backpressure is needed.
       onDrain: () => {},
     });
   }
@@ -165,7 +164,8 @@ class AppendLane {
   }
 
   /**
-   * Whether what was sent has arrived is unknown, and a late answer must not be taken for a later append's.
+   * Fails all waiting appends and closes the stream, so that a late reply cannot be mistaken for the reply to
+   * a later append. The appends may or may not have arrived.
    */
   #giveUp(reason: unknown): void {
     const waiting = [...this.#waiting.values()];

@@ -1,10 +1,9 @@
 /**
- * Replies that wait for VDL. Waiters are kept in LSN order, which is nearly the order in which they come, so
- * that both a wait and its release cost O(1) in the usual case.
+ * Holds the responses that wait for the VDL. Waiters are kept in LSN order, which is nearly their arrival
+ * order, so adding and releasing one usually costs O(1).
  *
- * They wait for a write quorum that is missing, not for one that is slow: as long as the log gets on, nobody
- * is told that an outcome is unknown. (A large import, or many commits on a busy machine, take longer than a
- * quorum may be away.)
+ * The timeout detects a missing write quorum, not a slow one: no waiter gets OUTCOME_UNKNOWN while the log is
+ * advancing. (A large import, or many commits on a busy machine, can take longer than the timeout.)
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
@@ -22,11 +21,11 @@ const COMPACT_FROM = 1_024;
 export class DurabilityWaiters {
   readonly #timeoutMs: number;
   #waiters: DurabilityWaiter[] = [];
-  /** Waiters before it are done. */
+  /** The index of the first waiter that is still pending. */
   #first = 0;
   #vcl: Lsn = NO_LSN;
   #progressedAtMs = Number.NEGATIVE_INFINITY;
-  /** No waiter's deadline is earlier. */
+  /** A lower bound on the deadlines of all waiters. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
   constructor(timeoutMs: number) {
@@ -61,7 +60,9 @@ export class DurabilityWaiters {
     }
   }
 
-  /** `vcl`: how far the log is on a write quorum now; `obstacle`: why no further. */
+  /**
+   * Rejects overdue waiters unless `vcl` has advanced recently. `obstacle` explains the stall in the error.
+   */
   expire(vcl: Lsn, nowMs: number, obstacle: WriteObstacle | null = null): void {
     if (vcl > this.#vcl) {
       this.#vcl = vcl;

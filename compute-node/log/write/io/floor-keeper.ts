@@ -1,14 +1,14 @@
 /**
- * Raises a volume's retention floor as the history window moves on: a compare-and-set on the retention
- * register, ordered there with pins, then told to the storage nodes with the heartbeats until each has
- * answered one that carried it.
+ * Raises a volume's GC horizon (`floor`) as the history window moves. The new value is committed by a
+ * compare-and-set on the retention register, which orders it with pins. Heartbeats then carry it to each
+ * storage node until that node has answered one of them.
  *
- * Where the window begins is known from the VDLs that this writer has seen; of the time before its term the
- * storage nodes are asked, by the time of window-clock.ts.
+ * The window's start comes from the VDLs that this writer has seen. For times before its epoch, the writer
+ * queries the storage nodes, using the time from window-clock.ts.
  *
  * Invariants
- * 1. The floor is never above the window's start, nor above a read point that somebody here still reads at.
- * 2. A new writer raises no floor for READER_EXPIRY_MS: by then whoever reads has told it so.
+ * 1. The horizon is never above the window's start, nor above a read point that is still in use here.
+ * 2. A new writer does not raise the horizon for READER_EXPIRY_MS, by which time all readers have reported.
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { Now } from '../../../../src/env/env.ts';
@@ -23,11 +23,11 @@ import { WindowClock } from './window-clock.ts';
 import { FloorWindow } from '../writer-floor.ts';
 import type { Registers } from '../../../cluster/io/registers.ts';
 
-/** Before each attempt, the first too: a share of the window, so that a short window is kept as well. */
+/** The pause before each attempt, including the first, is a fraction of the window within these bounds. */
 export const MIN_PAUSE_MS = 1_000;
 const MAX_PAUSE_MS = 60_000;
 const PAUSES_PER_WINDOW = 10;
-/** Who reads tells so more often than that. A window that is shorter lasts no longer for that. */
+/** Readers report more often than this. With a shorter window, a new writer waits only for the window. */
 export const READER_EXPIRY_MS = 30_000;
 
 const NOTHING_NEW = new Uint8Array(0);
@@ -48,9 +48,9 @@ export class FloorKeeper {
   #lookedAtMs: number;
   #retention: RetentionValue;
   #bytes: Uint8Array | null = null;
-  /** Nodes that have answered a heartbeat with the present value. */
+  /** The nodes that have answered a heartbeat that carried the current retention value. */
   #told = new Set<NodeId>();
-  /** Sequence of the first heartbeat that carried it to the node. */
+  /** For each node, the sequence number of the first heartbeat that carried the current value. */
   #tellingSince = new Map<NodeId, number>();
   #dueAtMs: number;
   #isRaising = false;
@@ -59,11 +59,11 @@ export class FloorKeeper {
     readonly registers: Pick<Registers, 'changeVolume'>;
     readonly name: NameValue;
     readonly retention: RetentionValue;
-    /** What readers see as the newest at opening. */
+    /** The newest LSN that readers see at opening. */
     readonly openedAtLsn: Lsn;
     readonly now: Now;
     readonly logger: Logger;
-    /** What the volume showed at a time before the opening. */
+    /** Looks up the volume's state at a time before the opening. */
     readonly stateAt: (micros: number) => Promise<FoundCommit | null>;
     readonly onCommitted: (bytes: Uint8Array) => void;
     readonly onDropped: () => void;
@@ -84,7 +84,7 @@ export class FloorKeeper {
     this.#dueAtMs = nowMs + this.#pauseMs();
   }
 
-  /** The volume's registers have moved: the old place leads there, too, while its nodes last. */
+  /** Records that the registers have moved. The old location forwards there only while its nodes exist. */
   setPlace(place: RegisterPlace): void {
     this.#place = place;
   }
@@ -98,28 +98,28 @@ export class FloorKeeper {
     this.#window.onDurable(vdl, nowMs, this.#retention.windowMs);
   }
 
-  /** `lsn` was durable at that time, which may lie before the opening. */
+  /** Records that `lsn` was durable at `atMs`, which may be before the opening. */
   noteDurableAt(lsn: Lsn, atMs: number): void {
     if (!this.#window.covers(atMs)) this.#window.learn(lsn, atMs);
   }
 
-  /** Of the engine. */
+  /** Records the engine's lowest read point. */
   reportReadPoint(lowest: Lsn): void {
     this.#readers.report(lowest);
   }
 
-  /** Of a reader beside it. */
+  /** Records the read point of a reader other than the engine. */
   holdReadPoint(holder: string, lsn: Lsn, untilMs: number): void {
     this.#readers.hold(holder, lsn, untilMs);
   }
 
-  /** The window was set anew. */
+  /** Records a new length of the history window. */
   noteWindow(windowMs: number, nowMs: number): void {
     this.#retention = { ...this.#retention, windowMs };
     this.#dueAtMs = Math.min(this.#dueAtMs, nowMs + this.#pauseMs());
   }
 
-  /** What the heartbeat `sequence` to a node carries. */
+  /** Returns the retention value to send in heartbeat `sequence`, or no bytes if the node is up to date. */
   retentionFor(node: NodeId, sequence: number): Uint8Array {
     if (this.#bytes === null || this.#told.has(node)) return NOTHING_NEW;
     if (!this.#tellingSince.has(node)) this.#tellingSince.set(node, sequence);
@@ -131,10 +131,10 @@ export class FloorKeeper {
     if (since !== undefined && sequence >= since) this.#told.add(node);
   }
 
-  /** Raises the floor when it is time and there is something to raise. */
+  /** Raises the GC horizon if an attempt is due and the window allows it. */
   async tick(now: Now): Promise<void> {
     const nowMs = now.monotonicMs;
-    // The last commits of a burst came too soon after a sample to get one of their own.
+    // The last commits of a burst may have come too soon after a sample to be sampled themselves.
     this.onDurable(this.#vdl, nowMs);
     if (this.#isRaising || nowMs < this.#dueAtMs) return;
     this.#dueAtMs = nowMs + this.#pauseMs();
@@ -154,7 +154,7 @@ export class FloorKeeper {
     }
   }
 
-  /** Others may have set another window, or dropped the volume, without a word to this writer. */
+  /** Rereads the register: another node may have changed the window or dropped the volume without notice. */
   async #lookIfDue(nowMs: number): Promise<void> {
     if (nowMs - this.#lookedAtMs < MAX_PAUSE_MS) return;
     this.#lookedAtMs = nowMs;
@@ -179,7 +179,7 @@ export class FloorKeeper {
     const { content } = await this.#registers.changeVolume('retention', volume, this.#place, (bytes) => {
       if (bytes === null) return null;
       const current = decodeRetention(bytes);
-      // The window may have been made longer meanwhile.
+      // The window may have been extended meanwhile.
       const floor = this.#window.floorAt(nowMs, current.windowMs, this.#readers.lowest(nowMs));
       if (current.dropped || floor === null || floor <= current.floor) return null;
       return encodeRetention({ ...current, floor });

@@ -1,7 +1,7 @@
 /**
- * The next version of a volume's manifest, proposed by the holder of its epoch. The epoch is the register's
- * ballot and was won at the take-over, so no prepare is needed: four acceptances of this (ballot, version)
- * are the commit (src/register/proposer.ts, `acquire`).
+ * Commits the next version of a volume's manifest on behalf of its writer. The epoch is the register's ballot
+ * and was won during the takeover, so no prepare phase is needed: four acceptances of this (ballot, version)
+ * commit it (src/register/proposer.ts, `acquire`).
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import type { StorageNodeClient } from '../../../../src/messages/transport.ts';
@@ -17,9 +17,9 @@ const CALL_TIMEOUT_MS = 2_000;
 
 export type ManifestOutcome =
   | { readonly kind: 'committed' }
-  /** Not enough answers: it may be committed or not; to be proposed again, the same. */
+  /** Too few nodes accepted. The value may or may not be committed, and must be proposed again unchanged. */
   | { readonly kind: 'failed' }
-  /** So many have promised a newer epoch that this one can commit nothing any more. */
+  /** So many nodes have promised a newer epoch that this epoch can no longer commit. */
   | { readonly kind: 'refused'; readonly promised: Epoch };
 
 export interface CommitOptions {
@@ -29,14 +29,14 @@ export interface CommitOptions {
   readonly proposal: ManifestProposal;
 }
 
-/** Resolves as soon as the outcome is certain; never rejects for what a network or a node does. */
+/** Resolves as soon as the outcome is certain. Network and node failures never cause a rejection. */
 export async function commitManifest(options: CommitOptions): Promise<ManifestOutcome> {
   const { proposal } = options;
   const { place, moveTo } = proposal;
   const value = encodeManifest(proposal.manifest);
   if (moveTo === null) return accept(options, place, value);
-  // Nobody goes on at the new place who has not learned the tombstone, or been told the place by somebody who
-  // had: so the ballot needs no prepare there either.
+  // A proposer can reach the new location only through the tombstone, directly or from a node that read it.
+  // So the ballot needs no prepare phase there either.
   const left = await accept(options, place, encodeMoved({ value, place: moveTo }));
   return left.kind === 'committed' ? accept(options, moveTo, value) : left;
 }

@@ -1,9 +1,9 @@
 /**
- * Whether a strong read may be given out: at once while the read lease holds, else after a read quorum has
- * confirmed the epoch in answers to heartbeats sent after the read asked. The arithmetic is write/lease.ts;
- * here are the waiting and the clocks.
+ * Decides when the result of a strong read may be sent. Under the read lease it may go immediately. Otherwise
+ * a read quorum must first confirm the epoch in responses to heartbeats sent after the read. write/lease.ts
+ * has the calculation; this file does the waiting and reads the clocks.
  *
- * Reads of one turn share one look at the clocks, which comes after all of them have asked.
+ * Reads in the same event loop turn share one clock reading, which is taken after all of them have called.
  */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { Epoch } from '../../../../src/log/epoch.ts';
@@ -15,7 +15,7 @@ import { ReadLease } from '../lease.ts';
 import type { Heartbeats, SentHeartbeat } from '../../../cluster/io/heartbeats.ts';
 
 interface ConfirmationWaiter {
-  /** Answers to heartbeats after this one prove the read. */
+  /** Only responses to heartbeats after this sequence number confirm the read. */
   readonly afterSequence: number;
   readonly deadlineMs: number;
   readonly resolve: () => void;
@@ -33,7 +33,7 @@ export class ReadConfirmation {
 
   constructor(options: {
     readonly epoch: Epoch;
-    /** Who decides for PG 0 now. */
+    /** Returns the current quorum set of PG 0. */
     readonly quorum: () => QuorumSet;
     readonly leaseTermMs: number;
     readonly heartbeats: Heartbeats;
@@ -85,7 +85,7 @@ export class ReadConfirmation {
     }
   }
 
-  /** Nothing is served as strong from here on. */
+  /** Rejects all pending and future strong reads. */
   end(reason: TidemarkError): void {
     if (this.#ended !== null) return;
     this.#ended = reason;

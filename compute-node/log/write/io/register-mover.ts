@@ -1,7 +1,7 @@
 /**
- * Moves the two registers of an open volume to other nodes (register/place.ts): retention by whoever asks,
- * the manifest by its writer alone. Stopped in the middle, by a crash or a failover, it goes on when it is
- * asked for again: both then end at one place.
+ * Moves the two registers of an open volume to other nodes (register/place.ts). Any node can move the
+ * retention register, but only the writer can move the manifest register. If a crash or a failover interrupts
+ * the move, a repeated request resumes it and both end up at the same location.
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
@@ -20,11 +20,11 @@ const TIMEOUT_MS = 20_000;
 export interface RegisterMoverOptions {
   readonly registers: Registers;
   readonly volume: VolumeId;
-  /** Where a search for the retention register begins. */
+  /** The location where the search for the retention register begins. */
   readonly from: RegisterPlace;
   /**
-   * Where the manifest register is now (throws when the writer's term is over), and how to ask the writer to
-   * move it.
+   * `manifestPlace` returns the manifest register's current location, and throws once the writer's epoch has
+   * ended. `moveManifest` asks the writer to move it.
    */
   readonly manifestPlace: () => RegisterPlace;
   readonly moveManifest: (to: RegisterPlace) => void;
@@ -32,7 +32,7 @@ export interface RegisterMoverOptions {
   readonly timers: Timers;
 }
 
-/** Resolves with where both are in the end. Rejects NO_QUORUM, DEPOSED. */
+/** Resolves with the final location of both registers. Rejects with NO_QUORUM or DEPOSED. */
 export async function moveRegisters(
   options: RegisterMoverOptions,
   members: readonly NodeId[],
@@ -50,7 +50,7 @@ export async function moveRegisters(
   return to;
 }
 
-/** The volume's name leads there from now on. */
+/** Points the volume's name at the registers' new location. */
 export async function leadName(
   directory: VolumeDirectory,
   name: string,
@@ -60,7 +60,7 @@ export async function leadName(
   if (found !== null) await directory.moveRegisters(found, place);
 }
 
-/** Somebody moved the manifest register and did not come to the end: its companion and the name follow. */
+/** Completes an interrupted move: the retention register and the name follow the manifest register. */
 export async function finishRegisterMove(
   directory: VolumeDirectory,
   name: NamedVolume,
@@ -80,7 +80,7 @@ export async function finishRegisterMove(
   }
 }
 
-/** The place of the newer of the two, where that is what is wanted; else one beyond both. */
+/** Returns the newer of the two locations if it has the wanted members, otherwise the next generation. */
 function target(
   manifest: RegisterPlace,
   retention: RegisterPlace,

@@ -1,7 +1,7 @@
 /**
- * What a volume tells its storage nodes by heartbeat, and waits for them to have heard: how far it is
- * durable, before somebody else reads it; and at its closing that they need not keep their promise to its
- * writer any more, so that the next one need not wait for it to run out.
+ * Sends two kinds of notice to the storage nodes by heartbeat, and waits for them to arrive. `announce` sends
+ * the VDL before another reader depends on it. `release` frees the nodes from their lease promises at
+ * closing, so that the next writer need not wait for the promises to expire.
  */
 import type { Clock, Timers } from '../../../../src/env/env.ts';
 import { compareEpochs, type Epoch } from '../../../../src/log/epoch.ts';
@@ -10,9 +10,9 @@ import type { Refusal } from '../../../../src/messages/refusal.ts';
 import type { Heartbeats } from '../../../cluster/io/heartbeats.ts';
 import { pause } from '../../../cluster/io/pause.ts';
 
-/** How long a closing waits for enough nodes to take their promises back. */
+/** How long a close waits for enough nodes to release their promises. */
 const RELEASE_TIMEOUT_MS = 300;
-/** Nodes hear of the VDL with the next heartbeat in any case. */
+/** The wait can be short, because the next regular heartbeat carries the VDL anyway. */
 const ANNOUNCE_TIMEOUT_MS = 500;
 const POLL_MS = 5;
 
@@ -23,20 +23,20 @@ export interface ToldNodesOptions {
   readonly heartbeats: Heartbeats;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Of every PG. */
+  /** Returns true if the nodes that satisfy `has` form a write quorum of every PG. */
   readonly isWriteQuorum: (has: Has) => boolean;
   readonly connected: () => readonly NodeId[];
-  /** The volume is over: nobody is waited for any more. */
+  /** Returns true once the log has ended, which stops all waiting. */
   readonly hasEnded: () => boolean;
 }
 
 export class ToldNodes {
   readonly #options: ToldNodesOptions;
-  /** Newest heartbeat that each node has answered well. */
+  /** The newest heartbeat that each node has answered without a refusal. */
   readonly #answered = new Map<NodeId, number>();
-  /** Nodes that have answered a heartbeat that gave their promise back. */
+  /** The nodes that have answered a heartbeat that released their promise. */
   readonly #released = new Set<NodeId>();
-  /** Announcements under way. */
+  /** The number of announcements in progress. */
   #announcements = 0;
   #firstRelease: number | null = null;
 
@@ -44,12 +44,12 @@ export class ToldNodes {
     this.#options = options;
   }
 
-  /** Heartbeats give the promise back. */
+  /** True once heartbeats release the lease promises. */
   get isReleasing(): boolean {
     return this.#firstRelease !== null;
   }
 
-  /** Heartbeats say all there is, not only what is new. */
+  /** True while heartbeats must carry the state of every PG, not only the changes. */
   get saysAll(): boolean {
     return this.isReleasing || this.#announcements > 0;
   }
@@ -62,9 +62,7 @@ export class ToldNodes {
     if (hasReleased) this.#released.add(node);
   }
 
-  /**
-   * Resolves when a write quorum has heard how far the volume is durable now, or after ANNOUNCE_TIMEOUT_MS.
-   */
+  /** Resolves when a write quorum has received the current VDL, or after ANNOUNCE_TIMEOUT_MS. */
   async announce(): Promise<void> {
     const { heartbeats } = this.#options;
     const after = heartbeats.lastSequence;
@@ -75,8 +73,8 @@ export class ToldNodes {
   }
 
   /**
-   * Four of each PG are what the next install needs; to the others it is on its way. Nothing is served under
-   * the promises any more.
+   * Releases the promises at all nodes, but waits only for the four per PG that the next install needs. The
+   * caller must have stopped serving reads under the lease.
    */
   async release(): Promise<void> {
     const { heartbeats, connected } = this.#options;

@@ -1,10 +1,10 @@
 /**
- * The time by which history expires where no monotonic clock has covered the window. One reading of the wall
- * clock must not decide that: a clock that is far ahead would expire everything, for good.
+ * The clock that expires history when no monotonic clock has covered the whole window. A single wall clock
+ * reading must not decide this, because a clock that is far ahead would irreversibly expire everything.
  *
- * Invariant: the time is no later than a stamp that the volume got before this process started, plus the
- * monotonic time since the process saw that stamp. So time in which nothing was stamped and no process
- * watched does not count, and a wrong clock must stamp the volume and survive a restart to be believed.
+ * Invariant: the time is no later than a timestamp that the volume got before this process started, plus the
+ * monotonic time since the process saw that timestamp. So time without commits and without a watching process
+ * does not count, and a wrong clock is trusted only if it stamps the volume and survives a restart.
  */
 import type { Now } from '../../../../src/env/env.ts';
 
@@ -15,8 +15,8 @@ export class WindowClock {
   readonly #seenAtMs: number;
 
   /**
-   * `stampAt`: the volume's newest stamp up to a time, among those it had at `since`; null if it has none.
-   * The monotonic clock counts from the start of the process.
+   * `stampAt` returns the volume's newest timestamp up to a time, among those that existed at `since`, or
+   * null if there is none. The monotonic clock counts from the start of the process.
    */
   static async of(since: Now, stampAt: (micros: number) => Promise<number | null>): Promise<WindowClock> {
     const startedMicros = Math.floor(since.wallMicros - since.monotonicMs * MICROS_PER_MS);
@@ -28,7 +28,7 @@ export class WindowClock {
     this.#seenAtMs = seenAtMs;
   }
 
-  /** Commits stamped before this time are outside the window; 0 if none is known to be. */
+  /** Returns the time before which commits are outside the window, or 0 if none is known to be outside. */
   windowStartMicros({ monotonicMs, wallMicros }: Now, windowMs: number): number {
     const provenMicros = this.#stampMicros + (monotonicMs - this.#seenAtMs) * MICROS_PER_MS;
     return Math.max(0, Math.floor(Math.min(wallMicros, provenMicros) - windowMs * MICROS_PER_MS));

@@ -1,4 +1,4 @@
-/** Who waits until a volume takes writes. */
+/** A caller that is waiting for the volume to accept writes. */
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import type { WriteObstacle } from '../../write-obstacle.ts';
 
@@ -30,7 +30,7 @@ export class WritableWaiters {
     for (const waiter of this.#take()) waiter.reject(error);
   }
 
-  /** `volume`: what took no writes, how many records of it wait for a quorum, and why. */
+  /** Rejects overdue waiters. `volume` gives the error its name, count of non-durable records and cause. */
   expire(
     nowMs: number,
     volume: {

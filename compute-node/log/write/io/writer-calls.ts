@@ -1,6 +1,6 @@
 /**
- * What the writer core asks of storage nodes beside its appends: to install a manifest, and to take the next
- * version of it. Every answer, or that there was none, goes back to the core as an event.
+ * Sends the writer core's requests other than appends: installing a manifest and committing its next version.
+ * Every response or failure returns to the core as an event.
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import { assertNever } from '../../../../src/base/assert.ts';
@@ -12,11 +12,11 @@ import type { ManifestProposal } from '../writer-manifests.ts';
 import type { WriterEffect, WriterEvent } from '../writer-types.ts';
 import { commitManifest } from './manifest-commit.ts';
 
-/** An install's acknowledgement may be held for a lease term by a node that promised it to another epoch. */
+/** A node that has promised a lease to another epoch may delay its acknowledgement for one lease term. */
 const INSTALL_TIMEOUT_MS = 5_000;
 
 export interface WriterCallsOptions {
-  /** The volume's, for the log. */
+  /** The volume's name, for log messages. */
   readonly name: string;
   readonly epoch: Epoch;
   readonly links: StorageLinks;
@@ -37,7 +37,7 @@ export class WriterCalls {
     const { pg } = request;
     const client = links.clients.get(node);
     if (client === undefined) {
-      // Of a node that this process has not heard of yet.
+      // This process does not know the node yet.
       timers.soon(() => onEvent({ kind: 'install-failed', node, pg, version }));
       return;
     }

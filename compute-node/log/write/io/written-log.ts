@@ -1,10 +1,10 @@
 /**
- * One open volume of this process: the writer core (write/writer.ts), the page reader, the read lease and the
- * floor, joined to the streams and the clock. Effects of the core become messages; messages and ticks become
- * its events; promises live here alone.
+ * Drives one volume that this process writes. It connects the writer core (write/writer.ts), the page reader,
+ * the read lease and the GC horizon to the streams and the clock. The core's effects become messages, and
+ * messages and ticks become its events. The core itself uses no JavaScript promises.
  *
- * MTRs handed over in one turn are flushed together in a microtask at its end. Only where the writer core
- * lets them wait for others is there a timer.
+ * MTRs submitted in the same event loop turn are flushed together in a microtask. A timer is used only when
+ * the core delays them for a group commit.
  */
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import { assertNever } from '../../../../src/base/assert.ts';
@@ -49,14 +49,14 @@ import { WrittenMembers } from './written-members.ts';
 import { WrittenPast } from './written-past.ts';
 import { statusOf } from './written-status.ts';
 
-/** The lease rests on it. */
+/** The read lease is based on the segments of this PG. */
 const PG_0 = toPgIndex(0);
 const TICK_MS = 100;
 const CONFIRM_TIMEOUT_MS = 5_000;
 
 export interface WrittenLogOptions {
   readonly takenOver: TakenOver;
-  /** As it is known when asked: nodes come and go. */
+  /** Returns the current cluster configuration, which changes as nodes join and leave. */
   readonly cluster: () => ClusterValue;
   readonly links: StorageLinks;
   readonly clock: Clock;
@@ -323,8 +323,8 @@ class WrittenLog implements AdministeredLog {
   }
 
   /**
-   * Waits, no longer than a commit would, for what was handed over. Its own waiters are told whichever way it
-   * ends.
+   * Waits up to the commit timeout for all submitted MTRs to become durable. Their own waiters are notified
+   * of the outcome either way.
    */
   async #drain(): Promise<void> {
     this.#step({ kind: 'hurry' });
@@ -350,7 +350,7 @@ class WrittenLog implements AdministeredLog {
     return nodes.filter((node) => this.#options.links.isConnected(node));
   }
 
-  /** Everything that waits is told, everything that runs is stopped. Idempotent. */
+  /** Rejects all waiters and stops all activity. It is idempotent. */
   #end(reason: TidemarkError): void {
     if (this.#ended !== null) return;
     this.#ended = reason;

@@ -1,6 +1,6 @@
 /**
- * The members of an open volume, as operators change them: what they ask for becomes versions of the
- * manifest, which its writer commits.
+ * Applies an operator's membership changes to an open volume. Each request becomes manifest versions that the
+ * writer commits.
  */
 import type { Clock, Timers } from '../../../../src/env/env.ts';
 import type { NodeId, PgIndex } from '../../../../src/log/lsn.ts';
@@ -16,13 +16,13 @@ export interface WrittenMembersOptions {
   readonly writer: VolumeWriter;
   readonly registers: Registers;
   readonly floor: FloorKeeper;
-  /** Where the volume's registers were when it was opened. */
+  /** The location of the volume's registers at opening. */
   readonly openedAt: RegisterPlace;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Throws why nothing can be asked of the volume any more. */
+  /** Throws if the volume is closed or its epoch has ended. */
   readonly checkIsOpen: () => void;
-  /** Has the writer act on what it was asked. */
+  /** Makes the writer act on the pending requests. */
   readonly flush: () => void;
 }
 

@@ -1,4 +1,4 @@
-/** What naming moments of an open volume takes, by its writer, which knows more than the registers do. */
+/** The inputs for resolving points in time at the writer, which knows more than the registers do. */
 import type { Clock, Now, Timers } from '../../../../src/env/env.ts';
 import type { Lsn, PgIndex } from '../../../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../../../src/register/place.ts';
@@ -15,7 +15,7 @@ export interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
   readonly told: ToldNodes;
-  /** Where the volume's registers were when it was opened. */
+  /** The location of the volume's registers at opening. */
   readonly openedAt: RegisterPlace;
   readonly links: StorageLinks;
   readonly clock: Clock;
@@ -56,7 +56,7 @@ export class WrittenPast implements VolumePast {
     this.#options.floor.noteWindow(windowMs, this.#nowMs());
   }
 
-  /** Before each commit: a clock may be wrong for only one of them. */
+  /** Runs before each commit, because the clock may be wrong for just one commit. */
   compareClock(at: Now): void {
     const stampMicros = this.lastCommitMicros;
     if (stampLeadMicros(stampMicros, at.wallMicros) > 0) this.#ahead ??= { stampMicros, at };

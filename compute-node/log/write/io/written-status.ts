@@ -1,4 +1,4 @@
-/** What an open volume tells of itself: how far its log is, and how each storage node keeps up. */
+/** The sources of an open volume's status: the progress of its log and the lag of each storage node. */
 import type { ClusterValue } from '../../../../src/register/values.ts';
 import { stampLeadMicros } from '../../../../src/timeline/clock-skew.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
