@@ -1,7 +1,7 @@
 /**
- * Timelines as everything in front of them sees them (SQL statements, administration, diff): moments, clones,
- * snapshots, backtrack, drop. Nothing here knows a protocol. Every call either does what it says, committed
- * at the registers, or changes nothing and rejects with a code of its own.
+ * The timeline operations that SQL statements, the admin API and diffs use: points in time, clones,
+ * snapshots, backtrack and drop. They are independent of any protocol. Each call either commits its change to
+ * the registers, or changes nothing and rejects with a specific error code.
  */
 import type { Lsn, RunId, VolumeId } from '../../../src/log/lsn.ts';
 import type { Moment } from '../../../src/timeline/moment.ts';
@@ -9,29 +9,29 @@ import type { ReadPoint } from '../../../src/log/run.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import type { Engine } from '../../engine/api.ts';
 
-/** A moment, resolved: what it shows never changes. */
+/** A resolved point in time. Its content never changes. */
 export interface ResolvedMoment {
   readonly name: string;
   readonly point: ReadPoint;
   /**
-   * Stamp of the commit at the point; null when nothing was committed by then. Microseconds of the Unix
-   * epoch.
+   * The timestamp of the commit at the point, in microseconds since the Unix epoch, or null if nothing had
+   * been committed by then.
    */
   readonly committedAtMicros: number | null;
 }
 
-/** A volume as it was, read-only. */
+/** A volume opened read-only at a point in time. */
 export interface OpenedMoment extends ResolvedMoment {
   readonly engine: Engine;
-  /** Gives up this use; the engine stays for a while, for the next. */
+  /** Releases this use. The engine stays open for a while for the next one. */
   release(): void;
 }
 
-/** Back to when a volume can be read: the retention floor, and what it means on the clock. */
+/** How far back a volume can be read: its GC horizon (`floorLsn`) and the corresponding time. */
 export interface HistoryWindow {
   readonly windowMs: number;
   readonly floorLsn: Lsn;
-  /** Stamp of the oldest commit that can be named; null while there is none. */
+  /** The timestamp of the oldest readable commit, or null if there is none. */
   readonly oldestMicros: number | null;
   readonly newestLsn: Lsn;
   readonly newestMicros: number | null;
@@ -53,20 +53,20 @@ export interface Clone {
 export interface Backtracked {
   readonly name: string;
   readonly to: ResolvedMoment;
-  /** `lsn:N`: a backtrack to it goes forward again to where the volume was. */
+  /** The undo bookmark, `lsn:N`. A backtrack to it restores the state before this backtrack. */
   readonly undo: string;
 }
 
 export interface VolumeSettings {
   readonly name: string;
-  /** Whether they are enforced, for whoever does not say otherwise. */
+  /** True if foreign keys are enforced by default. */
   readonly foreignKeys: boolean;
 }
 
 export interface VolumeNode {
   readonly name: string;
   readonly volume: VolumeId;
-  /** Whom it was cloned from; `name` null when that volume was dropped since. Null: not a clone. */
+  /** The volume that this one was cloned from, or null. `name` is null if the parent has been dropped. */
   readonly parent: {
     readonly name: string | null;
     readonly volume: VolumeId;
@@ -74,8 +74,8 @@ export interface VolumeNode {
     readonly lsn: Lsn;
   } | null;
   /**
-   * On six nodes together: what only this volume has, and what it shares with ancestors by reading it there.
-   * Null when too few nodes answered.
+   * The size of the volume's own data, and of the data that it shares with its ancestors, summed over all six
+   * copies. Both are null if too few nodes responded.
    */
   readonly ownBytes: number | null;
   readonly sharedBytes: number | null;
@@ -86,34 +86,40 @@ export interface VolumeNode {
 
 export interface Timelines {
   /**
-   * Rejects IN_FUTURE, CLOCK_SKEW, BEFORE_CREATION, GONE (outside the window, which it names), CUT (an LSN that does not
-   * exist; names the nearest moments), VOLUME_NOT_FOUND, SNAPSHOT_NOT_FOUND. `moment` null: now, which takes
-   * the volume over when nobody has it open.
+   * Resolves a point in time. A null `moment` means now, and takes the volume over if it has no primary.
+   * Rejects with IN_FUTURE, CLOCK_SKEW, BEFORE_CREATION, VOLUME_NOT_FOUND, SNAPSHOT_NOT_FOUND, GONE (outside
+   * the window, which the error names) or CUT (no such LSN; the error names the nearest points).
    */
   resolve(name: string, moment: Moment | null): Promise<ResolvedMoment>;
   /**
-   * Opens the moment read-only; many at once, equal ones share an engine. Rejects as resolve does, and
-   * OVERLOADED.
+   * Opens a point in time read-only. Many can be open at once, and equal points share an engine. Rejects like
+   * `resolve`, or with OVERLOADED.
    */
   open(name: string, moment: Moment): Promise<OpenedMoment>;
-  /** Writable at once. Rejects VOLUME_EXISTS, CYCLE, BAD_NAME, and as resolve does. */
+  /**
+   * Creates a clone that is writable at once. Rejects like `resolve`, or with VOLUME_EXISTS, CYCLE or
+   * BAD_NAME.
+   */
   clone(source: { readonly name: string; readonly moment: Moment | null }, newName: string): Promise<Clone>;
   /**
-   * The name goes at once; data that no clone needs goes after. Rejects VOLUME_NOT_FOUND, IN_USE while it is
-   * open here or elsewhere (unless `force`).
+   * Removes the name immediately, and later the data that no clone needs. Rejects with VOLUME_NOT_FOUND, or,
+   * unless `force` is set, with IN_USE while the volume is in use on any node.
    */
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }>;
-  /** In place. Open sessions end with BACKTRACKED; their next statement works. Rejects as resolve does. */
+  /**
+   * Rewinds the volume in place. Open sessions get BACKTRACKED, and their next statement works. Rejects like
+   * `resolve`.
+   */
   backtrack(name: string, to: Moment): Promise<Backtracked>;
-  /** Rejects SNAPSHOT_EXISTS, BAD_NAME, and as resolve does. */
+  /** Rejects like `resolve`, or with SNAPSHOT_EXISTS or BAD_NAME. */
   createSnapshot(name: string, snapshot: string, moment: Moment | null): Promise<Snapshot>;
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot>;
   snapshots(name: string): Promise<readonly Snapshot[]>;
   settings(name: string): Promise<VolumeSettings>;
-  /** What is not named stays. Rejects VOLUME_NOT_FOUND. */
+  /** Changes only the settings that `change` names. Rejects with VOLUME_NOT_FOUND. */
   changeSettings(name: string, change: SettingsChange): Promise<VolumeSettings>;
   window(name: string): Promise<HistoryWindow>;
-  /** Up to 72 h. Takes effect for what is not collected yet. Rejects BAD_REQUEST. */
+  /** Sets a window of up to 72 hours. It cannot restore collected history. Rejects with BAD_REQUEST. */
   setWindow(name: string, windowMs: number): Promise<HistoryWindow>;
   volumes(): Promise<readonly VolumeNode[]>;
 }

@@ -1,16 +1,15 @@
 /**
- * Backtrack: in place, a volume goes on from an older point. Its writer is drained, its head run closed, a
- * new one opened whose parent is the target: a take-over like any other, by the compute node that holds the
- * volume. What is undone stays in the tree of runs, so that going forward again is a backtrack to a point on
- * it.
+ * A backtrack makes a volume continue in place from an older point. The primary drains its writer and does a
+ * normal takeover, which closes the head run and opens a new run whose parent is the target. The undone
+ * history stays in the tree of runs, so another backtrack can return to it.
  *
  * Invariants
- * 1. The target is pinned before the take-over begins and until the new run is installed: else the floor,
- *    which anybody may raise, could pass it in between, and its history be collected on nodes that do not
- *    know yet that the head descends from it.
- * 2. The bookmark is the end of what the volume showed before, also when the same is asked for again because
- *    its answer was lost.
- * 3. No SQLite connection and no cached page outlives it: the engine is ended, another one opened.
+ * 1. The target is pinned from before the takeover until the new run is installed. Otherwise any node could
+ *    raise the GC horizon past it meanwhile, and storage nodes that do not yet know that the head descends
+ *    from the target would collect its history.
+ * 2. The undo bookmark is the end of the previous state, even if the request is retried after a lost
+ *    response.
+ * 3. No SQLite connection or cached page survives a backtrack, because the engine is replaced.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
@@ -27,15 +26,15 @@ import type { MomentResolver } from './moment-resolver.ts';
 import { backtrackPin, pinInstead, unpin } from './pins.ts';
 
 const ATTEMPT_CHARS = 16;
-/** Some thousand times something was undone within the window. */
+/** This size allows a few thousand backtracks within the window. */
 const MAX_MANIFEST_BYTES = 512 * KIB;
 
 export class Backtracks {
   readonly #context: TimelineContext;
   readonly #resolver: MomentResolver;
-  /** One at a time of each volume. */
+  /** A mutex per volume, so that its backtracks run one at a time. */
   readonly #turns = new KeyedTurns();
-  /** Of volumes whose target is not needed any more, while the answer is on its way already. */
+  /** The unpins of finished backtracks, by volume. They run without delaying the response. */
   readonly #unpinning = new Map<string, Promise<void>>();
 
   constructor(context: TimelineContext, resolver: MomentResolver) {
@@ -55,7 +54,7 @@ export class Backtracks {
     });
   }
 
-  /** Resolves when what was begun here is over. */
+  /** Resolves when all backtracks and unpins on this node have finished. */
   async stop(): Promise<void> {
     await this.#turns.settled();
     await Promise.all(this.#unpinning.values());
@@ -75,7 +74,7 @@ export class Backtracks {
       const reason = backtracked(name, to);
       ({ leftAtLsn } = await this.#context.volumes.rewind(named, point, reason));
     } catch (error) {
-      // Taken while it was closed here: whoever has it now goes back, to the very same point.
+      // Another node took the volume while it was closed here. That node backtracks to the same LSN.
       if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
       return await this.#atHolder(name, { kind: 'lsn', lsn: point.lsn }, error);
     } finally {
@@ -108,8 +107,8 @@ export class Backtracks {
 }
 
 /**
- * What is undone tells runs apart (src/timeline/sealed-runs.ts). Room is left for openings, which must never
- * be refused.
+ * Throws TOO_LARGE if the manifest is too big. Undone history keeps runs from being merged
+ * (src/timeline/sealed-runs.ts), and space must remain for openings, which must never be refused.
  */
 function checkRoom(name: string, manifest: ManifestValue): void {
   if (encodeManifest(manifest).length <= MAX_MANIFEST_BYTES) return;

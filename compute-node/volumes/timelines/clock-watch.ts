@@ -1,13 +1,14 @@
 /**
- * Records when a volume's commits were stamped by a wrong clock, so that those times stay refused after the
- * clock has passed the stamps (src/timeline/clock-skew.ts). While the stamps are ahead, that alone refuses.
+ * Records the periods in which a wrong clock stamped a volume's commits, so that those times are still
+ * refused after the clock has passed the timestamps (src/timeline/clock-skew.ts). Until then, the timestamps
+ * being ahead is enough to refuse them.
  *
- * Stamps that are ahead have one of two causes, and each spoils other times:
- * - A clock was ahead, and this one is right. Then the times from the last stamp before this clock's time up
- *   to the newest stamp are wrong. This is taken for true when this process's clock has jumped ahead and back,
- *   or when it catches up with the stamps without a jump.
- * - This clock is behind. Then the times from the last right stamp until the clock is corrected are wrong, if
- *   there were commits. This is taken for true when the clock jumps past the stamps.
+ * Timestamps can be ahead of the clock for two reasons, which invalidate different periods:
+ * - An earlier clock was ahead, and this one is correct. The period from the last timestamp before this
+ *   clock's time to the newest timestamp is then invalid. This is assumed if this process's clock jumped
+ *   ahead and back, or if it catches up with the timestamps without a jump.
+ * - This clock is behind. The period from the last correct timestamp until the clock is corrected is then
+ *   invalid, if it had commits. This is assumed if the clock jumps past the timestamps.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Now, Timer } from '../../../src/env/env.ts';
@@ -22,16 +23,16 @@ const LOOK_INTERVAL_MS = 1_000;
 
 interface Episode extends StampsAhead {
   log: AdministeredLog;
-  /** The newest stamp up to the clock's time; null: not looked up yet. */
+  /** The newest timestamp at or before the clock's time, or null if it has not been looked up yet. */
   lastRightMicros: number | null;
-  /** This process gave the stamp, and its clock is now as it was at its start. */
+  /** True if this process assigned the timestamp and its clock has since returned to its original offset. */
   readonly hasJumpedBack: boolean;
   isRecorded: boolean;
 }
 
 export class ClockWatch {
   readonly #context: TimelineContext;
-  /** They outlast the closing of their volume. */
+  /** The unresolved episodes, by volume. They are kept when a volume is closed. */
   readonly #episodes = new Map<VolumeId, Episode>();
   readonly #started: Now;
   readonly #timer: Timer;
@@ -43,7 +44,7 @@ export class ClockWatch {
     this.#timer = context.timers.every(LOOK_INTERVAL_MS, () => void this.#look());
   }
 
-  /** Including what this process has noticed up to now. */
+  /** Returns the volume's invalid periods, including those that this process has only just noticed. */
   async spansOf(volume: VolumeId): Promise<readonly SkewedSpan[]> {
     this.#notice();
     if (this.#episodes.has(volume)) {
@@ -105,7 +106,7 @@ export class ClockWatch {
       await directory.skewedSpans.add(log.volume, { afterMicros, beforeMicros });
       backups?.onChanged(log.name);
     };
-    // Without an answer, everything before the clock's time is taken for right.
+    // If the lookup fails, all times before the clock's time are assumed to be correct.
     episode.lastRightMicros ??= await log.past.stateAt(at.wallMicros).then(
       (state) => state?.micros ?? 0,
       () => at.wallMicros,
@@ -123,7 +124,7 @@ export class ClockWatch {
   }
 }
 
-/** How much further the wall clock has moved than the monotonic one. */
+/** Returns how much further the wall clock has moved than the monotonic clock. */
 function jumpMicros(from: Now, to: Now): number {
   return to.wallMicros - from.wallMicros - (to.monotonicMs - from.monotonicMs) * 1_000;
 }

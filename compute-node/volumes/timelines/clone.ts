@@ -1,13 +1,13 @@
 /**
- * Clones: a new volume whose first run goes on from a point of another. Nothing is copied and nobody is
- * disturbed; it costs a few register writes, whatever the size.
+ * A clone is a new volume whose first run continues from a point in another volume. Cloning copies no data
+ * and does not interrupt the parent. It costs a few register writes, whatever the volume's size.
  *
  * Invariants
- * 1. The pin in the parent comes before the name, which is what shows the clone to be there.
- * 2. Before the pin comes all that tells whose it is: what a crash leaves half made has a record
- *    (volume-records.ts) and a manifest that names the parent, and no name; so it is cleared away like a
- *    dropped volume, and no pin is ever left over.
- * 3. The name comes last, and is taken back when the clone was given up meanwhile as an orphan.
+ * 1. The pin in the parent is written before the name, which makes the clone visible.
+ * 2. The clone's record (volume-records.ts) and its manifest, which names the parent, are written before the
+ *    pin. A clone that a crash leaves half made therefore has a record and no name. It is cleaned up like a
+ *    dropped volume, and no pin is leaked.
+ * 3. The name is written last, and is removed again if the clone was cleaned up as an orphan meanwhile.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Now } from '../../../src/env/env.ts';
@@ -28,7 +28,7 @@ import { clonePin, pinPoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 
 const ID_CHARS = 16;
-/** What was begun so lately has nobody taken for an orphan: that takes minutes (drops.ts). */
+/** A clone this young cannot have been cleaned up as an orphan, because that takes minutes (drops.ts). */
 const ORPHANS_ARE_OLDER_MS = 500;
 
 export interface CloneSource {
@@ -39,7 +39,7 @@ export interface CloneSource {
 export interface CloneOptions {
   readonly context: TimelineContext;
   readonly resolver: MomentResolver;
-  /** Clears away what was made of a clone that is not to be. */
+  /** Cleans up the remains of a clone whose creation failed. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
 }
 
@@ -70,7 +70,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   const startedAt = context.clock.now();
   try {
     const pin = { name: clonePin(child.volume), point: from.point };
-    // Each waits for the one before, having asked the acceptors meanwhile.
+    // Each write waits for the previous one, but runs its prepare phase concurrently.
     const entered = settled([
       directory.records.enter(child),
       ...firstValues(context, child, epoch, from),
@@ -93,17 +93,17 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
 }
 
 /**
- * Where the parent has several PGs, those that have no record near the point are complete up to it only for
- * storage nodes that know a VDL beyond it. Its writer tells them within a heartbeat's interval anyway; should
- * it die before, they would wait until the parent is opened again. (Another compute node's writer has told
- * them when it named the point: MomentResolver.resolveHeld.)
+ * Sends the parent's VDL to its storage nodes. A PG without a record near the clone point is known to be
+ * complete up to it only by nodes that have a later VDL. The next heartbeat would carry it, but if the writer
+ * died first, the clone would wait until the parent is reopened. (A writer on another node has already
+ * announced it in MomentResolver.resolveHeld.)
  */
 async function announce(context: TimelineContext, { named }: ResolvedPoint): Promise<void> {
   const opened = await context.volumes.peek(named.name)?.catch(() => null);
   await opened?.log.past.announce();
 }
 
-/** As the parent's: one that is being emptied is spared. */
+/** Returns the parent's register members, or six newly placed ones if any is draining or removed. */
 async function registerMembers(context: TimelineContext, parent: NamedVolume): Promise<readonly NodeId[]> {
   const { directory } = context;
   const { draining, nodes } = directory.cluster;
@@ -142,15 +142,12 @@ function firstValues(
   ];
 }
 
-/** By the clock that says more: one of them stands still while a machine sleeps. */
+/** Returns the larger elapsed time of the two clocks, because one of them stops while the machine sleeps. */
 function elapsedMs(from: Now, to: Now): number {
   return Math.max(to.monotonicMs - from.monotonicMs, (to.wallMicros - from.wallMicros) / 1_000);
 }
 
-/**
- * All have come to an end before the first failure is told: what is cleared away then is not written any
- * more.
- */
+/** Waits for all of `work` before it throws the first failure, so that no write can race with the cleanup. */
 async function settled(work: readonly Promise<unknown>[]): Promise<void> {
   const results = await Promise.allSettled(work);
   for (const result of results) if (result.status === 'rejected') throw result.reason;

@@ -1,4 +1,4 @@
-/** What the operations on timelines share. */
+/** The dependencies that the timeline operations share. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Clock, Random, Timers } from '../../../src/env/env.ts';
 import type { VolumeDirectory } from '../../cluster/io/directory.ts';
@@ -7,21 +7,21 @@ import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { OpenVolumes } from '../open.ts';
 import type { HolderAccess } from './holder-access.ts';
 
-/** What backups have to hear of. None of it rejects, or takes long. */
+/** The notifications that the backup service needs. None of them rejects or takes long. */
 export interface BackupHooks {
-  /** The volume is new, or its snapshots or settings are. */
+  /** Called when a volume is created, or its snapshots or settings change. */
   onChanged(name: string): void;
   beforeDrop(name: string): Promise<void>;
   afterDrop(name: string): Promise<void>;
 }
 
 export interface TimelineContext {
-  /** Absent: none are made. */
+  /** Absent if backups are disabled. */
   readonly backups?: BackupHooks;
   readonly directory: VolumeDirectory;
-  /** Of this compute node. */
+  /** The volumes that are open on this compute node. */
   readonly volumes: OpenVolumes;
-  /** Other compute nodes. */
+  /** The client for requests to primaries on other compute nodes. */
   readonly holders: HolderAccess;
   readonly clients: StorageNodeClients;
   readonly links: StorageLinks;

@@ -1,20 +1,19 @@
 /**
- * Drops: the name goes at once. The retention register then says dropped for ever, with the pins of clones
- * alone; storage nodes are told, which ends a writer elsewhere; and when the last of those pins has gone, so
- * have the data, the pin in the volume's own parent, and at last the volume's record.
+ * Drops volumes. The name is removed immediately. The retention register is then marked as dropped for good
+ * and keeps only the pins of clones. Storage nodes are notified, which stops a writer on any other node. Once
+ * the last pin is gone, the data, the volume's pin in its parent and finally its record are removed.
  *
- * Each step is committed before the next one, and finds what it has to do from the registers alone: after a
- * crash any compute node goes on, for it looks every SWEEP_INTERVAL_MS for volumes that have a record and no
- * name. That is also how what is left of a half-made volume or clone goes away.
+ * Each step is committed before the next, and depends only on the registers. Every compute node looks for
+ * volumes with a record but no name every SWEEP_INTERVAL_MS, so any node can resume a drop after a crash. The
+ * same sweep cleans up half-made volumes and clones.
  *
  * Invariants
- * 1. A volume's pin in its parent goes only once its own retention register says dropped with no pin: nothing
- *    reads the parent through it any more.
- * 2. The record goes last, when every storage node of the cluster has answered that it keeps nothing of the
- *    volume.
- * 3. A volume without a name that is not dropped yet may be one that is being made: it is left alone for
- *    ORPHAN_AGE_MS since it was first seen so, or its maker last gave a sign of life: wrote its retention
- *    register. Then the register of its name is asked once more: a list alone takes nobody's name away.
+ * 1. A volume's pin in its parent is removed only once its own retention register is marked as dropped and
+ *    has no pins, so that nothing reads the parent through it.
+ * 2. The record is removed last, once every storage node has confirmed that it holds nothing of the volume.
+ * 3. A nameless volume that is not marked as dropped may still be in creation. It is left alone for
+ *    ORPHAN_AGE_MS after it was first seen nameless, or after its creator last wrote its retention register.
+ *    Its name register is then read again, because a listing alone never justifies removing a name.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
@@ -38,16 +37,16 @@ const CALL_TIMEOUT_MS = 2_000;
 /** A connection closes shortly after its client got the last response. A drop waits this long for that. */
 const CLOSING_MS = 500;
 const CLOSING_POLL_MS = 10;
-/** Nothing is kept but what is pinned. */
+/** The GC horizon of a dropped volume. Only pinned points are kept. */
 const END_OF_HISTORY = Number.MAX_SAFE_INTEGER as Lsn;
 
-/** Volumes that each storage node keeps something of; null: it did not answer. */
+/** The volumes that each storage node holds data of, or null for a node that did not respond. */
 type Holdings = ReadonlyMap<NodeId, ReadonlySet<VolumeId> | null>;
 
 interface Nameless {
-  /** Since it was first seen so, or somebody was last seen at work on it. */
+  /** The time when the volume was first seen nameless, or when its retention register last changed. */
   sinceMs: number;
-  /** Of its retention register, as it was last seen; null: not looked at yet. */
+  /** The last seen version of its retention register, or null before the first read. */
   version: number | null;
 }
 
@@ -55,14 +54,14 @@ export class Drops {
   readonly #context: TimelineContext;
   readonly #orphanAgeMs: number;
   readonly #onUnpinned: (parent: NamedVolume) => void;
-  /** Volumes that have been seen without a name. */
+  /** The volumes that have been seen without a name. */
   readonly #nameless = new Map<VolumeId, Nameless>();
-  /** Dropped and not pinned, as far as known here; the value that says so. Nothing changes that any more. */
+  /** The volumes known to be dropped and unpinned, with their final retention values. */
   readonly #over = new Map<VolumeId, Uint8Array>();
   #timer: Timer | null = null;
   #sweeping: Promise<void> | null = null;
 
-  /** `onUnpinned`: that volume has lost the pin of a clone. */
+  /** `onUnpinned` is called with a parent volume after a clone's pin was removed from it. */
   constructor(
     context: TimelineContext,
     orphanAgeMs = ORPHAN_AGE_MS,
@@ -92,7 +91,7 @@ export class Drops {
     await backups?.beforeDrop(name);
     await directory.takeName(named);
     logger.log('info', 'dropped a volume', { name, volume: named.volume });
-    // From here on it is dropped: what fails is tried again by the sweep.
+    // The volume is now dropped. The sweep retries any later step that fails.
     try {
       await volumes.end(name, volumeDropped(name));
       await volumes.endPasts(keyPrefix(named.volume), volumeDropped(name));
@@ -106,8 +105,8 @@ export class Drops {
   }
 
   /**
-   * As far as it goes now. The volume is dropped, or its making has failed. `standing`: volumes of which it
-   * is known that they have a record.
+   * Cleans up a dropped or half-made volume as far as is possible now. `standing` lists the volumes that are
+   * known to have a record.
    */
   async clearAway(named: NamedVolume, standing: ReadonlySet<VolumeId> = new Set()): Promise<void> {
     await this.#context.directory.takeName(named);
@@ -124,8 +123,8 @@ export class Drops {
   }
 
   /**
-   * A clone that was given up while whoever made it stood still for long may have been pinned after all. Its
-   * record was given up for good: it will never be. The next sweep finds what is left.
+   * Removes the pins of clones that have no record. A creator that stalled for long may have written its pin
+   * after the clone was cleaned up, and a removed record never returns. The next sweep continues the drop.
    */
   async #unpinGivenUp(
     named: NamedVolume,
@@ -140,7 +139,7 @@ export class Drops {
     }
   }
 
-  /** Invariant 2. */
+  /** Removes the record if no storage node holds data of the volume (invariant 2). */
   async #endIfGone({ volume }: NamedVolume, holdings: Holdings): Promise<void> {
     if (![...holdings.values()].every((kept) => kept?.has(volume) === false)) return;
     await this.#context.directory.records.giveUp(volume);
@@ -148,7 +147,7 @@ export class Drops {
     this.#nameless.delete(volume);
   }
 
-  /** Looks for what others have left. Never rejects. */
+  /** Resumes unfinished drops and cleans up orphans. It logs cluster errors instead of rejecting. */
   sweep(): Promise<void> {
     this.#sweeping ??= this.#sweep()
       .catch((error: unknown) => {
@@ -165,7 +164,7 @@ export class Drops {
 
   async #sweep(): Promise<void> {
     const { directory, clock } = this.#context;
-    // In this order: a volume that has been given its name in between has one.
+    // Records are listed before names, so a volume that is named in between does not appear nameless.
     const records = await directory.records.list();
     const named = await directory.list();
     const names = new Set(named.map(({ volume }) => volume));
@@ -195,7 +194,7 @@ export class Drops {
     }
   }
 
-  /** One that fails keeps no other from being cleared away. */
+  /** Logs a failure, so that one volume cannot block the cleanup of the others. */
   async #logged({ name }: NamedVolume, clear: () => Promise<void>): Promise<void> {
     try {
       await clear();
@@ -209,8 +208,8 @@ export class Drops {
   }
 
   /**
-   * A volume that was given up while whoever made it stood still for long may have been given its name after
-   * all: it leads to nothing.
+   * Removes a name that leads to no volume. A creator that stalled for long may have written the name after
+   * its volume was cleaned up.
    */
   async #clearEmptyName(named: NamedVolume): Promise<void> {
     if ((await this.#context.directory.records.read(named.volume)) !== null) return;
@@ -218,8 +217,8 @@ export class Drops {
   }
 
   /**
-   * Only the primary knows the volume's connections. True: another node is the primary, and has dropped it.
-   * False: this node is to drop it. Rejects IN_USE.
+   * Forwards the drop to the primary, because only it knows the volume's connections. Returns true if another
+   * node has dropped the volume, and false if this node must. Rejects with IN_USE.
    */
   async #dropAtPrimary(named: NamedVolume): Promise<boolean> {
     const { name } = named;
@@ -258,9 +257,9 @@ export class Drops {
   }
 
   /**
-   * Nobody is at work on it any more. The list of names came from as few as three storage nodes, of which one
-   * may have lost what it had accepted: a volume that is not dropped is given up only when its name's own
-   * register, read with a quorum, leads elsewhere.
+   * Returns true if the volume is dropped or abandoned. The name listing may come from only three storage
+   * nodes, one of which may have lost data. So a volume that is not marked as dropped counts as abandoned
+   * only if a quorum read of its name register does not lead to it.
    */
   async #isLeft(record: NamedVolume, seen: Nameless, nowMs: number): Promise<boolean> {
     const { isDropped, version } = await this.#retentionOf(record);
@@ -281,7 +280,7 @@ export class Drops {
     return (await this.#context.directory.lookup(name))?.volume === volume;
   }
 
-  /** For ever: it also keeps a writer that takes the volume over from opening it. */
+  /** Marks the volume as dropped for good, which also makes every later takeover fail. */
   async #markDropped(named: NamedVolume): Promise<{ bytes: Uint8Array; value: RetentionValue }> {
     const { registers } = this.#context.directory;
     const { content } = await registers.changeVolume('retention', named.volume, placeOf(named), (bytes) => {
@@ -303,7 +302,7 @@ export class Drops {
     return { bytes, value: decodeRetention(bytes) };
   }
 
-  /** Whoever does not answer is told by a later sweep. */
+  /** Sends the retention value to all storage nodes. A later sweep retries those that do not respond. */
   async #tell({ volume }: NamedVolume, retention: Uint8Array): Promise<void> {
     const { clients, directory } = this.#context;
     const { clusterId, nodes } = directory.cluster;
@@ -315,7 +314,7 @@ export class Drops {
     );
   }
 
-  /** Returns the parent; null: it has none, or nothing of it is left. */
+  /** Removes the volume's pin from its parent. Returns the parent, or null if there is none or it is gone. */
   async #unpinFromParent(named: NamedVolume): Promise<NamedVolume | null> {
     const { registers, records } = this.#context.directory;
     const { content } = await registers.readVolume('manifest', named.volume, placeOf(named));

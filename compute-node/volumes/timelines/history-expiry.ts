@@ -1,11 +1,11 @@
 /**
- * Moves the history window of volumes that no compute node has open, and sends storage nodes the retention
- * values that no writer sends: those of closed volumes, and those that only lost a pin. Every compute node
- * checks every volume now and then, without opening it.
+ * Advances the history window of volumes that no compute node has open. It also sends storage nodes the
+ * retention values that no writer sends: those of closed volumes, and those that only lost a pin. Every
+ * compute node checks every volume periodically, without opening it.
  *
  * Invariants
- * 1. The floor of an open volume is left to its writer, which knows its readers.
- * 2. The floor rises only to what was durable a whole window ago, by the monotonic clock or by WindowClock.
+ * 1. The GC horizon of an open volume is left to its writer, which knows its readers.
+ * 2. The horizon rises only to what was durable a whole window ago, by the monotonic clock or by WindowClock.
  * 3. A storage node gets a retention value only if it has installed a manifest that was read after the value.
  *    A node that missed a backtrack would otherwise collect the pages that the volume went back to.
  */
@@ -26,9 +26,9 @@ import { changeRetention } from './pins.ts';
 import { readManifest, readRetention } from './volume-registers.ts';
 
 const TICK_MS = 1_000;
-/** Between two listings of the volumes, and between two checks of a volume with nothing to expire. */
+/** The interval between listings of the volumes, and between checks of a volume with nothing to expire. */
 const LIST_INTERVAL_MS = 60_000;
-/** The floor of a closed volume lags by at most two such shares of its window. */
+/** The GC horizon of a closed volume lags by at most two check intervals. */
 const CHECKS_PER_WINDOW = 24;
 const CALL_TIMEOUT_MS = 2_000;
 
@@ -58,7 +58,7 @@ export class HistoryExpiry {
     this.#timer = context.timers.every(TICK_MS, () => void this.#tick());
   }
 
-  /** The volume's window or pins have changed. */
+  /** Schedules an immediate check, because the volume's window or pins have changed. */
   checkSoon(named: NamedVolume): void {
     this.#watch(named).dueAtMs = 0;
   }
@@ -140,7 +140,7 @@ export class HistoryExpiry {
     return Math.max(isWaiting ? 0 : LIST_INTERVAL_MS, retention.windowMs / CHECKS_PER_WINDOW);
   }
 
-  /** Invariant 2. */
+  /** Returns the LSN that was durable a whole window ago (invariant 2). */
   async #windowStart(watched: Watched, manifest: ManifestValue, windowMs: number): Promise<Lsn> {
     const { clients, clock, timers, directory } = this.#context;
     const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
@@ -155,7 +155,10 @@ export class HistoryExpiry {
     return Math.max(sampled, Math.min(vdl, stamped?.lsn ?? NO_LSN)) as Lsn;
   }
 
-  /** Invariant 1. A writer on this node is given the window's start, which may lie before its epoch. */
+  /**
+   * Returns true if the volume is open nowhere (invariant 1). A writer on this node is given the window's
+   * start, which may lie before its epoch.
+   */
   async #isClosed(named: NamedVolume, windowStart: Lsn, windowMs: number): Promise<boolean> {
     const { volumes } = this.#context;
     const opened = volumes.opened().find(({ log }) => log.volume === named.volume);
@@ -166,12 +169,14 @@ export class HistoryExpiry {
 
   #raise(named: NamedVolume, floor: Lsn, windowMs: number): Promise<RetentionValue> {
     return changeRetention(this.#context.directory.registers, named, (current) =>
-      // The window may have been made longer meanwhile.
+      // The window may have been extended meanwhile.
       current.windowMs > windowMs || current.floor >= floor ? null : { ...current, floor },
     );
   }
 
-  /** Invariant 3. Returns whether every storage node of the volume has the value now. */
+  /**
+   * Sends the value where invariant 3 allows. Returns true if all of the volume's storage nodes have it now.
+   */
   async #send(retention: RetentionValue, manifest: ManifestValue, reports: Reports): Promise<boolean> {
     const { clients, directory } = this.#context;
     const { clusterId } = directory.cluster;
@@ -208,7 +213,7 @@ function nodesOf({ pgs }: ManifestValue): readonly NodeId[] {
   return [...new Set(pgs.flatMap((config) => QuorumSet.of(config).nodes))];
 }
 
-/** Runs change only with the epoch. */
+/** Compares only the epochs, because runs change only with the epoch. */
 function hasInstalled({ installedEpoch }: SegmentStatus, { epoch }: ManifestValue): boolean {
   return compareEpochs(installedEpoch ?? NO_EPOCH, epoch) === 0;
 }

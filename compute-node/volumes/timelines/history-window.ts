@@ -1,6 +1,6 @@
 /**
- * How far back a volume can be read: its retention floor, what that means on the clock, and the window that
- * the floor follows.
+ * Reads and sets how far back a volume can be read: its GC horizon, the corresponding time, and the window
+ * that the horizon follows.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MAX_WINDOW_MS } from '../../../src/base/limits.ts';
@@ -22,14 +22,14 @@ export class HistoryWindows {
   readonly #resolver: MomentResolver;
   readonly #onReleased: (named: NamedVolume) => void;
 
-  /** `onReleased`: some of the volume's history may have become collectable. */
+  /** `onReleased` is called when some of a volume's history may have become collectable. */
   constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
     this.#onReleased = onReleased;
     this.#context = context;
     this.#resolver = resolver;
   }
 
-  /** Opens nothing: of a volume that is open nowhere the newest is what its storage nodes were told last. */
+  /** Does not open the volume. If it is not open here, the newest LSN is the storage nodes' last VDL. */
   async read(name: string): Promise<HistoryWindow> {
     const known = await this.#resolver.known(name);
     const { manifest, retention } = known;

@@ -1,7 +1,4 @@
-/**
- * What there is of a volume's past, to be drawn and looked through: its runs with what was cloned from them, and its
- * commits, one by one.
- */
+/** Lists a volume's history for display: its runs, the clones that branch from them, and its commits. */
 import type { Lsn, RunId } from '../../../src/log/lsn.ts';
 import type { RunParent } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
@@ -14,33 +11,33 @@ import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
 import { childOf, isClonePin } from './pins.ts';
 
 export interface Timeline {
-  /** The newest last; what one goes on from is its `parent`. */
+  /** The runs, oldest first. Each continues from its `parent`. */
   readonly runs: readonly {
     readonly run: RunId;
     readonly parent: RunParent | null;
     readonly firstLsn: Lsn;
-    /** null: it is written to. */
+    /** The run's last LSN, or null while the run is open. */
     readonly lastLsn: Lsn | null;
-    /** When the volume began to show it; 0: it was never opened. */
+    /** The time when the run became the head, or 0 if it was never opened. */
     readonly openedAtMicros: number;
   }[];
   readonly clones: readonly { readonly name: string; readonly run: RunId; readonly lsn: Lsn }[];
-  /** Stretches that can be restored although they are not kept here any more. */
+  /** The periods that can be restored from backups, even if the cluster no longer retains them. */
   readonly backups: readonly { readonly fromMicros: number; readonly toMicros: number }[];
 }
 
 export interface CommitsWish {
-  /** Those that this moment shows; null: now. */
+  /** Lists the commits visible at this point in time. Null means now. */
   readonly at: Moment | null;
-  /** Only such with a lower LSN. */
+  /** Lists only commits below this LSN. */
   readonly before: Lsn | null;
   readonly limit: number;
 }
 
 export interface Commits {
-  /** The newest first. */
+  /** The commits, newest first. */
   readonly commits: readonly { readonly lsn: Lsn; readonly committedAtMicros: number }[];
-  /** There are older ones that are kept. */
+  /** True if older commits are still retained. */
   readonly more: boolean;
 }
 
@@ -68,7 +65,7 @@ export class Histories {
       }),
       clones: children.flatMap((pin) => {
         const clone = names.get(childOf(pin));
-        // Its name is gone, and the pin goes with what is left of it.
+        // A dropped clone has no name, but keeps its pin until it is cleaned up.
         return clone === undefined ? [] : [{ name: clone, run: pin.point.run, lsn: pin.point.lsn }];
       }),
     };
@@ -85,7 +82,7 @@ export class Histories {
     return { commits, more: false };
   }
 
-  /** Those that the point shows of its own volume: what a clone has of its parent is that one's to tell. */
+  /** Yields the commits visible at the point, except those that a clone inherits from its parent. */
   async *#newestFirst(resolved: ResolvedPoint, before: Lsn | null): AsyncGenerator<FoundCommit> {
     const { point, manifest } = resolved;
     for (const stretch of visiblePath(manifest.runs, point.run, point.lsn, point.volume)) {
@@ -95,7 +92,7 @@ export class Histories {
     }
   }
 
-  /** A commit is known to one PG alone: each is asked for its next one when that before was the newest of all. */
+  /** Merges the commits of all PGs, newest first. Each commit is known to only one PG. */
   async *#ofStretch(resolved: ResolvedPoint, stretch: VisibleStretch): AsyncGenerator<FoundCommit> {
     const next = await Promise.all(
       resolved.manifest.pgs.map((_, pg) => this.#newestOf(resolved, pg, stretch, stretch.lastLsn)),

@@ -1,8 +1,8 @@
 /**
- * A volume that another compute node holds: moments in the open run, of which only that one knows how far it
- * is durable, and what only the holder can do. Compute nodes reach each other through their administration
- * interface (`GET /-/volumes/NAME/moment?at=WHEN&ago-from=…`, `POST /-/volumes/NAME/backtrack`, `POST
- * /-/volumes/NAME/settings`, `POST /-/volumes/NAME/backup`, `DELETE /-/volumes/NAME`).
+ * Sends requests to a volume's primary on another compute node. Only the primary knows how much of the open
+ * run is durable, and only it can perform certain operations. The requests use its admin API:
+ * `GET /-/volumes/NAME/moment?at=WHEN&ago-from=…`, `POST /-/volumes/NAME/backtrack`,
+ * `POST /-/volumes/NAME/settings`, `POST /-/volumes/NAME/backup` and `DELETE /-/volumes/NAME`.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
@@ -17,26 +17,26 @@ const RESOLVE_TIMEOUT_MS = 15_000;
 const DROP_TIMEOUT_MS = 60_000;
 const SETTINGS_TIMEOUT_MS = 5_000;
 /**
- * Longer than the drain of a volume and a take-over take at most: who gave up earlier would not learn the
- * bookmark.
+ * This exceeds the longest drain plus takeover, because a caller that timed out earlier would not get the
+ * undo bookmark.
  */
 const BACKTRACK_TIMEOUT_MS = 60_000;
 
-/** A read point as one compute node tells another. JSON carries it as it is. */
+/** A read point as it is sent between compute nodes. It serializes to JSON unchanged. */
 export interface ToldMoment extends ReadPoint {
   readonly committedAtMicros: number | null;
   readonly requiredScls: readonly Lsn[];
 }
 
-/** All reject with what it says, UNAVAILABLE when it says nothing. */
+/** Each method rejects with the primary's error, or with UNAVAILABLE if the primary does not respond. */
 export interface HolderAccess {
   resolve(holder: VolumeHolder, name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment>;
   backtrack(holder: VolumeHolder, name: string, to: Moment): Promise<Backtracked>;
   /** Rejects IN_USE if the volume has connections. */
   drop(holder: VolumeHolder, name: string): Promise<void>;
-  /** The volume's settings have changed. */
+  /** Notifies the primary that the volume's settings have changed. */
   followSettings(holder: VolumeHolder, name: string): Promise<void>;
-  /** False: its backup still lacks something that is durable. */
+  /** Flushes the volume's backup. Returns false if the backup still lacks durable commits. */
   flushBackup(holder: VolumeHolder, name: string): Promise<boolean>;
 }
 

@@ -1,12 +1,12 @@
 /**
- * Which read point a moment names, asked of whoever knows (the rules: src/timeline/resolve-moment.ts).
+ * Resolves a point in time to a read point, using the rules in src/timeline/resolve-moment.ts.
  *
- * 1. Open here: this writer knows how far the volume is durable, once it has confirmed that it still is the
+ * 1. If the volume is open here, the writer supplies the durable LSN, after confirming that it is still the
  *    writer.
- * 2. Not open here: snapshots and everything in closed runs follow from the registers; nobody is disturbed.
- * 3. What lies in the open run is asked of the compute node that holds the volume.
- * 4. When nobody holds it, it is taken over first: a crashed writer's last commits may have been reported to
- *    nobody.
+ * 2. Otherwise, snapshots and points in closed runs are resolved from the registers, without the primary.
+ * 3. Points in the open run are resolved by the primary.
+ * 4. If there is no primary, this node takes the volume over first, because a crashed writer may never have
+ *    reported its last commits.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
@@ -43,23 +43,23 @@ import type { ToldMoment } from './holder-access.ts';
 import { droppedMeanwhile } from './pins.ts';
 import { readManifest, readRetention } from './volume-registers.ts';
 
-/** A moment with what its volume's registers said when it was resolved. */
+/** A resolved point in time, with the values of the volume's registers at resolution. */
 export interface ResolvedPoint extends ResolvedMoment {
   readonly named: NamedVolume;
   readonly manifest: ManifestValue;
   readonly retention: RetentionValue;
-  /** By PG: with this SCL a segment holds all that the point needs. */
+  /** For each PG, the SCL that a segment needs to serve the point. */
   readonly requiredScls: readonly Lsn[];
 }
 
-/** A volume as known at one time. */
+/** What was known about a volume at one instant. */
 export interface KnownVolume {
   readonly named: NamedVolume;
   readonly manifest: ManifestValue;
   readonly retention: RetentionValue;
   readonly history: KnownHistory;
   readonly tailOf: (pg: PgIndex, at: Lsn) => Lsn;
-  /** Of the open run, when that is known without asking. */
+  /** The newest commit of the open run, if it is known without a request. */
   readonly newest: FoundCommit | null;
 }
 
@@ -77,7 +77,7 @@ export class MomentResolver {
     this.#context = context;
   }
 
-  /** `moment` null: now. Rejects as Timelines.resolve does. */
+  /** A null `moment` means now. Rejects like Timelines.resolve. */
   async resolve(name: string, moment: Moment | null, agoFrom: AgoFrom = 'instant'): Promise<ResolvedPoint> {
     return whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
       const opening = this.#context.volumes.peek(name);
@@ -86,7 +86,7 @@ export class MomentResolver {
     });
   }
 
-  /** For other compute nodes: only what this one has open. */
+  /** Resolves a point for another compute node. Rejects with UNAVAILABLE unless the volume is open here. */
   async resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
     const opening = this.#context.volumes.peek(name);
     if (opening === null) {
@@ -96,22 +96,22 @@ export class MomentResolver {
     }
     const opened = await opening;
     const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, moment, agoFrom);
-    // Whoever asks may branch off there, and this writer be gone by then.
+    // The caller may clone at this point after this writer has died, so storage nodes need the VDL now.
     await opened.log.past.announce();
     return { ...point, committedAtMicros, requiredScls };
   }
 
-  /** As the registers say. */
+  /** Returns the volume's state according to its registers. */
   async known(name: string): Promise<KnownVolume> {
     return this.#knownOfRegisters(await this.#context.volumes.lookup(name), 0);
   }
 
-  /** Stamp of the oldest moment that is kept; null when it is not known. */
+  /** Returns the timestamp of the oldest retained point, or null if it is unknown. */
   floorStamp(known: KnownVolume): Promise<number | null> {
     return this.stampOf(known, floorPoint(known.history)).catch(() => null);
   }
 
-  /** Stamp of the newest commit that the point shows; null when there is none in its own volume. */
+  /** Returns the timestamp of the newest commit visible at the point, or null if its own volume has none. */
   async stampOf(known: Pick<KnownVolume, 'manifest' | 'tailOf'>, point: ReadPoint): Promise<number | null> {
     const { runs, volume } = known.manifest;
     let limit = point.lsn;
@@ -143,7 +143,7 @@ export class MomentResolver {
       registerMembers: registers.members,
       registerGeneration: registers.generation,
     });
-    // A name that leads elsewhere says more.
+    // If the name now leads to another volume, that error is more useful than this one.
     reading.catch(() => undefined);
     const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
     if (named.volume !== log.volume) {
@@ -188,17 +188,17 @@ export class MomentResolver {
     const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
     await this.#requireRightClock(known, moment, agoFrom);
     const plan = planMoment(known.history, moment, agoFrom);
-    // Before the first opening there are no segments, and whatever stands on this point would wait for them.
+    // A volume has no segments before its first opening, so a reader or clone of this point would hang.
     if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
     const holder = await volumes.holder(named);
     if (holder === null) return this.#fromWriter(await volumes.get(name), moment, agoFrom);
     return this.#asTold(named, await holders.resolve(holder, name, moment, agoFrom));
   }
 
-  /** Rejects CLOCK_SKEW where a time may name another state than clients saw then. */
+  /** Rejects with CLOCK_SKEW if the time might resolve to a different state than clients saw then. */
   async #requireRightClock(known: KnownVolume, moment: Moment | null, agoFrom: AgoFrom): Promise<void> {
     if (moment?.kind !== 'time' && moment?.kind !== 'ago') return;
-    // The newest state, whatever its stamp is.
+    // This means the newest state, whatever its timestamp.
     if (moment.kind === 'ago' && moment.micros === 0 && agoFrom === 'instant') return;
     const { clients, clock, timers, directory } = this.#context;
     const { name, volume, durableLsn, nowMicros } = known.history;
@@ -206,7 +206,7 @@ export class MomentResolver {
     const { wallMicros } = clock.now();
     if (stampLeadMicros(nowMicros, wallMicros) > 0) {
       if (moment.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
-      // A later stamp that the clock has passed shows that no commit of that time was stamped ahead.
+      // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
       const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
       const lastRight = await stateAt(ask, known.manifest, durableLsn, wallMicros, known.tailOf);
       if (moment.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
@@ -216,7 +216,9 @@ export class MomentResolver {
     if (error !== null) throw error;
   }
 
-  /** The holder may have moved on since the registers were looked at. */
+  /**
+   * Completes the primary's response. It rereads the registers, which may have changed since the last read.
+   */
   async #asTold(named: NamedVolume, told: ToldMoment): Promise<ResolvedPoint> {
     const { manifest, retention } = await this.#knownOfRegisters(named, 0);
     const { volume, run, lsn, committedAtMicros, requiredScls } = told;
@@ -258,8 +260,8 @@ export class MomentResolver {
   }
 
   /**
-   * Whether commits within the plan's bounds may be on their way still: none is when a later one is durable
-   * already.
+   * Returns true if commits within the plan's bounds may still be in flight. None can be once a later commit
+   * is durable.
    */
   async #mayGrow(known: KnownVolume, { run, throughLsn, throughMicros }: Find): Promise<boolean> {
     if (runById(known.manifest.runs, run)?.lastLsn !== null || throughMicros === ANY_TIME) return false;
@@ -284,8 +286,8 @@ export class MomentResolver {
     } else {
       const commit = await this.#find(known, plan);
       point = foundPoint(history, plan, commit?.lsn ?? null);
-      // Commits below the floor are forgotten one by one: what is found there need not be the newest, even
-      // where a pin keeps it. And the floor may have risen while they were searched.
+      // Commits below the GC horizon are collected individually, so one found there may not be the newest,
+      // even if a pin keeps it. The horizon may also have risen during the search.
       retention = await this.#retention(named);
       const unpinned = { ...history, retention: { ...retention, pins: [] } };
       await this.#requireKept({ ...known, history: unpinned }, point);
@@ -298,7 +300,7 @@ export class MomentResolver {
   async #requireKept(known: KnownVolume, point: ReadPoint): Promise<void> {
     const { history } = known;
     if (isKept(history.runs, history.retention, point)) return;
-    // The window is named as well as it can be: not knowing its time is no other error.
+    // The error names the window's start time if possible. A failed lookup of it must not mask GONE.
     requireKept(history, point, await this.floorStamp(known));
   }
 
@@ -314,7 +316,9 @@ export class MomentResolver {
   }
 }
 
-/** Nothing was written by who asks, so no outcome of theirs is unknown. */
+/**
+ * Converts OUTCOME_UNKNOWN to NO_QUORUM, because the caller wrote nothing that could have an unknown outcome.
+ */
 function asUnsettled(name: string, error: unknown): unknown {
   if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;
   return new TidemarkError('NO_QUORUM', `commits of that time to ${name} still wait for their write quorum`, {

@@ -1,11 +1,11 @@
 /**
- * Moments opened read-only: a log client at a fixed read point with an SQL engine in front, kept in the
- * registry beside the volumes, one for all who name the same point.
+ * Opens points in time read-only. Each has a log client at a fixed read point and an SQL engine. It is kept
+ * in the volume registry and shared by all callers that name the same point.
  *
- * An open moment holds the volume's floor while this compute node is the writer, for HOLD_MS after each use
- * of it; after that, or when another compute node writes the volume, its history may be collected like any
- * other's, and a read that needs it ends with GONE. A new term of this same compute node is told again within
- * the time that a new writer raises no floor (floor-keeper.ts).
+ * While this node is the writer, an open point holds back the GC horizon for HOLD_MS after each use. After
+ * that, or if another node is the writer, its history may be collected, and a read that needs it fails with
+ * GONE. If this node starts a new epoch, the hold is renewed before the new writer first raises the horizon
+ * (floor-keeper.ts).
  */
 import type { Timer } from '../../../src/env/env.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -22,17 +22,19 @@ import type { TimelineContext } from './context.ts';
 import type { ResolvedPoint } from './moment-resolver.ts';
 import { PastLog, runsSeenBy } from '../../log/read/io/past-log.ts';
 
-/** How long a use of a moment keeps its history from being collected. */
+/** How long each use of a point in time protects its history from collection. */
 const HOLD_MS = 15 * 60_000;
-/** With a short window, a new term raises the floor after its first pause. */
+/**
+ * Holds are renewed this often, because with a short window a new writer raises the horizon after one pause.
+ */
 const TELL_INTERVAL_MS = MIN_PAUSE_MS / 2;
 
-/** An open moment with its pages, for who looks below SQL. */
+/** An open point in time with its log, for callers that read pages directly. */
 export interface OpenedPoint extends OpenedMoment {
   readonly log: VolumeLog;
 }
 
-/** An open moment, as the writer of its volume is to know it. */
+/** The hold that an open point in time places on its volume's writer. */
 interface PastReader {
   readonly name: string;
   readonly lsn: Lsn;
@@ -59,7 +61,7 @@ export class OpenedPasts {
     const reader = { name, lsn: seenAs(manifest, point).lsn, untilMs: this.#nowMs() + HOLD_MS };
     await this.#hold(key, reader);
     const { past, release } = await this.#context.volumes.holdPast(key, () => this.#makeLog(resolved, key));
-    // The one before under that key may have come to its end meanwhile.
+    // A previous log with this key may have closed meanwhile and removed the hold.
     if (this.#readers.get(key) !== reader) await this.#hold(key, reader);
     return { name, point, committedAtMicros, engine: past.engine, log: past.log, release };
   }
@@ -84,10 +86,7 @@ export class OpenedPasts {
     return this.#tell(key);
   }
 
-  /**
-   * The volume's writer, when that is this compute node. Once a reader's time is over it holds nothing any
-   * more.
-   */
+  /** Reports the hold to the volume's writer, if that is on this node. An expired hold has no effect. */
   async #tell(key: string): Promise<void> {
     const reader = this.#readers.get(key);
     if (reader === undefined) return;
@@ -109,7 +108,7 @@ export class OpenedPasts {
     const ended = { ...reader, untilMs: 0 };
     this.#readers.set(key, ended);
     await this.#tell(key);
-    // Somebody may have opened it again meanwhile.
+    // The point may have been reopened meanwhile.
     if (this.#readers.get(key) === ended) this.#readers.delete(key);
   }
 
@@ -124,18 +123,18 @@ export class OpenedPasts {
   }
 }
 
-/** What the keys of a volume's moments begin with. */
+/** Returns the prefix of the registry keys of a volume's points in time. */
 export function keyPrefix(volume: VolumeId): string {
   return `${volume}@`;
 }
 
-/** Two read points with one key are asked for alike, and show the same bytes. */
+/** Returns a key that two read points share only if they send the same requests and see the same bytes. */
 function sharedKey(manifest: ManifestValue, point: ReadPoint): string {
   const { run, lsn } = seenAs(manifest, point);
   return `${keyPrefix(manifest.volume)}${run}:${lsn}`;
 }
 
-/** As storage nodes are asked for it (past-log.ts). */
+/** Returns the read point in the form that is sent to storage nodes (past-log.ts). */
 function seenAs({ volume, runs }: ManifestValue, point: ReadPoint): Pick<ReadPoint, 'run' | 'lsn'> {
   return readPointAt({ volume, runs: runsSeenBy(runs, point) }, point.lsn) ?? point;
 }

@@ -1,8 +1,8 @@
 /**
- * Frees the pages beyond the end of a database, which VACUUM or an import that failed leaves behind. Storage
- * nodes cannot just forget them: they do not know where a database ends, and when it grows again a delta may
- * be based on such a page, in any log or backup. So the writer overwrites them with zeros, in ordinary
- * commits. Their old content then expires like all history, and zeros take almost no space.
+ * Frees the pages beyond the end of a database, which VACUUM or a failed import leaves behind. Storage nodes
+ * cannot simply delete them: they do not know where a database ends, and if it grows again, a delta in any
+ * log or backup may be based on such a page. So the writer overwrites them with zeros in ordinary commits.
+ * Their old content then expires like all history, and zeros take almost no space.
  *
  * The SQL thread decides which pages are beyond the end (engine/worker/erase-pages.ts); this file only
  * proposes them.
@@ -20,16 +20,16 @@ import type { TimelineContext } from './context.ts';
 const INTERVAL_MS = 5_000;
 /** Fewer pages are not worth a commit. */
 const MIN_PAGES = 16;
-/** Read and erased at a time: clients' reads and commits come in between. */
+/** The pages read and erased per batch. Clients' reads and commits run between batches. */
 const BATCH_PAGES = 128;
-/** Read at a time to find out how far old pages reach. */
+/** The pages read per probe when searching for the end of the old pages. */
 const PROBE_PAGES = 32;
 
-/** Of one open volume. */
+/** What the eraser knows about the size of one open volume. */
 interface Extent {
-  /** No page above this one has content; infinite until the first look. */
+  /** No page above this one has content. The value is infinite until the first check. */
   highestPage: number;
-  /** The database may have shrunk since the last look. */
+  /** True if the database may have shrunk since the last check. */
   isDue: boolean;
 }
 
@@ -55,7 +55,7 @@ export class PageEraser {
       const extent = this.#extentOf(opened);
       if (!extent.isDue || !opened.log.writable || opened.engine.status().transfers > 0) continue;
       const { highestPage } = extent;
-      // Commits from now on raise both again.
+      // Commits during the erase set both fields again.
       extent.highestPage = 0;
       extent.isDue = false;
       const left = await this.#erase(opened, highestPage).catch((error: unknown) => {
@@ -81,21 +81,21 @@ export class PageEraser {
       for (const { page, kind, body } of changes) {
         const grows = page > extent.highestPage && !(kind === 'image' && isAllZeros(body));
         if (grows) extent.highestPage = page;
-        // Page 1 has the size.
+        // Page 1 holds the database size.
         if (grows || page === 1) extent.isDue = true;
       }
     });
     return extent;
   }
 
-  /** Returns the highest page that may still have content; null if the SQL thread was busy. */
+  /** Returns the highest page that may still have content, or null if the SQL thread was busy. */
   async #erase({ log, engine }: OpenedVolume, highestPage: number): Promise<number | null> {
     await log.whenDurable(log.headLsn);
     const [first] = await log.readPages(log.vdl, [toPageNumber(1)]);
     const sizePages = first === undefined || first.data.length === 0 ? 0 : databasePages(first.data);
     const lastPage = Number.isFinite(highestPage) ? highestPage : await findLastPage(log, sizePages);
     if (lastPage - sizePages < MIN_PAGES) return Math.max(lastPage, sizePages);
-    // From the top down: after an interruption, what is left begins right behind the end.
+    // Erase from the top down, so that after an interruption the remaining pages directly follow the end.
     for (let top = lastPage; top > sizePages; top -= BATCH_PAGES) {
       const stale = withContent(await readOwn(log, Math.max(sizePages, top - BATCH_PAGES), top));
       if (stale.length > 0 && !(await engine.erasePages(stale))) return null;
@@ -105,7 +105,9 @@ export class PageEraser {
   }
 }
 
-/** An upper bound of the pages with content that follow the end without a large gap. It takes few reads. */
+/**
+ * Finds, in a few reads, an upper bound on the pages with content that follow the end without a large gap.
+ */
 async function findLastPage(log: AdministeredLog, sizePages: number): Promise<number> {
   const probe = (afterPage: number) => readOwn(log, afterPage, afterPage + PROBE_PAGES);
   if (withContent(await probe(sizePages)).length === 0) return sizePages;
@@ -114,7 +116,7 @@ async function findLastPage(log: AdministeredLog, sizePages: number): Promise<nu
   return sizePages + reach;
 }
 
-/** The pages that the volume wrote itself: those that a clone has from its parent take no space of its own. */
+/** Reads the pages that the volume wrote itself. Pages that a clone inherits take none of its own space. */
 async function readOwn(log: AdministeredLog, afterPage: number, lastPage: number): Promise<PageVersion[]> {
   const { pgs, pgPages, runs } = log.past.manifest;
   const length = Math.min(lastPage, pgs.length * pgPages) - afterPage;

@@ -1,12 +1,12 @@
 /**
- * Pins: read points that a volume's retention register keeps whatever the floor. A snapshot is one, every
- * clone has one in its parent, and a backtrack has one for as long as it takes.
+ * A pin is a read point that a volume's retention register keeps regardless of the GC horizon. A snapshot is
+ * a pin, every clone has one in its parent, and a backtrack has one while it runs.
  *
  * Invariants
- * 1. Whether a point is still kept is looked at inside the change that pins it, so that it is ordered with
- *    every raising of the floor: a pin that is committed was never too late.
- * 2. A dropped volume keeps the pinned points of its clones alone: another clone's pin may come to one of
- *    those. No other pin may: nobody could ever take it away.
+ * 1. The register change that adds a pin also checks that the point is still retained. This orders it with
+ *    every rise of the horizon, so a committed pin is never too late.
+ * 2. A dropped volume keeps only the points that its clones have pinned. Another clone may pin one of those
+ *    points. Other pins are refused, because they could never be removed.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
@@ -20,22 +20,22 @@ import { written } from './volume-registers.ts';
 
 export type Pin = RetentionValue['pins'][number];
 
-/** A clone's pin in the volume that it was cloned from. */
+/** The prefix of a clone's pin in its parent. */
 const CLONE_PREFIX = 'clone:';
-/** The target of a backtrack under way. */
+/** The prefix of the pin on the target of a running backtrack. */
 const BACKTRACK_PREFIX = 'backtrack:';
 
 export const clonePin = (child: string): string => CLONE_PREFIX + child;
 export const backtrackPin = (attempt: string): string => BACKTRACK_PREFIX + attempt;
 export const isClonePin = ({ name }: Pin): boolean => name.startsWith(CLONE_PREFIX);
 export const isBacktrackPin = ({ name }: Pin): boolean => name.startsWith(BACKTRACK_PREFIX);
-/** Of a clone's pin. */
+/** Returns the volume id of the clone that owns the pin. */
 export const childOf = ({ name }: Pin): string => name.slice(CLONE_PREFIX.length);
 
 /**
- * The committed retention value after `change`, which gives the next one, or null to leave it. It may be
- * called again after its own change was committed unheard: it must recognise that. With `after` nothing is
- * written before that has been done.
+ * Applies `change` and returns the committed retention value. `change` returns the next value, or null to
+ * keep the current one. It must be idempotent, because it may run again after its result was committed but
+ * the response was lost. Nothing is written until `after` has resolved.
  */
 export async function changeRetention(
   registers: Registers,
@@ -53,8 +53,8 @@ export async function changeRetention(
 }
 
 /**
- * Rejects GONE, VOLUME_DROPPED. A pin of that name that is there already stays: the value returned tells
- * which point it has. `after`: see changeRetention.
+ * Adds a pin. An existing pin of the same name is kept, and the returned value shows its point. Rejects with
+ * GONE or VOLUME_DROPPED. See changeRetention for `after`.
  */
 export async function pinPoint(
   registers: Registers,
@@ -66,7 +66,7 @@ export async function pinPoint(
   return changeRetention(registers, named, (current) => withPin(named, runs, current, pin), after);
 }
 
-/** For a backtrack, of which there is one at a time: pins of earlier ones, that a crash has left, go. */
+/** Adds a backtrack's pin and removes any that crashed backtracks left, since only one runs at a time. */
 export async function pinInstead(
   registers: Registers,
   named: NamedVolume,
@@ -79,7 +79,7 @@ export async function pinInstead(
   });
 }
 
-/** null: it is there. */
+/** Returns the value with the pin added, or null if a pin of that name exists. */
 function withPin(
   named: NamedVolume,
   runs: ManifestValue['runs'],
@@ -103,7 +103,7 @@ export async function unpin(
   });
 }
 
-/** An LSN is of one run alone, whatever that is called by now. */
+/** Ignores the run: an LSN belongs to exactly one run, whose id may change when runs are merged. */
 export function samePoint(a: ReadPoint, b: ReadPoint): boolean {
   return a.volume === b.volume && a.lsn === b.lsn;
 }

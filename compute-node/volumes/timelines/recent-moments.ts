@@ -1,7 +1,7 @@
 /**
- * Read points of moments asked for a short while ago: over HTTP every statement opens its moment anew. A time
- * or an LSN that has been always names the same point; only the volume's name may lead elsewhere meanwhile,
- * and its history be collected (reads then say GONE by themselves).
+ * Caches recently resolved points in time, because over HTTP each statement opens its point again. A past
+ * time or LSN always resolves to the same point. However, the volume's name may be reused meanwhile, or the
+ * history may be collected (reads then fail with GONE).
  */
 import type { Clock } from '../../../src/env/env.ts';
 import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
@@ -17,7 +17,7 @@ interface RecentMoment {
 
 export class RecentMoments {
   readonly #clock: Clock;
-  /** Oldest first. */
+  /** The entries, oldest first. */
   readonly #entries = new Map<string, RecentMoment>();
 
   constructor(clock: Clock) {
@@ -38,7 +38,7 @@ export class RecentMoments {
     if (this.#entries.size > MAX_ENTRIES && oldest.done !== true) this.#entries.delete(oldest.value);
   }
 
-  /** The volume of that name is another from now on, or none. */
+  /** Invalidates the entries of a name whose volume is being dropped or replaced. */
   forget(name: string): void {
     for (const key of [...this.#entries.keys()]) if (key.startsWith(`${name}@`)) this.#entries.delete(key);
   }
@@ -49,8 +49,8 @@ export class RecentMoments {
 }
 
 /**
- * Names the same point whenever it is asked for. A snapshot may be dropped and made anew, a while ago moves
- * on.
+ * Returns true if the point always resolves the same way. A snapshot can be dropped and recreated, and a
+ * relative time moves with the clock.
  */
 function isFixed({ kind }: Moment): boolean {
   return kind === 'time' || kind === 'lsn';

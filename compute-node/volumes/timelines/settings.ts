@@ -1,6 +1,6 @@
 /**
- * What is set for a volume, whoever uses it. A change is committed first, and then told to the compute node
- * that has the volume open.
+ * Reads and changes a volume's settings, which apply to all its clients. A change is committed first, and
+ * then the primary is notified.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
@@ -21,8 +21,8 @@ export class SettingsOfVolumes {
   }
 
   /**
-   * Whoever opens the volume reads its settings once it has the epoch: it has read the new ones, or is found
-   * here as the volume's holder.
+   * A node that opens the volume reads the settings after it has won the epoch. So it either reads the new
+   * values, or is found here as the primary and notified.
    */
   async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
     const { directory, holders, logger, volumes } = this.#context;
@@ -48,7 +48,7 @@ export class SettingsOfVolumes {
     return { name, foreignKeys };
   }
 
-  /** They have changed: reads them again. False: the volume is not open here. */
+  /** Reloads the settings after a change. Returns false if the volume is not open here. */
   async followHere(name: string): Promise<boolean> {
     const opened = await this.#context.volumes.peek(name)?.catch(() => null);
     if (opened == null) return false;

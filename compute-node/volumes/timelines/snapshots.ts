@@ -1,5 +1,5 @@
 /**
- * Snapshots: read points under a name, kept until they are dropped. All there is of one is its pin in the
+ * A snapshot is a named read point that is kept until it is dropped. It consists only of a pin in the
  * volume's retention register.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -13,7 +13,7 @@ import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
 import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 
-/** Stamps looked up at a time for a listing. */
+/** The number of timestamps that a listing looks up concurrently. */
 const LIST_CONCURRENCY = 8;
 
 export class Snapshots {
@@ -21,7 +21,7 @@ export class Snapshots {
   readonly #resolver: MomentResolver;
   readonly #onReleased: (named: NamedVolume) => void;
 
-  /** `onReleased`: some of the volume's history may have become collectable. */
+  /** `onReleased` is called when some of a volume's history may have become collectable. */
   constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
     this.#onReleased = onReleased;
     this.#context = context;
@@ -55,7 +55,7 @@ export class Snapshots {
     return described(volume, snapshot, resolved);
   }
 
-  /** By age. */
+  /** Returns the snapshots in LSN order. */
   async list(volume: string): Promise<readonly Snapshot[]> {
     const named = await this.#context.volumes.lookup(volume);
     const { pins } = await readRetention(this.#context.directory.registers, named);
@@ -70,7 +70,7 @@ export class Snapshots {
     return snapshots.sort((a, b) => a.lsn - b.lsn);
   }
 
-  /** null: dropped meanwhile. */
+  /** Returns null if the snapshot was dropped meanwhile. */
   async #describe(volume: string, name: string): Promise<Snapshot | null> {
     try {
       return described(volume, name, await this.#resolver.resolve(volume, { kind: 'snapshot', name }));
@@ -89,7 +89,7 @@ function described(
   return { name, volume, lsn: point.lsn, committedAtMicros };
 }
 
-/** A name that reads as another moment would never be found again. */
+/** Throws BAD_NAME for an invalid name, or one that parses as a time and so could never be looked up. */
 export function checkSnapshotName(name: string): void {
   if (VOLUME_NAME_PATTERN.test(name) && parseMoment(name).kind === 'snapshot') return;
   throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' cannot be a snapshot's name`, {

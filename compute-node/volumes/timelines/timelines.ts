@@ -1,4 +1,4 @@
-/** Timelines of the volumes that this compute node can reach. Each operation has a file of its own. */
+/** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
 import type { Moment } from '../../../src/timeline/moment.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-moment.ts';
 import type {
@@ -43,7 +43,7 @@ export class TimelinesOnNode implements Timelines {
   readonly #clockWatch: ClockWatch;
   readonly #expiry: HistoryExpiry;
 
-  /** `orphanAgeMs`: for how long a volume without a name may be one that is being made. */
+  /** `orphanAgeMs` is how long a nameless volume is assumed to be still in creation. */
   constructor(context: TimelineContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
     this.#context = context;
     this.#clockWatch = new ClockWatch(context);
@@ -69,7 +69,7 @@ export class TimelinesOnNode implements Timelines {
     return this.#pasts.open(this.#recent.get(name, moment) ?? (await this.#resolveAndNote(name, moment)));
   }
 
-  /** What is resolved already, by its point. */
+  /** Opens a point in time that is already resolved. */
   openPoint(resolved: ResolvedPoint): Promise<OpenedPoint> {
     return this.#pasts.open(resolved);
   }
@@ -86,16 +86,16 @@ export class TimelinesOnNode implements Timelines {
 
   drop(name: string, options?: { readonly force?: boolean }): Promise<{ readonly name: string }> {
     this.#recent.forget(name);
-    // What was asked for in the middle of it was noted after.
+    // A point that was resolved during the drop may have been cached again.
     return this.#drops.drop(name, options).finally(() => this.#recent.forget(name));
   }
 
-  /** What was made of a volume that is not to be is cleared away, with its name if it has one by now. */
+  /** Cleans up a volume whose creation failed, including its name if it has one. */
   giveUp(named: NamedVolume): Promise<void> {
     return this.#drops.clearAway(named);
   }
 
-  /** Looks for volumes that were dropped, or never finished, and clears away what is left of them. */
+  /** Finds dropped and half-made volumes, and cleans up their remains. */
   sweep(): Promise<void> {
     return this.#drops.sweep();
   }
@@ -124,7 +124,7 @@ export class TimelinesOnNode implements Timelines {
     return this.#backedUp(name, this.#settings.change(name, change));
   }
 
-  /** Asked by another compute node: they have changed. */
+  /** Reloads the settings after another compute node has changed them. */
   async followSettings(name: string): Promise<void> {
     await this.#settings.followHere(name);
   }
@@ -157,7 +157,7 @@ export class TimelinesOnNode implements Timelines {
     this.#pasts.close();
   }
 
-  /** Asked by another compute node: only of what is open here. */
+  /** Resolves a point for another compute node. The volume must be open here. */
   resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
     return this.#resolver.resolveHeld(name, moment, agoFrom);
   }

@@ -1,4 +1,4 @@
-/** What a volume's own registers say: which runs it has and who keeps it, and what of its past is kept. */
+/** Reads the volume's manifest, which lists its runs and the storage nodes that hold it. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { placeOf, type VolumeRegister } from '../../../src/register/place.ts';
@@ -16,7 +16,10 @@ export async function readRetention(registers: Registers, named: NamedVolume): P
   return decodeRetention(written(named, 'retention', content.value));
 }
 
-/** Throws CORRUPT: a name leads to a volume only once both are committed. */
+/**
+ * Returns `value`, or throws CORRUPT if it is null: a volume is named only after both registers are
+ * committed.
+ */
 export function written(named: NamedVolume, register: VolumeRegister, value: Uint8Array | null): Uint8Array {
   if (value !== null) return value;
   throw new TidemarkError('CORRUPT', `the ${register} register of volume '${named.name}' is empty`, {

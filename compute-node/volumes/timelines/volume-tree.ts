@@ -1,9 +1,9 @@
 /**
- * All volumes with whom they were cloned from, and what they take. Registers are read in bulk: a thousand
- * volumes cost a few questions to each node.
+ * Lists all volumes with their parents and sizes. Registers are read in bulk, so a thousand volumes cost only
+ * a few requests per node.
  *
- * Sizes are what segments say of themselves: log and pages of a volume's own on six nodes, pages about. What
- * a clone shares is counted as all that its ancestors have now, so it is never too little.
+ * Sizes come from the segments' own reports and cover a volume's log and pages on all six nodes. Page sizes
+ * are approximate. A clone's shared size is the current size of all its ancestors, so it is an upper bound.
  */
 import { type Grant, roleAt } from '../../../src/access/roles.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -24,7 +24,7 @@ const READ_CONCURRENCY = 16;
 
 export async function volumeTree(context: TimelineContext): Promise<readonly VolumeNode[]> {
   const { directory } = context;
-  // Ancestors that were dropped are among the records only.
+  // Dropped ancestors have a record but no name.
   const records = await directory.records.list();
   const [names, manifests, retentions, settings, bytes] = await Promise.all([
     directory.list(),
@@ -37,7 +37,7 @@ export async function volumeTree(context: TimelineContext): Promise<readonly Vol
   const nameOf = new Map(names.map(({ volume, name }) => [volume, name]));
   return names.flatMap(({ name, volume }) => {
     const value = retentions.get(volume);
-    // Made, or dropped, while this was read.
+    // The volume was created or dropped during the listing.
     if (value === undefined) return [];
     const { windowMs, pins } = decodeRetention(value);
     const parent = parents.get(volume) ?? null;
@@ -57,7 +57,7 @@ export async function volumeTree(context: TimelineContext): Promise<readonly Vol
   });
 }
 
-/** Those that a client may read; of the others not even the names. */
+/** Returns the volumes that a client may read, and hides the names of parents that it may not. */
 export function readableVolumes(
   volumes: readonly VolumeNode[],
   grants: readonly Grant[],
@@ -87,8 +87,8 @@ function ancestorsOf(volume: VolumeId, parents: ReadonlyMap<VolumeId, RunParent 
 }
 
 /**
- * Volume → committed value. One question per six that keep registers; those that have moved meanwhile one by
- * one.
+ * Returns the committed register value of each volume. It scans once per set of six register members, and
+ * reads registers that have moved individually.
  */
 async function readAll(
   { directory, clients }: TimelineContext,
@@ -128,7 +128,7 @@ async function readAll(
   return found;
 }
 
-/** null: too few nodes answered to say. Those that did not are counted as the average of the others. */
+/** Returns each volume's size, or null if too few nodes responded. Missing nodes count as the average. */
 async function ownBytes({
   directory,
   clients,

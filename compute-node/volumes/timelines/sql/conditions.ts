@@ -1,6 +1,6 @@
 /**
- * Conditions of a program that runs in pieces: what earlier pieces came to is known, what the next one asks
- * of itself is left to it.
+ * Rewrites the conditions of a batch that runs in pieces. References to steps of earlier pieces become
+ * constants, and references within the next piece are renumbered.
  */
 import { assertNever } from '../../../../src/base/assert.ts';
 import type { Condition } from '../../../engine/api.ts';
@@ -9,7 +9,7 @@ import type { StepOutcome } from '../../../engine/worker/conditions.ts';
 const TRUE: Condition = { kind: 'and', conds: [] };
 const FALSE: Condition = { kind: 'or', conds: [] };
 
-/** `condition` for a piece that begins with step `from`, whose earlier steps came to `outcomes`. */
+/** Rewrites `condition` for a piece that starts at step `from`, given the `outcomes` of the earlier steps. */
 export function rebase(condition: Condition, from: number, outcomes: readonly StepOutcome[]): Condition {
   switch (condition.kind) {
     case 'ok':

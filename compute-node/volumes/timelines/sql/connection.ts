@@ -1,15 +1,14 @@
 /**
- * A connection that knows the statements about timelines (statement.ts), in front of one that knows SQL. A
- * program or script with such statements runs in pieces: what SQLite knows goes to SQLite, in order, under
- * the conditions that it came with.
+ * Wraps an SQL connection and adds the timeline statements (statement.ts). A batch or script that contains
+ * them runs in pieces. The ordinary SQL goes to SQLite in order, with its original conditions.
  *
  * Invariants
- * 1. Inside a transaction none of them runs: what they do cannot be rolled back with it.
- * 2. When a piece fails as a whole after another has run, the outcome is unknown: the other may have
+ * 1. No timeline statement runs inside a transaction, because it could not be rolled back.
+ * 2. If a whole piece fails after another has run, the outcome is unknown: the earlier one may have
  *    committed.
- * 3. After a backtrack or a drop of its own volume the connection behind is given up: the next statement gets
- *    one of what the volume is now. A connection with temporary tables or settings is kept, so that its next
- *    statement reports their loss.
+ * 3. After a backtrack or drop of its own volume, the inner connection is closed, and the next statement
+ *    connects to the volume's new state. A connection with temporary tables or settings is kept, so that its
+ *    next statement reports their loss.
  */
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
@@ -38,18 +37,18 @@ interface ResultTable {
   readonly rows: readonly (readonly SqlValue[])[];
 }
 
-/** These commit nothing by themselves. */
+/** Statements that match this pattern commit nothing by themselves. */
 const READING = /^\s*(?:select|values|explain|show)\b/i;
 
 export class TimelineConnection implements EngineConnection {
   readonly #connect: () => Promise<EngineConnection>;
   readonly #context: StatementContext;
   #inner: EngineConnection | null;
-  /** The inner connection was closed, and the session does not know yet. */
+  /** True if the inner connection was closed and the session has not been notified yet. */
   #isReplaced = false;
   #isClosed = false;
 
-  /** Connects at once, so that whoever cannot be connected learns it now. */
+  /** Connects immediately, so that a connection error surfaces here. */
   static async open(
     connect: () => Promise<EngineConnection>,
     context: StatementContext,
@@ -165,7 +164,7 @@ export class TimelineConnection implements EngineConnection {
     return { lsn, isAutocommit: this.isAutocommit };
   }
 
-  /** The steps from `from` up to the next of ours. Adds their outcomes. */
+  /** Runs the steps from `from` up to the next timeline statement, and appends their outcomes. */
   async #piece(
     steps: readonly Step[],
     from: number,
@@ -197,7 +196,7 @@ export class TimelineConnection implements EngineConnection {
     return result;
   }
 
-  /** One of ours. */
+  /** Runs one step that is a timeline statement. */
   async #step(
     index: number,
     { statement, condition }: Step,
@@ -243,7 +242,7 @@ export class TimelineConnection implements EngineConnection {
     }
   }
 
-  /** Rejects with a SqlFailure for whatever a client, or the cluster, can cause. */
+  /** Runs a timeline statement. Any error that a client or the cluster can cause becomes a SqlFailure. */
   async #perform(statement: Statement): Promise<ResultTable> {
     const parsed = parseTimelineStatement(statement);
     if (!this.isAutocommit) {
@@ -261,7 +260,7 @@ export class TimelineConnection implements EngineConnection {
     }
   }
 
-  /** `options` null: the caller runs no statement. */
+  /** Returns the inner connection, reconnecting if needed. `options` is null if no statement will run. */
   async #connected(options: Omit<RunOptions, 'onEvent'> | null = null): Promise<EngineConnection> {
     if (options !== null && this.#isReplaced) {
       this.#isReplaced = false;
@@ -289,7 +288,7 @@ function wordsOf({ kind }: TimelineStatement): string {
   return kind.toUpperCase().replace('-', ' ');
 }
 
-/** Invariant 3. A moment of the past stays what it was. */
+/** Returns true if the statement backtracks or drops the connection's own live volume (invariant 3). */
 function endsVolumeAsItWas(statement: TimelineStatement, { volume, moment }: StatementContext): boolean {
   if (moment !== null) return false;
   if (statement.kind === 'backtrack') return (statement.volume ?? volume) === volume;

@@ -1,8 +1,8 @@
-/** What is told of a statement about volumes that cannot be understood, or done. */
+/** The errors of timeline statements that cannot be parsed or executed. */
 import { type SqlError, SqlFailure } from '../../../engine/api.ts';
 import type { Token } from '../../../engine/sql-tokens.ts';
 
-/** SQLite's way of telling a syntax error: the token, what was expected, and where in the text. */
+/** Builds a syntax error in SQLite's style, with the token, what was expected, and the byte offset. */
 export function syntaxError(sql: string, token: Token, expected: string): SqlFailure {
   const shown = token.kind === 'end' ? 'incomplete input' : `near "${token.text}"`;
   return sqlFailure('SQLITE_ERROR', `${shown}: ${expected}`, {

@@ -1,16 +1,16 @@
 /**
- * Finds the statements about timelines among others. Asked for every statement that a client sends, so that
- * it looks at the first letters alone wherever it can.
+ * Detects timeline statements. This runs for every statement that a client sends, so it examines only the
+ * first letters where it can.
  */
 import { firstWords } from '../../../engine/sql-words.ts';
 import type { TimelineStatement } from './statement.ts';
 
 const MAY_BEGIN = /\s*(?:create|alter|drop|backtrack|show|--|\/\*|;)/iy;
-/** A script without any of these words holds none of them: most scripts are passed on unread. */
+/** A script without any of these words has no timeline statement, so most scripts need no splitting. */
 const SECOND_WORD = /\b(?:clone|snapshots?|volumes?|backtrack)\b/i;
 /**
- * A doubled quote inside quotes reads as the end of one text and the beginning of another: the same, for what
- * is only skipped.
+ * A doubled quote is matched as the end of one string and the start of another. That is harmless, because
+ * quoted text is only skipped.
  */
 const QUOTED_OR_COMMENT_OR_END =
   /'[^']*(?:'|$)|"[^"]*(?:"|$)|`[^`]*(?:`|$)|\[[^\]]*(?:\]|$)|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|;/g;
@@ -38,21 +38,21 @@ export function timelineStatementKind(sql: string): TimelineStatement['kind'] | 
 export interface ScriptPart {
   readonly kind: 'sql' | 'timeline';
   readonly text: string;
-  /** Where it begins in the script, in bytes of UTF-8: errors name places in the whole. */
+  /** The part's offset in the script, in UTF-8 bytes, so that errors can refer to the whole script. */
   readonly offset: number;
 }
 
 /**
- * Cuts a script before and after each of our statements; what lies between stays together. A semicolon inside
- * a trigger's body ends no statement, but none of those that may stand in one looks like ours. Null: there
- * are none.
+ * Splits a script before and after each timeline statement, keeping the SQL in between together. Returns null
+ * if there is none. Semicolons in a trigger body are harmless, because no statement that is allowed there
+ * looks like a timeline statement.
  */
 export function splitScript(script: string): readonly ScriptPart[] | null {
   if (!SECOND_WORD.test(script)) return null;
   const parts: ScriptPart[] = [];
   let sqlFrom = 0;
   let offset = 0;
-  /** Called for one stretch after the other, without gaps. */
+  /** Must be called for consecutive ranges, without gaps. */
   const add = (kind: ScriptPart['kind'], from: number, to: number): void => {
     const text = script.slice(from, to);
     if (text.trim() !== '') parts.push({ kind, text, offset });
@@ -69,7 +69,7 @@ export function splitScript(script: string): readonly ScriptPart[] | null {
   return parts;
 }
 
-/** From one semicolon to the next, outside quotes and comments. */
+/** Yields the ranges between semicolons, ignoring those in quotes and comments. */
 function* pieces(script: string): Generator<readonly [number, number]> {
   let from = 0;
   for (const match of script.matchAll(QUOTED_OR_COMMENT_OR_END)) {

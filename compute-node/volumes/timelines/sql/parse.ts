@@ -1,6 +1,6 @@
 /**
- * Parses the statements about timelines (statement.ts), with what is bound to their parameters. Throws
- * SqlFailure that tells the place.
+ * Parses timeline statements (statement.ts) and binds their parameters. Errors are thrown as a SqlFailure
+ * with the position in the text.
  */
 import { assertNever } from '../../../../src/base/assert.ts';
 import type { Statement } from '../../../engine/api.ts';
@@ -9,20 +9,20 @@ import { timelineStatementKind } from './find.ts';
 import { STATEMENT_FORMS, type TimelineStatement } from './statement.ts';
 import { sqlFailure, syntaxError } from './errors.ts';
 
-/** No statement of ours needs more; names and moments are short. */
+/** No timeline statement needs to be longer, because names and points in time are short. */
 const MAX_STATEMENT_CHARS = 4_096;
 
-/** What stands for a parameter. */
+/** Returns the value of a parameter. */
 type Bind = (parameter: string) => string;
 
-/** `statement` is one of ours: its kind is known (find.ts). */
+/** Parses a statement that find.ts has identified as a timeline statement. */
 export function parseTimelineStatement(
   statement: Pick<Statement, 'sql' | 'args' | 'namedArgs'>,
 ): TimelineStatement {
   return parse(statement.sql, binderOf(statement));
 }
 
-/** The parameters of one of our statements, in order, whatever is bound to them. */
+/** Returns the parameters of a timeline statement in order, without binding them. */
 export function timelineParameters(sql: string): readonly string[] {
   const found: string[] = [];
   parse(sql, (parameter) => {
@@ -58,7 +58,7 @@ class Parser {
     this.#bind = bind;
     this.#tokens = tokensOf(sql);
     while (this.#peek().kind === 'semicolon') this.#next++;
-    // Letters alone told the kind: `SHOW volumes_of_mine` is none of ours.
+    // find.ts matches only leading letters, so `SHOW volumes_of_mine` gets here and must be rejected.
     for (const word of kind.toUpperCase().split('-')) if (!this.#word(word)) throw this.#expected(word);
   }
 
@@ -142,7 +142,7 @@ class Parser {
     return word === 'ON';
   }
 
-  /** Takes the keyword when it is next. */
+  /** Consumes the keyword and returns true if it is the next token. */
   #word(word: string): boolean {
     if (!this.#isWord(word)) return false;
     this.#next++;
@@ -163,7 +163,7 @@ class Parser {
   }
 }
 
-/** `?` takes the next positional argument, `?3` the third, a name the argument of that name. */
+/** Binds `?` to the next positional argument, `?3` to the third, and a name to the argument of that name. */
 function binderOf({ args, namedArgs }: Pick<Statement, 'args' | 'namedArgs'>): Bind {
   let last = 0;
   return (parameter) => {

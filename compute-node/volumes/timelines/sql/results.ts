@@ -1,6 +1,6 @@
 /**
- * What each statement about timelines answers with: named columns, and one row, or one for each volume or
- * snapshot.
+ * Executes timeline statements and builds their results. A result has named columns and either one row, or
+ * one row per volume or snapshot.
  */
 import { TIMELINE_STATEMENTS, type TimelineEntry } from '../../../../src/access/needs.ts';
 import { covers, type Grant, roleAt } from '../../../../src/access/roles.ts';
@@ -16,10 +16,10 @@ import type { TimelineStatement } from './statement.ts';
 
 export interface StatementContext {
   readonly timelines: Timelines;
-  /** The connection's own volume, and its moment when it is not the present. */
+  /** The connection's volume, and its point in time unless it reads the present. */
   readonly volume: string;
   readonly moment: Moment | null;
-  /** What the client may do, and where. */
+  /** The client's roles, and the volumes that they apply to. */
   readonly grants: readonly Grant[];
 }
 
@@ -56,7 +56,7 @@ export function timelineColumns(kind: TimelineStatement['kind']): readonly Colum
   return COLUMNS[kind];
 }
 
-/** Does what the statement says. Rejects as Timelines does, and BAD_REQUEST for words that name no moment. */
+/** Executes the statement. Rejects like Timelines, or with BAD_REQUEST for an invalid point in time. */
 export async function runTimelineStatement(
   statement: TimelineStatement,
   context: StatementContext,
@@ -118,7 +118,7 @@ export async function runTimelineStatement(
   }
 }
 
-/** Throws SQLITE_AUTH. */
+/** Throws SQLITE_AUTH if the client lacks a role that the statement needs. */
 function checkRoles(statement: TimelineStatement, { volume, grants }: StatementContext): void {
   const named: Readonly<Partial<Record<string, string | boolean | null>>> = { ...statement };
   const needs: TimelineEntry['on'] = TIMELINE_STATEMENTS[statement.kind].on;
@@ -131,7 +131,7 @@ function checkRoles(statement: TimelineStatement, { volume, grants }: StatementC
   }
 }
 
-/** A connection to a moment means that moment where it names nothing else. */
+/** Returns the source of a clone or snapshot. It defaults to the connection's volume and point in time. */
 function sourceOf(
   name: string | null,
   at: string | null,

@@ -1,7 +1,7 @@
 /**
- * What clients connect to: a volume by its name, or a moment of one, `NAME@WHEN`, read-only. Sessions that go
- * on with a moment name it by the LSN it was resolved to (`name`), so that what a stream reads stays the same
- * moment, however long ago it began.
+ * Resolves what a client connects to: a volume name, or a read-only point in time `NAME@WHEN`. Later sessions
+ * refer to that point by its resolved LSN (`name`), so a stream keeps reading the same state however long it
+ * lives.
  */
 import { type Role, roleAt } from '../../../../src/access/roles.ts';
 import { splitMoment } from '../../../../src/timeline/moment.ts';
@@ -29,7 +29,7 @@ export async function sessionsOf(
   const role = roleAt(grants, name);
   if (role === null) throw noRole('read', name, null);
   if (moment === null) {
-    // Asked anew each time: after a backtrack the volume has another engine.
+    // Each connection looks up the volume again, because a backtrack replaces its engine.
     const connect = () => node.connect(name, { isNearby, role });
     return {
       name,
