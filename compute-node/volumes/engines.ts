@@ -1,6 +1,6 @@
 /**
- * SQL engines for what is opened here: of a volume, and of its past, which nobody writes to. Each runs in a
- * thread of its own.
+ * Starts the SQL engines for the volumes and read-only points in time that are open on this node. Each engine
+ * runs in its own thread.
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { VolumeDirectory } from '../cluster/io/directory.ts';
@@ -13,29 +13,29 @@ import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';
 
-/** What an open volume needs of them. */
+/** The engine operations that OpenVolumes needs. */
 export interface Engines {
-  /** The next one can be opened without waiting for a thread. */
+  /** Resolves once the next engine can be opened without waiting for a thread. */
   whenReady(): Promise<void>;
-  /** Gets ready while the log is opened, and rejects when that does. */
+  /** Prepares an engine while the log is being opened. Rejects if opening the log fails. */
   open(log: Promise<AdministeredLog>, onEnded: OnEnded): Promise<Engine>;
-  /** It writes nothing. */
+  /** Opens a read-only engine for a point in time. */
   openPast(log: VolumeLog, onEnded: OnEnded): Promise<Engine>;
-  /** Another compute node writes. */
+  /** Opens a read-only engine for a read replica. */
   openFollowed(log: FollowedLog, onEnded: OnEnded): Promise<Engine>;
 }
 
 export interface SqlEnginesOptions {
-  /** The built engine worker. */
+  /** The URL of the built engine worker. */
   readonly workerUrl: URL;
   readonly limits: EngineLimits;
   readonly settings: VolumeDirectory['settings'];
-  /** Of a volume, or a moment of one; absent: nobody measures. */
+  /** Returns the statement meter of a volume or point in time. If absent, statements are not measured. */
   readonly meterOf?: (volume: string) => StatementMeter;
 }
 
 const FOLLOWED_REASON = 'the volume is written to at another compute node';
-/** Moments are many and looked at briefly. */
+/** Points in time get a smaller cache, because there can be many and they are used briefly. */
 const PAST_PAGE_CACHE_BYTES = 64 * MIB;
 
 export class SqlEngines implements Engines {
@@ -47,7 +47,7 @@ export class SqlEngines implements Engines {
     this.#workers = new EngineWorkers(options.workerUrl);
   }
 
-  /** A thread without a volume is ready, or becoming so. */
+  /** True if a spare thread is ready or starting. */
   get hasSpare(): boolean {
     return this.#workers.hasSpare;
   }
@@ -97,8 +97,8 @@ export class SqlEngines implements Engines {
   }
 
   /**
-   * By the volume's settings. They are not read before this node has the volume's epoch: who changes them
-   * later finds it, and tells it (volumes/timelines/settings.ts).
+   * Opens an engine with the volume's settings. They are read only after this node has won the epoch, so a
+   * node that changes them later finds this primary and notifies it (volumes/timelines/settings.ts).
    */
   async #open(
     options: Omit<OpenEngineOptions, 'workerUrl' | 'takeReader' | 'onWorkerFree'>,

@@ -1,7 +1,7 @@
 /**
- * Volumes that other compute nodes hold and this one reads: each with an SQL engine over what its holder tells.
- * One is opened when somebody reads the volume here; until it is there, and whenever it cannot serve, the
- * holder does.
+ * Manages this node's read replicas of volumes whose primary is another node. Each replica is an SQL engine
+ * over the primary's feed, opened on the first read. The primary serves reads until the replica is ready, and
+ * whenever the replica cannot.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -16,9 +16,9 @@ import type { PeerLinks } from '../peers/links.ts';
 import type { Peer } from '../peers/messages.ts';
 import type { OpenVolumes } from './open.ts';
 
-/** After one that could not be opened, or was cut off. */
+/** The pause before reopening a replica that failed to open or lost its feed. */
 const RETRY_AFTER_MS = 1_000;
-/** A follower that its holder turns away twice within this time, as too slow or one too many, stays away as long. */
+/** A replica that the primary rejects twice within this time (too slow, or too many) pauses this long. */
 const TURNED_AWAY_MS = 60_000;
 
 export interface FollowedVolumesOptions {
@@ -35,7 +35,7 @@ export class FollowedVolume {
   readonly #feed: FollowedFeed;
   readonly #connect: () => Promise<EngineConnection>;
   readonly #clock: Clock;
-  /** The holder's last answer covers all that was acknowledged before its question left. */
+  /** The primary's last response. It covers every commit acknowledged before the request was sent. */
   #answered: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
   #asking: Promise<Lsn | null> | null = null;
   #next: Promise<Lsn | null> | null = null;
@@ -52,8 +52,8 @@ export class FollowedVolume {
   }
 
   /**
-   * What the volume has come to since the call, at least; null: its holder cannot say. Those who ask while a
-   * question is under way share the next one.
+   * Returns an LSN that covers every commit acknowledged before this call, or null if the primary cannot
+   * answer. Calls made while a request is in flight share the next request.
    */
   askNewest(): Promise<Lsn | null> {
     if (this.#asking === null) return this.#ask();
@@ -64,7 +64,7 @@ export class FollowedVolume {
     return this.#next;
   }
 
-  /** What the volume had come to `maxStalenessMs` before the call, at least. Asks only where it must. */
+  /** Works like `askNewest`, but reuses a response whose request is less than `maxStalenessMs` old. */
   askRecent(maxStalenessMs: number): Promise<Lsn | null> {
     const answered = this.#answered;
     const isRecent = answered !== null && this.#clock.now().monotonicMs - answered.askedAtMs < maxStalenessMs;
@@ -97,7 +97,7 @@ export class FollowedVolumes {
     this.#options = options;
   }
 
-  /** null: not yet, or not now; it is being opened where that may help. */
+  /** Returns the replica if it is open. Otherwise returns null, and starts opening it unless backing off. */
   peek(name: string, holder: Peer): FollowedVolume | null {
     const entry = this.#entries.get(name);
     if (entry?.kind === 'open') return entry.volume;
@@ -107,7 +107,7 @@ export class FollowedVolumes {
     return null;
   }
 
-  /** As `peek`, once it is open, if that takes no longer than `timeoutMs`. */
+  /** Works like `peek`, but waits up to `timeoutMs` for the replica to open. */
   async whenOpen(name: string, holder: Peer, timeoutMs: number): Promise<FollowedVolume | null> {
     const open = this.peek(name, holder);
     const entry = this.#entries.get(name);
@@ -116,7 +116,7 @@ export class FollowedVolumes {
     return this.peek(name, holder);
   }
 
-  /** Followed here, by name. */
+  /** Returns the logs of the open replicas, by volume name. */
   list(): ReadonlyMap<string, FollowedLog> {
     const open = [...this.#entries].flatMap(([name, entry]) =>
       entry.kind === 'open' ? ([[name, entry.volume.log]] as const) : [],

@@ -1,13 +1,13 @@
 /** Tracks whether output of a batch may have reached its client. Until then the batch can be retried elsewhere. */
 import type { ProgramEvent, RunOptions } from '../engine/api.ts';
 
-/** Chunks of rows, each bounded in bytes, that are gathered at the most. What is larger streams. */
+/** The most chunks of rows to buffer, each bounded in bytes. A larger result is streamed. */
 const MAX_GATHERED_CHUNKS = 16;
 
 export interface GivingOptions {
-  /** Codes of failures that are no client's business. */
+  /** The error codes that are hidden from the client, so that the batch can be retried. */
   readonly withheld?: ReadonlySet<string>;
-  /** Events wait for `flush`: a batch whose third step meets trouble has given nothing out then. */
+  /** Buffers events until `flush`, so that a batch can still be retried after a later step fails. */
   readonly gathers?: boolean;
 }
 
@@ -17,9 +17,9 @@ export class GivenOut {
   readonly #withheld: ReadonlySet<string> | undefined;
   #gathered: ProgramEvent[] | null;
   #chunks = 0;
-  /** Output was passed on that cannot be discarded. */
+  /** True once output has been sent that cannot be discarded. */
   hasGiven = false;
-  /** It has failed by what is not its own fault; its client was told nothing. */
+  /** True if the batch failed with a withheld error before any output reached the client. */
   isWithheld = false;
 
   constructor({ onEvent, onRestart }: RunOptions, { withheld, gathers = false }: GivingOptions = {}) {
@@ -43,12 +43,12 @@ export class GivenOut {
     return this.#onEvent(event);
   };
 
-  /** Before a retry. */
+  /** Discards the output that the caller has buffered, before a retry. */
   discard(): void {
     this.#onRestart?.();
   }
 
-  /** Gives out what was gathered; what comes later is given out at once. */
+  /** Sends the buffered events. Later events are sent immediately. */
   async flush(): Promise<void> {
     const gathered = this.#gathered ?? [];
     this.#gathered = null;

@@ -1,10 +1,10 @@
 /**
- * Volumes on their way from this compute node to another: a planned failover, of which clients notice a pause.
+ * Moves volumes from this compute node to another in a planned failover. Clients notice only a pause.
  *
- * 1. The next holder is told, and whoever asks it for the volume waits there from then on.
- * 2. Here new programs wait, and open transactions come to their end, bounded; what was committed hardens, and
- *    the storage nodes get their promises back.
- * 3. The next holder takes the volume over, as ever, and everybody who waits goes there.
+ * 1. The next primary is notified. From then on, requests for the volume wait there.
+ * 2. This node holds back new batches and gives open transactions a bounded time to finish. It then waits for
+ *    its commits to become durable, and releases the storage nodes' lease promises.
+ * 3. The next primary does a normal takeover, and all waiting requests continue there.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -13,11 +13,11 @@ import type { Peer } from '../peers/messages.ts';
 import { nameOfLife } from '../cluster/compute-life.ts';
 import type { OpenVolumes } from './open.ts';
 
-/** Longer transactions are told to begin again, at the next holder. */
+/** Transactions still open after this time fail, and must be retried at the next primary. */
 export const DRAIN_MS = 2_000;
 
 export interface HandOversOptions {
-  /** Of this compute node. */
+  /** The id of this compute node's incarnation. */
   readonly life: string;
   readonly volumes: Pick<OpenVolumes, 'release'>;
   readonly peers: PeerLinks;
@@ -26,7 +26,7 @@ export interface HandOversOptions {
 
 export interface HandingOver {
   readonly next: Peer;
-  /** It is settled who has the volume. */
+  /** Resolves when the failover has ended, successfully or not. */
   readonly over: Promise<void>;
 }
 
@@ -42,7 +42,7 @@ export class HandOvers {
     return this.#underWay.get(name) ?? null;
   }
 
-  /** Rejects when the next one cannot be reached, or does not get the volume; then whoever is asked has it. */
+  /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
   async handOver(name: string, next: Peer): Promise<void> {
     const known = this.#underWay.get(name);
     if (known !== undefined) return known.over;

@@ -1,13 +1,13 @@
 /**
- * Terms that another compute node has just ended. Its fence comes before its first heartbeat: who looks for a
- * holder in between finds none. A deposed node that took the volume back at once would depose its successor
- * just as that is done, which would do the same in turn, and neither would ever serve.
+ * Delays a takeover after this node was deposed. The successor fences before it sends its first heartbeat, so
+ * a search for the primary in between finds none. If the deposed node took the volume back immediately, the
+ * two nodes would keep deposing each other and neither would serve.
  */
 import type { Clock } from '../../src/env/env.ts';
 import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 
-/** The successor has twice as long as a take-over took here, within these bounds. */
+/** The successor gets twice as long as this node's own takeover took, within these bounds. */
 const MIN_PATIENCE_MS = 1_000;
 const MAX_PATIENCE_MS = 6_000;
 
@@ -19,7 +19,7 @@ export class LostTerms {
     this.#clock = clock;
   }
 
-  /** Of a take-over that begins now. */
+  /** Times a takeover that starts now, and starts the backoff when its log is deposed. */
   watch(opening: Promise<VolumeLog>): void {
     const startedMs = this.#nowMs();
     const onOpen = (log: VolumeLog): void => {
@@ -36,7 +36,7 @@ export class LostTerms {
     opening.then(onOpen, () => undefined);
   }
 
-  /** How much longer a successor that nobody hears yet is waited for. */
+  /** Returns how much longer to wait for a successor that has sent no heartbeat yet. */
   patienceMs(volume: VolumeId): number {
     const untilMs = this.#untilMs.get(volume);
     return untilMs === undefined ? 0 : Math.max(0, untilMs - this.#nowMs());

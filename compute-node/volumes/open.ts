@@ -1,6 +1,6 @@
 /**
- * Volumes and moments of them, open on this compute node: taken over when somebody asks for one, each with
- * its log and an SQL engine; closed; and taken back in place.
+ * Opens, closes and backtracks the volumes and points in time on this compute node. A volume is taken over on
+ * first use. Each has a log and an SQL engine.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
@@ -27,33 +27,33 @@ import { type RecentClone, RecentClones } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
 
 export interface OpenVolumesOptions {
-  /** Of this compute node, stable over restarts. */
+  /** The id of this compute node's incarnation. */
   readonly computeId: string;
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly links: StorageLinks;
   readonly engines: Engines;
   readonly commitTimeoutMs: number;
-  /** Volumes and moments together. */
+  /** The limit on open volumes and points in time together. */
   readonly maxOpenVolumes: number;
-  /** A volume in which nothing has run for so long is closed until somebody needs it. Absent: never. */
+  /** A volume is closed after this long without statements. If absent, idle volumes stay open. */
   readonly idleCloseMs?: number;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly crc32: Crc32;
   readonly logger: Logger;
-  /** Of another compute node; absent: that cannot be told. */
+  /** Probes whether another compute node has ended. Absent if there is no probe. */
   readonly hasEnded?: (holder: VolumeHolder) => Promise<boolean>;
-  /** Absent: as always. The simulation takes volumes by force, too, and looks at what it got. */
+  /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
 
-/** Who works beside the clients of every volume that is opened. */
+/** A background service that observes every volume that is opened. */
 export interface VolumeWatcher {
-  /** Before anything is handed to the log. */
+  /** Called before any MTR is submitted to the log. */
   onOpened(log: AdministeredLog): void;
-  /** It is to stay open, however idle. */
+  /** Returns true if the volume must stay open even when idle. */
   needs(name: string): boolean;
 }
 
@@ -87,38 +87,38 @@ export class OpenVolumes {
   }
 
   /**
-   * The volume, taken over first when it is not open here. Rejects VOLUME_NOT_FOUND, VOLUME_HELD when another
-   * compute node has it, NO_QUORUM …
+   * Returns the volume, after taking it over if it is not open here. Rejects with VOLUME_NOT_FOUND,
+   * VOLUME_HELD if another node is the primary, or a takeover error such as NO_QUORUM.
    */
   get(name: string): Promise<OpenedVolume> {
     return this.#registry.get(name);
   }
 
   /**
-   * The volume is to be here as soon as its holder has let it go; resolves once whoever asks for it here waits
-   * for that.
+   * Starts a takeover that runs as soon as `holder` releases the volume. Resolves once requests for the
+   * volume on this node wait for that takeover.
    */
   async takeFrom(name: string, holder: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
-    // Until then its holder goes on serving it.
+    // The current primary keeps serving until a thread is ready here.
     await this.#options.engines.whenReady();
     return this.#registry.enter(name, (onEnded) =>
       this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: holder }), onEnded),
     );
   }
 
-  /** Not open here any more when this resolves. `drainMs`: for open transactions to end by themselves. */
+  /** Closes the volume on this node, after giving open transactions `drainMs` to finish. */
   async release(name: string, reason: TidemarkError, drainMs: number): Promise<void> {
     const opened = await this.peek(name)?.catch(() => null);
     await opened?.engine.drain(drainMs);
     await this.#registry.end(name, reason);
   }
 
-  /** Before the first one is opened. */
+  /** Registers the watcher. Call it before the first volume is opened. */
   watch(watcher: VolumeWatcher): void {
     this.#watcher = watcher;
   }
 
-  /** For work that needs a holder. The volume is closed again unless somebody else has come for it. */
+  /** Opens the volume for `work`, then closes it again unless another caller has requested it. */
   async visit(name: string, work: () => Promise<void>): Promise<void> {
     const opened = await this.get(name);
     await work();
@@ -130,7 +130,7 @@ export class OpenVolumes {
     return this.#registry.keepOpen(name, work);
   }
 
-  /** Open, or being opened: without asking anyone. */
+  /** Returns the volume if it is open or being opened here, without any network request. */
   peek(name: string): Promise<OpenedVolume> | null {
     return this.#registry.peek(name);
   }
@@ -143,7 +143,7 @@ export class OpenVolumes {
     return this.#registry.openedPasts();
   }
 
-  /** Rejects VOLUME_NOT_FOUND. */
+  /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
   async lookup(name: string): Promise<NamedVolume> {
     const found = await this.#options.directory.lookup(name);
     if (found !== null) return found;
@@ -152,7 +152,7 @@ export class OpenVolumes {
     });
   }
 
-  /** Who heartbeats for it. */
+  /** Returns the compute node that sends heartbeats for the volume, or null if none does. */
   async holder(name: NamedVolume): Promise<VolumeHolder | null> {
     const { directory, clients, clock, timers } = this.#options;
     const { cluster } = directory;
@@ -160,20 +160,20 @@ export class OpenVolumes {
     return (await surveyVolume({ name, cluster, clients, clock, timers, deadlineMs })).holder;
   }
 
-  /** Another compute node that has it. */
+  /** Returns the volume's primary if that is another compute node, otherwise null. */
   async holderElsewhere(name: NamedVolume): Promise<VolumeHolder | null> {
     const holder = await this.holder(name);
     return holder?.computeId === this.#options.computeId ? null : holder;
   }
 
-  /** A clone was made here: its first opening is to be a quick one. */
+  /** Records a clone created on this node, so that its first opening can take the fast path. */
   noteClone(clone: RecentClone): void {
     this.#recentClones.add(clone, this.#options.clock.now().monotonicMs);
   }
 
   /**
-   * The moment under that key, read through `makeLog` when it is not open yet; counted with the volumes, and
-   * kept open at least until it is released. Rejects OVERLOADED.
+   * Returns the point in time with this key, and opens it with `makeLog` if necessary. It counts towards the
+   * limit on open volumes, and stays open at least until it is released. Rejects with OVERLOADED.
    */
   holdPast(key: string, makeLog: () => VolumeLog): ReturnType<VolumeRegistry['holdPast']> {
     return this.#registry.holdPast(key, async (onEnded) => {
@@ -188,8 +188,8 @@ export class OpenVolumes {
   }
 
   /**
-   * A volume of another compute node, read here; counted with the others, and closed when nobody has read it
-   * for a while. Rejects OVERLOADED, and what `follow` does.
+   * Opens a read replica. It counts towards the limit on open volumes, and is closed when it has been unused
+   * for a while. Rejects with OVERLOADED or with the error of `follow`.
    */
   async openFollowed(
     name: string,
@@ -210,20 +210,20 @@ export class OpenVolumes {
     return { log: past.log as FollowedLog, connect: () => past.engine.connect({ readonly: true }) };
   }
 
-  /** The volume is not open here any more when this resolves; who uses it is told the reason. */
+  /** Closes the volume on this node. Its connections fail with `reason`. */
   end(name: string, reason: TidemarkError): Promise<void> {
     return this.#registry.end(name, reason);
   }
 
-  /** Nor are the moments whose key begins so. */
+  /** Closes the points in time whose keys start with `prefix`. */
   endPasts(prefix: string, reason: TidemarkError): Promise<void> {
     return this.#registry.endPasts(prefix, reason);
   }
 
   /**
-   * Closes the volume's head run and opens one that goes on from the target; whoever uses the volume is told
-   * the reason, whoever asks for it meanwhile waits. Resolves with the end of what the volume showed before.
-   * Rejects VOLUME_HELD when another compute node was faster.
+   * Closes the volume's head run and opens a new run from the target. Existing connections fail with
+   * `reason`, and new requests wait. Resolves with the last LSN of the state that was left behind. Rejects
+   * with VOLUME_HELD if another compute node took the volume first.
    */
   async rewind(
     named: NamedVolume,
@@ -243,7 +243,9 @@ export class OpenVolumes {
     return { leftAtLsn };
   }
 
-  /** Hardens what was handed over (bounded), gives leases back, stops every engine. */
+  /**
+   * Waits a bounded time for submitted commits to become durable, releases leases, and stops every engine.
+   */
   async close(): Promise<void> {
     for (const timer of this.#idleTimers) timer.cancel();
     await this.#registry.close();
@@ -256,7 +258,7 @@ export class OpenVolumes {
   }
 
   #closeUnused(name: string): Promise<void> {
-    // Connections that rest go on with the volume when it is open again, wherever.
+    // DEPOSED lets idle connections continue on whichever node reopens the volume.
     const reason = new TidemarkError(
       'DEPOSED',
       `volume '${name}' was closed: nobody had used it for a while`,
@@ -301,7 +303,7 @@ export class OpenVolumes {
 
   #takeOverByName(name: string): Promise<TakenOver> {
     const find = async (): Promise<NamedVolume> => {
-      // The manifest may name nodes that joined a moment ago.
+      // The manifest may name nodes that have only just joined.
       const [found] = await Promise.all([this.lookup(name), this.#options.directory.view.refresh()]);
       return found;
     };
@@ -336,14 +338,16 @@ export class OpenVolumes {
   }
 }
 
-/** Of every protection group, as far as the writer's connections tell. */
+/** Returns true if every PG has a write quorum of connected nodes that accept records. */
 function hasWriteQuorum(log: AdministeredLog): boolean {
   const usable = log.status().nodes.filter(({ connected, refusal }) => connected && refusal === null);
   const nodeIds = new Set(usable.map(({ nodeId }) => nodeId));
   return log.members.pgs.every((pg) => QuorumSet.of(pg).isWriteQuorum((node) => nodeIds.has(node)));
 }
 
-/** Among the moments, whose keys begin with a volume's id. */
+/**
+ * Returns a replica's registry key. It cannot clash with points in time, whose keys start with a volume id.
+ */
 function followerKey(name: string): string {
   return `followed ${name}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Where a volume's programs can run: here, when this compute node holds it, else at the one that does. Nobody
- * takes a volume over before somebody needs a holder; then whoever was asked does.
+ * Finds where a volume's batches can run: on this node if it is the primary, otherwise on the node that is. A
+ * volume without a primary is taken over only on demand, by the node that received the request.
  */
 import type { Role } from '../../src/access/roles.ts';
 import { isTidemarkError, type TidemarkError } from '../../src/base/errors.ts';
@@ -14,15 +14,15 @@ import type { FollowedVolume, FollowedVolumes } from './followed-volumes.ts';
 import type { HandOvers } from './hand-overs.ts';
 import type { OpenVolumes } from './open.ts';
 
-/** How long a volume may be without a holder before whoever needs one is told. */
+/** How long a request waits for the volume to have a primary before it fails. */
 const HOLDER_TIMEOUT_MS = 15_000;
-/** How long who wants to read here waits for that to be possible; then the holder answers. */
+/** How long a client that wants local reads waits for the replica to open. Then the primary serves it. */
 const FOLLOW_TIMEOUT_MS = 5_000;
-/** Between two looks for one. */
+/** The pause between two attempts to find the primary. */
 const RETRY_MS = 25;
 
 export interface VolumePlacesOptions {
-  /** Of this compute node. */
+  /** The id of this compute node's incarnation. */
   readonly life: string;
   readonly volumes: Pick<OpenVolumes, 'get' | 'peek'>;
   readonly peers: PeerLinks;
@@ -32,7 +32,7 @@ export interface VolumePlacesOptions {
   readonly timers: Timers;
 }
 
-/** A connection where the volume can be written to. */
+/** A connection to the volume's primary. */
 export interface HolderConnection {
   readonly connection: EngineConnection;
   readonly isHere: boolean;
@@ -40,7 +40,7 @@ export interface HolderConnection {
 
 export class VolumePlaces {
   readonly #options: VolumePlacesOptions;
-  /** As they were found last. */
+  /** The last known primary of each volume. */
   readonly #holders = new Map<string, Peer>();
   #successors: readonly Peer[] = [];
 
@@ -49,8 +49,8 @@ export class VolumePlaces {
   }
 
   /**
-   * Waits while the volume changes hands. Rejects VOLUME_NOT_FOUND, NO_QUORUM, and what else opening a volume
-   * can meet.
+   * Connects to the primary, waiting through a failover. Rejects with VOLUME_NOT_FOUND, NO_QUORUM or any
+   * other error from opening a volume.
    */
   async connect(name: string, role: Role): Promise<HolderConnection> {
     const { clock, timers } = this.#options;
@@ -65,43 +65,43 @@ export class VolumePlaces {
     }
   }
 
-  /** Who was found to hold it does not any more. `next`: who is to have it; null: that is not known. */
+  /** Replaces the cached primary with `next`, or forgets it if the new primary is unknown (null). */
   hasMoved(name: string, next: Peer | null): void {
     if (next === null) this.#holders.delete(name);
     else this.#holders.set(name, next);
   }
 
-  /** This compute node is stopping: what it does not hold any more is opened at one of these. */
+  /** Sets the nodes that open volumes in place of this node while it shuts down. */
   leaveTo(successors: readonly Peer[]): void {
     this.#successors = successors;
   }
 
   /**
-   * The target of a planned failover that is under way; null: there is none. Cached primaries are not shared:
+   * Returns the target of a planned failover in progress, or null. Cached primaries are not shared, because
    * two nodes with outdated entries would send requests to each other forever.
    */
   nextHolder(name: string): Peer | null {
     return this.#options.handOvers.underWay(name)?.next ?? null;
   }
 
-  /** Between two attempts to find a volume's holder. */
+  /** Pauses between two attempts to find a volume's primary. */
   rest(): Promise<void> {
     return pause(this.#options.timers, RETRY_MS);
   }
 
-  /** Where it can be read without its holder; null: nowhere, now. */
+  /** Returns the volume's read replica on this node, or null if none is ready. */
   follower(name: string): FollowedVolume | null {
     const holder = this.#holders.get(name);
     return holder === undefined ? null : this.#options.followed.peek(name, holder);
   }
 
-  /** As `follower`, which may be on its way. */
+  /** Works like `follower`, but waits for a replica that is being opened. */
   async whenFollowed(name: string): Promise<FollowedVolume | null> {
     const holder = this.#holders.get(name);
     return holder === undefined ? null : this.#options.followed.whenOpen(name, holder, FOLLOW_TIMEOUT_MS);
   }
 
-  /** Of a volume that is not held here, as it was found last. */
+  /** Returns the last known primary of a volume that another node holds, or null. */
   holderOf(name: string): Peer | null {
     return this.#holders.get(name) ?? null;
   }
@@ -147,7 +147,7 @@ export class VolumePlaces {
   }
 }
 
-/** The volume is changing hands: somebody has it in a moment. */
+/** Returns true for the transient errors of a failover, after which a primary will soon be available. */
 function isPassing(error: unknown): error is TidemarkError {
   return isTidemarkError(error, 'DEPOSED') || isTidemarkError(error, 'UNAVAILABLE');
 }

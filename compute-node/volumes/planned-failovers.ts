@@ -1,4 +1,4 @@
-/** To whom volumes are handed over: one on an operator's word, all when this compute node stops. */
+/** Planned failovers move one volume at an operator's request, or all volumes when this node stops. */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { nameOfLife } from '../cluster/compute-life.ts';
@@ -28,7 +28,7 @@ export class PlannedFailovers {
     this.#options = options;
   }
 
-  /** `to` null: whichever answers. */
+  /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
   async move(name: string, to: string | null): Promise<MovedVolume> {
     const { volumes, computeNodes, handOvers } = this.#options;
     await volumes.get(name);
@@ -56,7 +56,7 @@ export class PlannedFailovers {
 
   async leave(): Promise<void> {
     const { volumes, computeNodes, places, logger } = this.#options;
-    // Nobody can take anything over then.
+    // If the departure cannot be recorded, no other node could take a volume over either.
     if (!(await computeNodes.leave())) return;
     const next = await computeNodes.others().catch(() => []);
     if (next.length === 0) return;

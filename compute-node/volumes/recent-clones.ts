@@ -1,19 +1,19 @@
 /**
- * Clones that this compute node made a moment ago. Whoever makes a clone mostly opens it next, and nobody
- * else has had it open: so its first opening looks up no name and looks for no holder. Should another compute
- * node have been faster all the same, the higher epoch wins, as always.
+ * Remembers the clones that this node has just created. A clone is usually opened right away, before any
+ * other node has used it, so its first opening skips the name lookup and the search for a primary. If another
+ * node was faster after all, the higher epoch wins as usual.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 
-/** After that others may well use it. */
+/** After this time, another node may well have opened the clone. */
 const RECENT_MS = 1_000;
 
 export interface RecentClone {
   readonly named: NamedVolume;
-  /** Of its origin manifest. */
+  /** The epoch of the clone's origin manifest. */
   readonly epoch: Epoch;
 }
 
@@ -26,7 +26,7 @@ export class RecentClones {
     this.#clones.set(clone.named.name, { ...clone, madeAtMs: nowMs });
   }
 
-  /** The volume of that name, taken over; `find` is asked where it is no such clone. */
+  /** Takes over the named volume. It calls `find` unless the volume is a recent clone. */
   async takeOver(
     name: string,
     nowMs: number,
@@ -38,14 +38,14 @@ export class RecentClones {
       try {
         return await takeOver(clone.named, clone.epoch);
       } catch (error) {
-        // Dropped since, and perhaps made anew elsewhere: the name tells.
+        // The clone was dropped, and the name may have been reused elsewhere, so look it up.
         if (!isTidemarkError(error, 'VOLUME_DROPPED')) throw error;
       }
     }
     return takeOver(await find(), null);
   }
 
-  /** Once: what is opened again later may have been anybody's in between. */
+  /** Returns each clone only once, because another node may hold it before it is opened again. */
   #take(name: string, nowMs: number): RecentClone | null {
     const clone = this.#clones.get(name);
     this.#clones.delete(name);

@@ -1,17 +1,15 @@
 /**
- * What this compute node has open: volumes, each with its log client and its SQL engine, and moments of
- * volumes' pasts, read-only, each with an engine of its own. A volume is opened on first use, which takes its
- * epoch; all of them stay open until they are idle and their place is needed, their term is over, or the
- * process stops.
+ * The registry of what this compute node has open: volumes, each with a log client and an SQL engine, and
+ * read-only points in time, each with its own engine. A volume is opened on first use, which wins a new
+ * epoch. An entry stays open until it is idle and its slot is needed, its epoch ends, or the process stops.
  *
  * Invariants
- * 1. At most one opening per volume or moment is under way; everyone who asks meanwhile waits for the same
- *    one.
- * 2. A volume whose term is over, or whose engine broke, is forgotten at once: the next use opens it anew,
- *    from what is durable.
- * 3. An engine is closed before its log client, so that nothing is handed over to a closed log.
- * 4. Volumes and moments together are bounded: each holds an engine worker and a page cache. To make room, one
- *    without connections is closed, or else one whose connections are all idle and have no state.
+ * 1. At most one opening per volume or point in time is in progress. Concurrent callers wait for it.
+ * 2. A volume whose epoch has ended or whose engine has failed is removed immediately. The next use reopens
+ *    it from the durable state.
+ * 3. An engine is closed before its log client, so that nothing is submitted to a closed log.
+ * 4. The number of entries is bounded, because each holds an engine worker and a page cache. To make room,
+ *    one without connections is closed, or else one whose connections are all idle and have no state.
  * 5. A volume is not closed as idle, or to make room, while it could not be opened again: reads need three
  *    storage nodes, but a takeover needs four.
  */
@@ -20,7 +18,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 
-/** A volume's past at one read point. */
+/** A volume opened at one past read point. */
 export interface OpenedPast {
   readonly name: string;
   readonly log: VolumeLog;
@@ -31,18 +29,18 @@ export interface OpenedVolume extends OpenedPast {
   readonly log: AdministeredLog;
 }
 
-/** Told that the engine has broken, or that the writer's term is over. */
+/** Called when the engine has failed or the writer's epoch has ended. */
 export type OnEnded = (reason: Error) => void;
 
 export interface VolumeRegistryOptions {
   /**
-   * Takes the volume over and starts its engine. Rejects VOLUME_NOT_FOUND, VOLUME_HELD, NO_QUORUM,
-   * DATA_AT_RISK … `onEnded` is to be called when its engine has broken or its term is over.
+   * Takes the volume over and starts its engine. Rejects with errors such as VOLUME_NOT_FOUND, VOLUME_HELD,
+   * NO_QUORUM and DATA_AT_RISK. It must call `onEnded` when the engine fails or the epoch ends.
    */
   readonly open: (name: string, onEnded: OnEnded) => Promise<OpenedVolume>;
   /** Each open volume holds an engine worker and a page cache. */
   readonly maxOpenVolumes: number;
-  /** Invariant 5. Absent: every volume can. */
+  /** Returns true if the volume could be reopened (invariant 5). The default is always true. */
   readonly canReopen?: (volume: OpenedVolume) => boolean;
   readonly logger: Logger;
 }
@@ -52,11 +50,11 @@ interface OpenEntry<T extends OpenedPast> {
   opened: T | null;
   lastUsed: number;
   timesAskedFor: number;
-  /** Uses that no connection tells of. */
+  /** The number of uses that do not show up as connections. */
   holds: number;
-  /** When the last look at idle ones found it so. */
+  /** True if the last idle check found the entry unused. */
   wasIdle: boolean;
-  /** As it was found when something had run since the look before. */
+  /** The statement count and time at the last idle check that found activity. */
   activity: { readonly statements: number; readonly atMs: number } | null;
 }
 
@@ -66,7 +64,7 @@ export class VolumeRegistry {
   readonly #options: VolumeRegistryOptions;
   readonly #volumes: Entries<OpenedVolume> = new Map();
   readonly #pasts: Entries<OpenedPast> = new Map();
-  /** What is being closed: opening it again waits until its old term has ended here. */
+  /** The closes in progress. Reopening an entry waits until its close has finished. */
   readonly #closing = new Map<string, Promise<void>>();
   /** Volumes that an operation is going to write to, with the number of such operations. */
   readonly #kept = new Map<string, number>();
@@ -77,12 +75,14 @@ export class VolumeRegistry {
     this.#options = options;
   }
 
-  /** The volume, opened when it is not yet. */
+  /** Returns the volume, and opens it first if necessary. */
   async get(name: string): Promise<OpenedVolume> {
     return (await this.enter(name, (onEnded) => this.#options.open(name, onEnded))).opening;
   }
 
-  /** Resolves once whoever asks for the volume waits for its opening, by `open` if it was not under way. */
+  /**
+   * Registers an opening by `open` unless the volume has one, and resolves once other callers would share it.
+   */
   enter(
     name: string,
     open: (onEnded: OnEnded) => Promise<OpenedVolume>,
@@ -91,8 +91,8 @@ export class VolumeRegistry {
   }
 
   /**
-   * The moment under that key, opened by `open` when it is not yet, and kept open at least until it is
-   * released.
+   * Returns the point in time with this key, and opens it with `open` if necessary. It stays open at least
+   * until it is released.
    */
   async holdPast(
     key: string,
@@ -133,15 +133,15 @@ export class VolumeRegistry {
     return entry.opening;
   }
 
-  /** Nobody has it but who had it opened. */
+  /** Returns true if the volume is unused and only the caller that opened it has requested it. */
   isAskedForOnce(opened: OpenedVolume): boolean {
     const entry = this.#volumes.get(opened.name);
     return entry?.opened === opened && entry.timesAskedFor === 1 && isUnused(entry);
   }
 
   /**
-   * Ends the volume here, whoever uses it, and puts in its place what `open` gives: who asks for it meanwhile
-   * waits for that. What is being opened is opened first.
+   * Closes the volume even if it is in use, and replaces it with the result of `open`. New requests wait for
+   * the replacement. An opening in progress is completed first.
    */
   async replace(
     name: string,
@@ -155,7 +155,7 @@ export class VolumeRegistry {
     return (entry as OpenEntry<OpenedVolume> | null)?.opening ?? this.get(name);
   }
 
-  /** Ends the volume here, whoever uses it. `then`: before anybody else can open it. */
+  /** Closes the volume even if it is in use. `then` runs before any other caller can reopen it. */
   async end(name: string, reason: TidemarkError, then: () => void = () => undefined): Promise<void> {
     for (let entry = this.#volumes.get(name); entry?.opened === null; entry = this.#volumes.get(name))
       await entry.opening.catch(() => undefined);
@@ -167,17 +167,17 @@ export class VolumeRegistry {
     await closing;
   }
 
-  /** Volumes fully open now. */
+  /** Returns the volumes that have finished opening. */
   opened(): readonly OpenedVolume[] {
     return fullyOpen(this.#volumes);
   }
 
-  /** Moments fully open now. */
+  /** Returns the points in time that have finished opening. */
   openedPasts(): readonly OpenedPast[] {
     return fullyOpen(this.#pasts);
   }
 
-  /** Volumes that nobody would miss, and in which nothing has run since `sinceMs`. */
+  /** Returns the volumes that are safe to close and have run no statement since `sinceMs`. */
   idleSince(sinceMs: number, nowMs: number): readonly string[] {
     const idle: string[] = [];
     for (const [name, entry] of this.#volumes) {
@@ -193,7 +193,7 @@ export class VolumeRegistry {
     return idle;
   }
 
-  /** Closes the moments that were idle at the last call already: called at intervals. */
+  /** Closes the points in time that were already idle at the previous call. Called periodically. */
   closeIdlePasts(): void {
     for (const [key, entry] of [...this.#pasts]) {
       const isIdle = isUnused(entry);
@@ -202,7 +202,7 @@ export class VolumeRegistry {
     }
   }
 
-  /** Closes the moments whose key begins so; who uses them is told the reason. */
+  /** Closes the points in time whose keys start with `prefix`. Their connections fail with `reason`. */
   async endPasts(prefix: string, reason: TidemarkError): Promise<void> {
     const entries = [...this.#pasts].filter(([key]) => key.startsWith(prefix));
     await Promise.all(
@@ -214,7 +214,9 @@ export class VolumeRegistry {
     );
   }
 
-  /** Hardens what was handed over (bounded), gives leases back, stops every engine. */
+  /**
+   * Waits a bounded time for submitted commits to become durable, releases leases, and stops every engine.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     const entries = [...this.#pasts.values(), ...this.#volumes.values()];
@@ -296,7 +298,7 @@ export class VolumeRegistry {
     }
   }
 
-  /** Closes the least recently used volume or point in time that passes the test. null: there is none. */
+  /** Closes the least recently used entry that satisfies `isIdle`. Returns null if there is none. */
   #evict(
     isIdle: (entry: OpenEntry<OpenedPast>) => boolean,
     reason?: () => TidemarkError,
@@ -332,7 +334,7 @@ export class VolumeRegistry {
     this.#startClosing(entries, key, entry);
   }
 
-  /** Forgotten at once, whoever still uses it. */
+  /** Removes the entry immediately, even if it is in use, and closes it in the background. */
   #startClosing<T extends OpenedPast>(
     entries: Entries<T>,
     key: string,

@@ -1,12 +1,12 @@
 /**
- * A client's connection to a volume, whoever holds it: programs run here, or are forwarded, and plain reads
- * may be answered by a follower. When the volume changes hands, the client notices a pause.
+ * Routes a client's connection to a volume. Batches run on this node or are forwarded to the primary, and a
+ * read replica may serve plain reads. During a failover the client notices only a pause.
  *
  * Invariants
- * 1. A program is judged whole, by its text, before anything of it is prepared. What is not plainly a read
- *    runs at the holder, and so does everything in a transaction, or on a connection that has a state.
+ * 1. A batch is classified as a whole, by its text, before any of it is prepared. It runs at the primary
+ *    unless it is clearly a read, outside a transaction, on a connection without session state.
  * 2. A batch is retried only if none of its output has reached the client, and none of it can have committed.
- * 3. What a connection has seen it sees again, wherever it reads next.
+ * 3. Reads are monotonic: a connection never sees an older state than before, wherever it reads.
  */
 import type { Role } from '../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
@@ -26,11 +26,11 @@ import type { FollowedVolume } from './followed-volumes.ts';
 import { GivenOut } from './given-out.ts';
 import type { HolderConnection, VolumePlaces } from './places.ts';
 
-/** How long a program is begun anew, while holders go. */
+/** How long a batch is retried while primaries keep changing. */
 const REPEAT_TIMEOUT_MS = 15_000;
-/** What a follower may lack when somebody reads there; past it the holder is asked. */
+/** How long a read waits for the replica to catch up before it goes to the primary. */
 const CATCH_UP_MS = 250;
-/** A follower's trouble with its pages, which the holder may not have. */
+/** Errors of a replica that the primary may not have, so the read is retried there. */
 const FOLLOWERS_TROUBLE: ReadonlySet<string> = new Set([
   'GONE',
   'CUT',
@@ -51,7 +51,9 @@ export type Places = Pick<
   'connect' | 'hasMoved' | 'rest' | 'holderOf' | 'follower' | 'whenFollowed'
 >;
 
-/** For a point in time, which is always read at this node and may be closed while its connections are idle. */
+/**
+ * Routes to a point in time, which is always read locally and may be closed while its connections are idle.
+ */
 export function onlyHere(connect: () => Promise<EngineConnection>): Places {
   return {
     connect: async () => ({ connection: await connect(), isHere: true }),
@@ -66,9 +68,9 @@ export function onlyHere(connect: () => Promise<EngineConnection>): Places {
 type Consistency = Omit<RunOptions, 'onEvent'>;
 
 interface RoutedProgram {
-  /** When it came, its connection had what no other has. */
+  /** True if the connection had session state or an open transaction when the batch arrived. */
   readonly isBound: boolean;
-  /** Nothing of it lasts, whatever became of it. */
+  /** Returns true if the batch is read-only, so it has no lasting effect whatever its outcome. */
   readonly isRead: () => boolean;
   readonly signal?: AbortSignal | undefined;
   readonly output?: GivenOut;
@@ -78,13 +80,13 @@ export class RoutedConnection implements EngineConnection {
   readonly #places: Places;
   readonly #clock: Clock;
   readonly #name: string;
-  /** Its client wants to read here, and asks the holder for nothing else. */
+  /** True if the client wants local reads, so the primary is contacted only when necessary. */
   readonly #isNearby: boolean;
-  /** Of its client there. Followers only read, which everybody may who has one. */
+  /** The client's role at the primary. Replicas need no role, because every role may read. */
   readonly #role: Role;
   #holder: HolderConnection | null;
   #reading: { readonly volume: FollowedVolume; readonly connection: EngineConnection } | null = null;
-  /** The connection to the primary was replaced, and the session does not know yet. */
+  /** True if the connection to the primary was replaced and the session has not been notified yet. */
   #isReplaced = false;
   #seenLsn: Lsn = NO_LSN;
   #isClosed = false;
@@ -119,7 +121,7 @@ export class RoutedConnection implements EngineConnection {
     return this.#holder?.connection.isAutocommit ?? true;
   }
 
-  /** The next program may be told so, or go on at the next holder. */
+  /** True if the primary's connection has ended. The next batch fails or continues at the next primary. */
   get hasEnded(): boolean {
     return this.#holder?.connection.hasEnded ?? false;
   }
@@ -177,7 +179,7 @@ export class RoutedConnection implements EngineConnection {
     await Promise.all(connections.map((connection) => connection?.close()));
   }
 
-  /** It has what no other connection has. */
+  /** True if session state or an open transaction prevents rerouting. */
   get #isBound(): boolean {
     return this.hasState || !this.isAutocommit;
   }
@@ -192,7 +194,7 @@ export class RoutedConnection implements EngineConnection {
     return this.#runAtHolder(steps, options, false);
   }
 
-  /** null: nothing was given out, and the holder is to be asked. */
+  /** Runs a read on the replica. Returns null if no output was sent and the primary must run it instead. */
   async #readAt(
     follower: FollowedVolume,
     steps: readonly Step[],
@@ -221,7 +223,7 @@ export class RoutedConnection implements EngineConnection {
       if (output.hasGiven || !isTidemarkError(error) || isTidemarkError(error, 'INTERRUPTED')) throw error;
       return null;
     } finally {
-      // A batch that was cut short may have left its transaction open: later reads would stay at its read point.
+      // An aborted batch may have left its transaction open, which would pin later reads to its read point.
       if (!isAtRest) {
         void this.#reading?.connection.close();
         this.#reading = null;
@@ -270,7 +272,7 @@ export class RoutedConnection implements EngineConnection {
         untilMs ??= nowMs + REPEAT_TIMEOUT_MS;
         const isWanted = !this.#isClosed && program.signal?.aborted !== true && nowMs < untilMs;
         if (!isWanted || !mayBeginAnew(error, program, connection)) {
-          // Whoever comes next looks who has it now.
+          // Forget the cached primary, so that the next request looks it up.
           if (connection.hasEnded && this.#holder?.isHere === false) this.#places.hasMoved(this.#name, null);
           throw error;
         }
@@ -307,7 +309,7 @@ export class RoutedConnection implements EngineConnection {
   }
 }
 
-/** Invariant 2, and nothing of the connection would be missed. */
+/** Returns true if a retry satisfies invariant 2 and would lose no session state. */
 function mayBeginAnew(error: unknown, program: RoutedProgram, { hasEnded }: EngineConnection): boolean {
   if (program.isBound || program.output?.hasGiven === true) return false;
   if (error instanceof NotBegun || isTidemarkError(error, 'DEPOSED')) return true;
