@@ -1,19 +1,19 @@
 /**
- * The seam between the storage node's pure core and its driver: events in, effects out. The core never waits:
- * what needs the disk or a peer goes out as an effect with a token and comes back as an event with the same
- * token.
+ * The interface between the storage node's pure core and its driver: events go in, effects come out. The core
+ * never waits. Work that needs the disk or a peer leaves as an effect with a token, and its result returns as
+ * an event with the same token.
  *
- * The rule that carries all durability: a reply that promises something is an effect in `whenDurable` of the
- * `persist` that makes it true, so it cannot overtake it (etcd-io/raft's async storage writes do the same).
+ * All durability rests on one rule: a reply that promises something is listed in `whenDurable` of the
+ * `persist` that makes it true, so it cannot overtake the write (as in etcd-io/raft's async storage writes).
  */
 import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { StorageNodeMethods, StorageNodeMethod, UnaryMethod } from '../../../src/messages/methods.ts';
 
-/** Names the request a reply belongs to; made by the driver, opaque to the core. */
+/** Identifies the request that a reply belongs to. The driver assigns it; it is opaque to the core. */
 export type ReplyTo = number;
-/** Names an outstanding query or call; made by the core. */
+/** Identifies an outstanding query or call. The core assigns it. */
 export type Token = number;
 
 export type NodeRequest = {
@@ -26,11 +26,12 @@ export type PeerRequest = Extract<NodeRequest, { method: UnaryMethod }>;
 export type PeerReply = Extract<NodeReply, { method: UnaryMethod }>;
 
 /**
- * What must survive. One persist effect becomes (part of) one synced journal entry and one unsynced store
- * batch. `home`: goes to the store under its key (value null deletes). At a restart it is replayed through
- * the core's admission (event `start`), not blindly. `guard`: small state kept by the journal in several
- * copies (incarnation, promises, register values, floor, drops, SCL watermarks): newest value per key wins;
- * null deletes.
+ * A change that must survive a crash. One persist effect becomes (part of) one synced journal entry and one
+ * unsynced store batch.
+ * - `home` goes to the store under its key; a null value deletes. After a restart it is replayed through the
+ *   core's admission checks (event `start`), not blindly.
+ * - `guard` is hard state: small values that the journal keeps in several copies (incarnation, promises,
+ *   register values, GC horizon, drops, SCL watermarks). The newest value per key wins; null deletes.
  */
 export type DurableOp =
   | { readonly kind: 'home'; readonly key: Uint8Array; readonly value: Uint8Array | null }
@@ -56,9 +57,9 @@ export type CoreEffect =
       readonly whenDurable: readonly CoreEffect[];
     }
   /**
-   * Background work (page versions, collection): store only, not journaled, may be lost at a crash. `written`
-   * follows when done; with `isLasting` it follows when this and everything given to the store before is
-   * durable there.
+   * A background write (page versions, garbage collection). It is not journaled, so a crash may lose it. The
+   * `written` event follows when it is done. With `isLasting`, the event follows only when this write and all
+   * earlier ones are flushed.
    */
   | {
       readonly kind: 'write';
@@ -67,8 +68,8 @@ export type CoreEffect =
       readonly isLasting: boolean;
     }
   /**
-   * `isOfWritten`: it asks only for what `written` has told of, and is answered without waiting for writes on
-   * their way; otherwise it sees all that was given to the store before it.
+   * With `isOfWritten`, the query reads only data that a `written` event has confirmed and does not wait for
+   * writes in flight. Otherwise it sees every earlier write to the store.
    */
   | {
       readonly kind: 'query';
@@ -76,7 +77,7 @@ export type CoreEffect =
       readonly queries: readonly StoreQuery[];
       readonly isOfWritten: boolean;
     }
-  /** `resumed` follows when what has come in meanwhile was dealt with: between the slices of long work. */
+  /** Yields between slices of long work. `resumed` follows once pending events have been handled. */
   | { readonly kind: 'pause'; readonly token: Token }
   | { readonly kind: 'reply'; readonly to: ReplyTo; readonly reply: NodeReply }
   | { readonly kind: 'call'; readonly peer: NodeId; readonly token: Token; readonly request: PeerRequest }
@@ -86,32 +87,26 @@ export type CoreEffect =
       readonly message: string;
       readonly fields?: Record<string, unknown>;
     }
-  /** The nodes of the cluster and their addresses: peers may be among them that no configuration names. */
+  /** Reports the cluster's nodes and addresses, which may include peers that no configuration names. */
   | { readonly kind: 'nodes'; readonly nodes: readonly ClusterNode[] }
-  /** Much was deleted in these ranges: the store is to give the space back. */
+  /** Asks the store to reclaim the space of these ranges, in which much was deleted. */
   | { readonly kind: 'reclaim'; readonly ranges: readonly KvRange[] }
-  /** Something was read that the store cannot have been given: its files are to be checked soon. */
+  /** Asks for an early check of the store's files: a read returned data that cannot have been written. */
   | { readonly kind: 'suspect-store' }
-  /**
-   * The node's data can no longer be trusted at all (or belongs elsewhere): the process stops with this
-   * error.
-   */
+  /** Stops the process with this error: the node's data cannot be trusted, or belongs elsewhere. */
   | { readonly kind: 'fatal'; readonly code: string; readonly message: string };
 
 /**
- * Room on the disk. `short`: nothing new is taken in, from writers or from peers. `gone`: records are not
- * brought into page form either; what is left is for collection, promises and registers.
+ * The state of free disk space. At `short`, the node accepts no new data from writers or peers. At `gone`, it
+ * also stops coalescing; the remaining space is for garbage collection, promises and registers.
  */
 export type DiskRoom = 'enough' | 'short' | 'gone';
 
 /** What the journal found at start. */
 export interface JournalRecovery {
-  /**
-   * Newest value per guard key; keys whose copies were all damaged are listed in `damagedGuardKeys` where
-   * known.
-   */
+  /** The newest hard-state value of each key. */
   readonly guard: ReadonlyMap<string, Uint8Array>;
-  /** Ring entries still present, oldest first: the home ops that may be missing from the store. */
+  /** The entries still in the ring, oldest first. Their `home` operations may be missing from the store. */
   readonly entries: readonly (readonly Extract<DurableOp, { kind: 'home' }>[])[];
   /**
    * True when an entry at or below the greatest "known synced" number is invalid: acknowledged data may be
@@ -122,9 +117,9 @@ export interface JournalRecovery {
   readonly findings: readonly string[];
 }
 
-/** What journal and store together were found to be. */
+/** The state of the journal and the store at startup. */
 export interface NodeRecovery extends JournalRecovery {
-  /** Keys of the store whose newest value may be lost, or that may be back although they were deleted. */
+  /** Key ranges of the store in which a newest value may be lost or a deleted key may have reappeared. */
   readonly storeDoubts: readonly KeyRange[];
 }
 
@@ -138,14 +133,14 @@ export type CoreEvent =
   | { readonly kind: 'peer-failed'; readonly token: Token; readonly message: string }
   /** The client or stream behind this request is gone; no reply is needed. */
   | { readonly kind: 'abandoned'; readonly replyTo: ReplyTo }
-  /** How much room the disk has, whenever that changes; enough until told otherwise. */
+  /** Reports each change in the state of free disk space. The initial state is `enough`. */
   | { readonly kind: 'disk'; readonly room: DiskRoom }
-  /** Whether writers are told that the disk is too full for new transactions, whenever that changes. */
+  /** Reports each change in whether writers are notified that the disk is too full for new transactions. */
   | { readonly kind: 'shortage'; readonly isShort: boolean }
   /**
-   * What this node may write and send from now on (src/level/levels.ts): its data directory refuses older
-   * builds by now.
+   * Sets the level at which this node may write and send from now on (src/level/levels.ts). Its data
+   * directory already refuses older builds.
    */
   | { readonly kind: 'level'; readonly level: number }
-  /** About every 50 ms; drives gossip, coalescing, collection, lease expiry. */
+  /** Fires periodically (the driver's TICK_MS) and drives gossip, coalescing, collection and lease expiry. */
   | { readonly kind: 'tick' };

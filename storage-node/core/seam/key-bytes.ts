@@ -1,15 +1,15 @@
-/** The bytes of keys: room for them, and numbers in them, big-endian so that they sort. */
+/** Allocates store keys and encodes numbers in them, big-endian so that they sort in numeric order. */
 import { KIB } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 
 const TWO_32 = 2 ** 32;
 const SLAB_BYTES = 4 * KIB;
 
-/** Keys share buffers: to make one, and to collect it, costs more than LevelDB takes for a key. */
+/** Keys share buffers, because allocating and freeing a buffer costs more than LevelDB spends on a key. */
 let slab = new ArrayBuffer(0);
 let usedBytes = 0;
 
-/** With zeros behind. */
+/** Returns a copy of `prefix` followed by `byBytes` zeros. */
 export function extend(prefix: Uint8Array, byBytes: number): Uint8Array {
   const length = prefix.length + byBytes;
   if (usedBytes + length > slab.byteLength) {

@@ -1,7 +1,7 @@
 /**
- * Keys of the store and of the journal's guard. Store keys order as bytes: one letter for the kind, the
- * volume id, a zero byte, the PG (4 bytes, big-endian), then what the kind adds; LSNs are 8 bytes,
- * big-endian, so that key order is LSN order.
+ * Keys of the store and of the journal's hard state (`GUARD`). Store keys sort bytewise. Each has one letter
+ * for the kind, the volume id, a zero byte, the PG (4 bytes, big-endian), and a suffix that depends on the
+ * kind. LSNs are 8 bytes, big-endian, so key order is LSN order.
  *
  *     M  installed manifest                R  retention value
  *     S  progress of the segment           C  + LSN               coalescing round that ended there
@@ -13,8 +13,7 @@
  *     T  + LSN                             commits of a coalescing round, by the last one's LSN
  *     D  + LSN                             pages changed in the coalescing round that ended there
  *
- * One segment's keys of one kind are a contiguous range; a page's versions and records are too, in the order
- * of time.
+ * A segment's keys of one kind form a contiguous range. So do a page's versions and records, in LSN order.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { KvRange } from '../../../src/env/env.ts';
@@ -42,12 +41,12 @@ const KIND_OF_BYTE = new Map<number, KeyKind>(
 export const BUNDLE = 0;
 export const IMAGE = 1;
 
-/** Stands for the commit index where pages are copied or doubted: behind all of them. */
+/** A pseudo page number, above all real ones, that stands for the commit index in copies and repairs. */
 export const COMMIT_INDEX = 0xffff_ffff as PageNumber;
-/** No page is above it. */
+/** The highest possible page number. */
 export const LAST_PAGE = (COMMIT_INDEX - 1) as PageNumber;
 const MAX_LSN = Number.MAX_SAFE_INTEGER as Lsn;
-/** Of a page entry: page, LSN, kind. */
+/** The longest key suffix is that of a page entry: page, LSN and kind. */
 const LONGEST_SUFFIX_BYTES = 13;
 
 /** The keys of one segment. */
@@ -84,7 +83,7 @@ export class SegmentKeys {
     return this.#prefixes.hydration;
   }
 
-  /** Every key of the segment, kind by kind; the manifest last. */
+  /** Returns ranges that cover every key of the segment, one per kind, with the manifest last. */
   all(): readonly KvRange[] {
     const { manifest, ...others } = this.#prefixes;
     return [...Object.values(others), manifest].map((prefix) => ({ gte: prefix, lt: endOf(prefix) }));
@@ -153,13 +152,13 @@ export class SegmentKeys {
     return { gte: this.changes(fromLsn), lt: after(this.changes(toLsn)) };
   }
 
-  /** Whether any key of this kind lies in `range`. */
+  /** Returns whether any key of this kind can lie in `range`. */
   touches(kind: KeyKind, { gte, lt }: KeyRange): boolean {
     const prefix = this.#prefixes[kind];
     return compareKeys(gte, lastWith(prefix)) <= 0 && compareKeys(lt, prefix) > 0;
   }
 
-  /** The pages whose entries may lie in `range`; its ends may be shortened keys. */
+  /** Returns the pages whose entries may lie in `range`. The bounds of the range may be truncated keys. */
   pagesIn(range: KeyRange): { readonly first: PageNumber; readonly last: PageNumber } | null {
     if (!this.touches('page', range)) return null;
     const prefix = this.#prefixes.page;
@@ -184,7 +183,7 @@ export class SegmentKeys {
   }
 }
 
-/** What journal entries carry for the store; all else is made of that. */
+/** The key kinds that journal entries carry for the store. All other kinds are derived from these. */
 export const LOG_KINDS = ['chunk', 'manifest', 'retention'] as const satisfies readonly KeyKind[];
 
 const LOG_BYTES: ReadonlySet<number | undefined> = new Set(LOG_KINDS.map((kind) => KIND[kind]));
@@ -204,7 +203,7 @@ export interface ParsedKey {
   readonly pg: PgIndex;
 }
 
-/** Whose key this is; null for one that no build of this format makes. */
+/** Returns the kind and segment of a key, or null if the key is not valid in this format. */
 export function parseKey(key: Uint8Array): ParsedKey | null {
   const kind = KIND_OF_BYTE.get(key[0] ?? 0);
   const end = key.indexOf(0, 1);
@@ -238,14 +237,13 @@ export function parseGarbageKey(key: Uint8Array): { readonly lsn: Lsn; readonly 
 }
 
 /**
- * The smallest key greater than `key` that has it not as a prefix of a longer one of ours: keys of a kind
- * have one length.
+ * Returns the smallest key greater than `key`. It skips no stored key: all keys of a kind have one length.
  */
 export function after(key: Uint8Array): Uint8Array {
   return extend(key, 1);
 }
 
-/** Not below any key of ours that starts with `prefix`. */
+/** Returns an upper bound for every store key that starts with `prefix`. */
 function lastWith(prefix: Uint8Array): Uint8Array {
   const last = new Uint8Array(prefix.length + 16).fill(0xff);
   last.set(prefix);
@@ -265,20 +263,19 @@ export const GUARD = {
   incarnation: 'node/incarnation',
   registerPrefix: 'register/',
   segmentPrefix: 'segment/',
-  /** What was accepted of a register here and is gone (registers.ts). */
+  /** Records that a register value was accepted here and then lost (registers.ts). */
   lostPrefix: 'lost/',
-  /** What is remembered of the other nodes: `peer/NODE`, `peer/NODE/ITEM`. */
+  /** Holds what this node remembers about other nodes: `peer/NODE`, `peer/NODE/ITEM`. */
   peerPrefix: 'peer/',
-  /**
-   * Why this node may have forgotten something it had promised or acknowledged; gone when that is made good.
-   */
+  /** Records why this node may have lost a promise or acknowledgement. It is deleted after recovery. */
   doubt: 'node/doubt',
 } as const;
 
 /**
- * Guard keys of one segment. `marks`: SCL watermark, VDL and its tail. `distrust`: why the segment does not
- * trust itself any more. `hydration`: which hydration it needs before it is whole. `left`: the configuration
- * that has no segment here any more. `doubts`: pages to be copied from peers (page-doubts.ts).
+ * The hard-state keys of one segment. `marks` holds the SCL watermark, the VDL and its tail. `distrust` holds
+ * the reason why the segment distrusts its own data. `hydration` names the hydration that it must complete.
+ * `left` names the configuration that removed it from this node. `doubts` lists the suspect pages, which must
+ * be copied from peers (page-doubts.ts).
  */
 export type SegmentGuard = 'promise' | 'installed' | 'marks' | 'distrust' | 'hydration' | 'left' | 'doubts';
 
@@ -295,14 +292,14 @@ export function parseSegmentGuardKey(
   return { volume: volume as VolumeId, pg: Number(pg) as PgIndex, what };
 }
 
-/** `volume/pg`. */
+/** Parses `volume/pg`. Returns null for any other form. */
 export function parseSegmentName(name: string): { readonly volume: VolumeId; readonly pg: PgIndex } | null {
   const [volume, pg, ...rest] = name.split('/');
   if (volume === undefined || pg === undefined || rest.length > 0) return null;
   return { volume: volume as VolumeId, pg: Number(pg) as PgIndex };
 }
 
-/** Above every key that a segment makes of the prefix. */
+/** Returns a key above every key that a segment builds from `prefix`. */
 function endOf(prefix: Uint8Array): Uint8Array {
   const end = extend(prefix, LONGEST_SUFFIX_BYTES + 1);
   return end.fill(0xff, prefix.length);

@@ -1,11 +1,11 @@
 /**
- * The node's side of read leases. Granting one promises: until it runs out or is given back, no
- * acknowledgement of another epoch's install or appends leaves this node for that volume. So a holder of
- * three promises knows that no newer writer has been able to open. Leases never delay fencing: a newer
- * promise is made at once, it ends the granting, and only the acknowledgements behind it wait.
+ * The storage node's side of read leases. A grant promises that, until the lease expires or is released, this
+ * node acknowledges no install or append of another epoch for that volume. A primary with three grants
+ * therefore knows that no newer writer can have opened the volume. Leases never delay fencing: a newer epoch
+ * is promised immediately, which stops further grants, and only the later acknowledgements wait.
  *
- * Promises live in memory only. After a start the node may have forgotten some, so it holds such
- * acknowledgements for a full term; a node that never ran before has none to forget.
+ * Leases are kept only in memory. A restarted node may have forgotten some, so it holds back such
+ * acknowledgements for a full lease term. A node that starts for the first time need not wait.
  */
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -33,12 +33,12 @@ export class Leases {
   }
 
   /**
-   * Promises, if it can. The caller has seen that every segment of the volume here has promised and installed
-   * `epoch`, nothing newer.
+   * Grants the lease if possible. The caller has checked that every local segment of the volume has promised
+   * and installed `epoch` and nothing newer.
    */
   grant(volume: VolumeId, epoch: Epoch, nowMs: number): boolean {
     const known = this.#leases.get(volume);
-    // Another epoch's promise that has not run out is not to be forgotten for this one's.
+    // An unexpired lease of another epoch must not be overwritten.
     if (known !== undefined && !sameEpoch(known.epoch, epoch) && known.untilMs > nowMs) return false;
     this.#leases.set(volume, { epoch, untilMs: nowMs + this.#termMs });
     return true;
@@ -49,7 +49,7 @@ export class Leases {
     if (known !== undefined && sameEpoch(known.epoch, epoch)) this.#leases.delete(volume);
   }
 
-  /** Until when acknowledgements to `epoch` are held; in the past: not at all. */
+  /** Returns the time until which acknowledgements to `epoch` are held back. A past time means no delay. */
   heldUntilMs(volume: VolumeId, epoch: Epoch): number {
     const lease = this.#leases.get(volume);
     const other = lease !== undefined && !sameEpoch(lease.epoch, epoch) ? lease.untilMs : 0;
@@ -60,7 +60,7 @@ export class Leases {
     this.#holders.set(volume, holder);
   }
 
-  /** Gone for good: the next status names nobody. */
+  /** Forgets a primary that has left for good, so that the next status reports none. */
   forgetHolder(volume: VolumeId, computeId: string): void {
     if (this.#holders.get(volume)?.computeId === computeId) this.#holders.delete(volume);
   }

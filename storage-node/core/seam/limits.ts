@@ -1,104 +1,95 @@
-/** Every bound of the storage node's core: name, unit, reason. Tests pass smaller ones. */
+/** All limits of the storage node's core, with their units and reasons. Tests pass smaller values. */
 import { KIB, MAX_BOXCAR_BYTES, MIB } from '../../../src/base/limits.ts';
 
 export interface CoreLimits {
-  /** Pages of one read request: 200 × 4 KiB stays below a message's limit. */
+  /** The most pages in one read request. 200 × 4 KiB stays below the message size limit. */
   readonly maxReadPages: number;
-  /** Requests kept while the node starts; more are refused. */
+  /** The most requests queued during startup. Further requests are refused. */
   readonly maxQueuedAtStart: number;
   /**
-   * Bytes of records held above a gap before appends are refused: the segment catches up from its peers
-   * instead.
+   * The most record bytes held above a gap. Beyond this, appends are refused and the segment catches up from
+   * its peers instead.
    */
   readonly maxBeyondGapBytes: number;
   /**
-   * Bytes of durable records not yet in page form before appends are refused. Writers go slow long before
-   * (writer-pace.ts).
+   * The most bytes of durable, uncoalesced records. Beyond this, appends are refused. Writers slow down long
+   * before that (writer-pace.ts).
    */
   readonly maxUncoalescedBytes: number;
-  /** Inventory entries of one reply (proto/tidemark.proto): about 30 bytes each. */
+  /** The most inventory entries in one reply (proto/tidemark.proto), at about 30 bytes each. */
   readonly maxInventoryEntries: number;
 
   /**
-   * Records, bytes and pages of one coalescing round: what one background batch may take of the disk. A page
-   * costs about as much for one record as for ten, so that long rounds are cheaper.
+   * The most records, bytes and pages in one coalescing round, which bound the I/O of a background batch. A
+   * page costs about as much for one record as for ten, so long rounds are cheaper.
    */
   readonly roundRecords: number;
   readonly roundBytes: number;
   readonly roundPages: number;
-  /**
-   * Pages made in one round, each of which is in the batch as a whole. Others that are due are made in the
-   * next.
-   */
+  /** The most page images materialized in one round's batch. Other due pages wait for the next round. */
   readonly roundImages: number;
-  /**
-   * A smaller backlog waits so long for company: pages that change often are written once for many records.
-   */
+  /** How long a smaller backlog waits for more records, so that hot pages are written once for many. */
   readonly roundAgeMs: number;
-  /** Longest chain of records that a read of the head puts on a version of the page. */
+  /** The longest chain of records that a read at the head applies to a page version. */
   readonly chainRecords: number;
-  /**
-   * Longest chain in the store, of a page that is kept in memory: what the first read after a start puts
-   * together.
-   */
+  /** The longest stored chain of a cached page. The first read after a restart has to apply it. */
   readonly storedChainRecords: number;
-  /** Inside the window one image per so many bytes of deltas is kept. */
+  /** Within the retention window, one image is kept per this many bytes of deltas. */
   readonly keptImageDeltaBytes: number;
-  /** Pages of a segment brought up to date in memory per tick, of those with long chains. */
+  /** How many pages with long chains a segment brings up to date in the cache per tick. */
   readonly freshenPagesPerTick: number;
-  /** Bytes of page versions kept in memory per node. */
+  /** The size of the node's page cache. */
   readonly pageCacheBytes: number;
-  /** A page that took so many deltas to put together is kept there. */
+  /** A page is cached if a read had to apply this many deltas to it. */
   readonly cacheFromRecords: number;
-  /** Pages whose newest record and chain length are remembered per segment: about 150 bytes each. */
+  /** How many pages per segment have their newest LSN and chain length cached, at about 150 bytes each. */
   readonly pageHeads: number;
 
-  /** Pause between gossip exchanges of a segment, when a gap is known, when all is quiet. */
+  /** The interval between a segment's gossip exchanges: normally, with a known gap, and when idle. */
   readonly gossipIntervalMs: number;
   readonly gossipGapIntervalMs: number;
   readonly gossipQuietIntervalMs: number;
-  /** Record bytes of one gossip reply. */
+  /** The most record bytes in one gossip reply. */
   readonly gossipReplyBytes: number;
-  /** A gap younger than this is usually an append on its way. */
+  /** A gap younger than this is usually just an append in flight. */
   readonly gapAgeMs: number;
 
-  /** Least pause between two collections of a segment. */
+  /** The minimum interval between two garbage collection passes over a segment. */
   readonly collectIntervalMs: number;
-  /** Entries looked at or deleted in one step of a collection. */
+  /** How many entries one garbage collection step examines or deletes. */
   readonly collectBatch: number;
   /**
-   * A peer not heard of for so long is absent: the log is kept for it while it is no larger, and for no
-   * longer, than this.
+   * A peer is absent after `absentAfterMs` of silence. The log is then kept for it only up to
+   * `absentLogBytes`, and for at most `absentLogMs`.
    */
   readonly absentAfterMs: number;
   readonly absentLogBytes: number;
   readonly absentLogMs: number;
   /**
-   * Copies of pages at a time, so that the foreground comes first: replies to others in the making, segments
-   * here that hydrate.
+   * The most concurrent page copies, so that foreground work comes first: replies being built for peers
+   * (`copiesOut`) and local segments being hydrated (`copiesIn`).
    */
   readonly copiesOut: number;
   readonly copiesIn: number;
-  /** Bytes of pages that one segment copies per second, and of one reply. */
+  /** The copy rate of one segment, and the size of one reply. */
   readonly copyBytesPerSecond: number;
   readonly copyReplyBytes: number;
-  /** Pause before another source is tried. */
+  /** The delay before another copy source is tried. */
   readonly copyRetryMs: number;
-  /** Pause between two full scrubs, and between two steps of one. */
+  /** The intervals between two full scrubs and between two steps of one scrub. */
   readonly scrubIntervalMs: number;
   readonly scrubStepMs: number;
   /**
-   * Coalescing rounds remembered in the store, to find one that was lost and do it again: so many, or fewer
-   * that took so many bytes of the log. That is more than LevelDB's two write buffers of 4 MiB can hold of
-   * it.
+   * The store remembers recent coalescing rounds so that a lost one can be detected and redone: this many, or
+   * fewer if they cover this many log bytes. That is more log than LevelDB's two 4 MiB write buffers hold.
    */
   readonly roundsRemembered: number;
   readonly rememberedLogBytes: number;
-  /** The store is flushed after so many closed runs that have records here, so that they may be sealed. */
+  /** The store is flushed after this many closed runs with local records, so that they can be sealed. */
   readonly lastingAfterRuns: number;
-  /** ... and when so much of a segment's log waits for nothing else to be collected. */
+  /** The store is also flushed when this much of a segment's log needs only a flush to be collected. */
   readonly lastingAfterLogBytes: number;
-  /** While a manifest is no larger, its runs are not sealed before absent peers have them, too. */
+  /** While a manifest is no larger than this, its runs are not sealed until absent peers have them too. */
   readonly patientManifestBytes: number;
 }
 

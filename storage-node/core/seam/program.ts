@@ -1,10 +1,10 @@
 /**
- * Programs: work of several steps that must wait for the store or a peer, written as pure generators. A
- * program yields what it waits for and is resumed with the answer; the runner turns waits into effects with a
- * token and events with that token into answers. So there is no Promise in the core, and a simulator can put
- * anything between two steps.
+ * Coroutines (`Program`): multi-step work that waits for the store or a peer, written as pure generators. A
+ * coroutine yields what it waits for and is resumed with the result. The runner turns each wait into an
+ * effect with a token, and each event with that token into a result. The core therefore has no Promise, and a
+ * simulator can interleave anything between two steps.
  *
- * Between two steps everything may have changed: a program looks again at what it needs.
+ * Any state may change between two steps, so a coroutine must recheck what it depends on.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -15,12 +15,10 @@ import type { CoreEffect, PeerReply, PeerRequest, StoreQuery, StoreResult, Token
 
 export type Wait =
   | { readonly kind: 'query'; readonly queries: readonly StoreQuery[]; readonly isOfWritten: boolean }
-  /** `isBehindDisk`: until everything before it is durable. */
+  /** With `isBehindDisk`, the pause lasts until all earlier persists are durable. */
   | { readonly kind: 'pause'; readonly isBehindDisk: boolean }
   | { readonly kind: 'write'; readonly ops: readonly KvOp[]; readonly isLasting: boolean }
-  /**
-   * `isBehindDisk`: it goes out when everything before it is durable: for what tells of the node's own state.
-   */
+  /** With `isBehindDisk`, the call waits for earlier persists. Calls that report local state need this. */
   | {
       readonly kind: 'call';
       readonly peer: NodeId;
@@ -39,11 +37,11 @@ export type Program<Result> = Generator<Wait, Result, Answer>;
 export type Entries = readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
 
 export interface ReadOptions {
-  /** Only what `writeStore` has come back from is asked for: writes on their way are not waited for. */
+  /** True if the read needs only completed `writeStore` calls, and so does not wait for writes in flight. */
   readonly isOfWritten?: boolean;
 }
 
-/** Several ranges at once; the answers in the same order. */
+/** Reads several ranges in one query and returns the results in the same order. */
 export function* readRanges(
   ranges: readonly KvRange[],
   { isOfWritten = false }: ReadOptions = {},
@@ -63,7 +61,7 @@ export function* readRange(range: KvRange, options?: ReadOptions): Program<Entri
   return entries ?? [];
 }
 
-/** Runs programs that only query side by side: what they ask for next goes to the store in one query. */
+/** Runs read-only coroutines in lockstep, combining their next reads into one store query. */
 export function* together(programs: readonly Program<void>[]): Program<void> {
   let running = programs.map((program) => ({ program, step: program.next() }));
   for (;;) {
@@ -90,15 +88,15 @@ export function* together(programs: readonly Program<void>[]): Program<void> {
 
 export interface Portion {
   readonly entries: Entries;
-  /** Of their values. */
+  /** The total size of the values. */
   readonly bytes: number;
-  /** Null: that was all. */
+  /** The unread part of the range, or null if the range is exhausted. */
   readonly rest: KvRange | null;
 }
 
 /**
- * Entries from the start of `range`, and what of it is left: at most `limit`, and no more once their values
- * are `enoughBytes`.
+ * Reads entries from the start of `range`, stopping at `limit` entries or once their values reach
+ * `enoughBytes`. Also returns the rest of the range.
  */
 export function* readPortion(
   range: KvRange,
@@ -112,31 +110,31 @@ export function* readPortion(
   return { entries, bytes, rest: isAll ? null : { ...range, gte: after(last.key) } };
 }
 
-/** Background writes: not journaled, atomic, in the store when the program goes on. */
+/** Writes an atomic, unjournaled background batch. It is in the store when the coroutine resumes. */
 export function* writeStore(ops: readonly KvOp[]): Program<void> {
   if (ops.length === 0) return;
   const answer = yield { kind: 'write', ops, isLasting: false };
   assert(answer.kind === 'written', 'a write is answered by its end');
 }
 
-/** As writeStore, but when the program goes on, this and all that was written before survives a crash. */
+/** Like `writeStore`, but also flushes: on return, this write and all earlier ones survive a crash. */
 export function* writeStoreDurably(ops: readonly KvOp[]): Program<void> {
   const answer = yield { kind: 'write', ops, isLasting: true };
   assert(answer.kind === 'written', 'a write is answered by its end');
 }
 
-/** Lets what has come in meanwhile go first. */
+/** Yields so that pending events are handled first. */
 export function* pause({ isBehindDisk = false } = {}): Program<void> {
   const answer = yield { kind: 'pause', isBehindDisk };
   assert(answer.kind === 'resumed', 'a pause is answered by its end');
 }
 
-/** All that was persisted so far is in the journal, synced, when the program goes on. */
+/** Waits until everything persisted so far is synced to the journal. */
 export function journaled(): Program<void> {
   return pause({ isBehindDisk: true });
 }
 
-/** The peer's reply; throws UNAVAILABLE when there was none. */
+/** Calls a peer and returns its reply. Throws UNAVAILABLE if there is none. */
 export function* callPeer(
   peer: NodeId,
   request: PeerRequest,
@@ -153,8 +151,8 @@ interface Running {
 }
 
 /**
- * Resumes programs; one per node. A program handles its own errors: what it lets out is a bug or ends the
- * node.
+ * Runs a node's coroutines. Each coroutine handles its own errors; an error that escapes is a bug or stops
+ * the node.
  */
 export class ProgramRunner {
   readonly #emit: (effect: CoreEffect) => void;
@@ -173,7 +171,7 @@ export class ProgramRunner {
     this.#advance({ program }, program.next());
   }
 
-  /** Answers to tokens that are not known are ignored: a driver may report twice. */
+  /** Resumes the coroutine that waits for `token`. Ignores unknown tokens, as a driver may report twice. */
   resume(token: Token, answer: Answer): void {
     const running = this.#waiting.get(token);
     if (running === undefined) return;

@@ -1,7 +1,4 @@
-/**
- * Replies that say no: every method's, with the refusal in it and everything else empty. A refusal reports no
- * SCL.
- */
+/** Builds each method's refusal reply: the refusal with all other fields empty. It reports no SCL. */
 import { assertNever } from '../../../src/base/assert.ts';
 import { type ErrorCode, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
@@ -31,7 +28,7 @@ export function refusal(code: ErrorCode, message: string, promised: Epoch | null
   return { code, message, promised };
 }
 
-/** The sender's authority is over: the segment has promised a newer epoch, which the refusal proves. */
+/** Refuses a sender whose epoch is superseded. The refusal carries the newer promised epoch as proof. */
 export function stale(segment: { readonly name: string; readonly promised: Epoch }): Refusal {
   return refusal(
     'STALE_EPOCH',
@@ -40,18 +37,18 @@ export function stale(segment: { readonly name: string; readonly promised: Epoch
   );
 }
 
-/** Nothing of the volume is taken or promised any more. */
+/** Refuses a request for a dropped volume, for which nothing is accepted or promised any more. */
 export function droppedRefusal(volume: VolumeId): Refusal {
   return refusal('VOLUME_DROPPED', `volume ${volume} was dropped`);
 }
 
-/** What the network or the disk caused; anything else is a bug and goes on up. */
+/** Converts a network or disk error into a refusal. Any other error is a bug and is rethrown. */
 export function refusalOf(error: unknown): Refusal {
   if (!isTidemarkError(error)) throw error;
   return refusal(error.code, error.message);
 }
 
-/** Who refuses: part of several replies. */
+/** The identity of the refusing node, which several replies include. */
 export interface Refuser {
   readonly incarnation: string;
   readonly options: { readonly nodeId: NodeId };

@@ -1,7 +1,7 @@
 /**
- * Values of the store and of the guard, all in the envelope of src/base/envelope.ts. Store values are bound
- * to their key: the checksum is seeded with it, so that an intact value found under another page, LSN or
- * volume fails. Chunks, manifests and retention values have their own codecs (src/log, src/register).
+ * Codecs for store values, which use the envelope of src/base/envelope.ts, and for hard-state values. A store
+ * value's checksum is seeded with its key, so an intact value fails the check if it turns up under another
+ * page, LSN or volume. Chunks, manifests and retention values have their own codecs (src/log, src/register).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Format, openEnvelope, sealEnvelope, sealInPlace } from '../../../src/base/envelope.ts';
@@ -14,7 +14,7 @@ import type { PageCursor } from '../../../src/messages/pages.ts';
 
 const BUNDLE_FORMAT: Format = { what: 'page bundle', tag: 0x41, version: 1 };
 const IMAGE_FORMAT: Format = { what: 'page image', tag: 0x42, version: 1 };
-/** An image of zeros, without its bytes: from level `zeroPages` on. */
+/** An all-zero image, stored without its bytes. It is written from level `zeroPages` on. */
 const ZERO_IMAGE_FORMAT: Format = { ...IMAGE_FORMAT, version: 2 };
 const PROGRESS_FORMAT: Format = { what: 'segment progress', tag: 0x43, version: 1 };
 const ROUND_FORMAT: Format = { what: 'coalescing round', tag: 0x44, version: 1 };
@@ -25,26 +25,21 @@ const HYDRATION_FORMAT: Format = { what: 'hydration', tag: 0x46, version: 1 };
 const IS_RECORD = 1;
 const IS_KEPT = 2;
 
-/**
- * Delta records of one page that were coalesced together, oldest first: all of the page's from the first to
- * the last.
- */
+/** Consecutive delta records of one page that were coalesced together, oldest first. */
 export interface Bundle {
-  /** LSN of the page's record before the first, over all runs in LSN order; NO_LSN when there was none. */
+  /** The LSN of the page's preceding record, over all runs in LSN order, or NO_LSN if there is none. */
   readonly prevLsn: Lsn;
   readonly records: readonly { readonly lsn: Lsn; readonly body: Uint8Array }[];
 }
 
 /** The whole page as it was after its record at the key's LSN. */
 export interface PageImage {
-  /** It is an image record itself, not made from others; then `prevLsn` is as in Bundle. */
+  /** True for an image record, false for a materialized image. If true, `prevLsn` is as in `Bundle`. */
   readonly isRecord: boolean;
-  /** Not to be thinned out: enough deltas lie between it and the kept image before. */
+  /** True if thinning must keep this image, because enough deltas separate it from the last kept one. */
   readonly isKept: boolean;
   readonly prevLsn: Lsn;
-  /**
-   * Bytes of deltas since the last kept image or image record, this image's own included; 0 when it is one.
-   */
+  /** Delta bytes since the last kept image or image record, up to this image. It is 0 if this is one. */
   readonly sinceKeptBytes: number;
   readonly data: Uint8Array;
 }
@@ -52,65 +47,59 @@ export interface PageImage {
 export interface Progress {
   readonly vdl: Lsn;
   readonly tail: Lsn;
-  /** History below the floor is collected up to here. */
+  /** History below the GC horizon has been collected up to this LSN. */
   readonly collected: Lsn;
   readonly storedBytes: number;
-  /** About so many bytes are in page form. */
+  /** The approximate size of the stored page entries. */
   readonly pageBytes: number;
-  /** No page above it has entries in the store. */
+  /** The store has no entries for pages above this one. */
   readonly highestPage: number;
-  /**
-   * Where the oldest remembered coalescing round began: the chain of rounds is unbroken only if it starts
-   * there.
-   */
+  /** The LSN at which the oldest remembered coalescing round began. An intact chain of rounds starts here. */
   readonly roundsFrom: Lsn;
-  /**
-   * The highest LSN that a round has reached: should its mark be gone, what it wrote is known to be left
-   * over.
-   */
+  /** The highest LSN that any round reached. If that round's mark is lost, this identifies its leftovers. */
   readonly roundsThrough: Lsn;
 }
 
-/** Of a coalescing round, whose key says where it ended. */
+/** The stored mark of a coalescing round. Its key holds the LSN at which the round ended. */
 export interface RoundMark {
-  /** Where it began: the end of the round before. */
+  /** The LSN at which the round began, which is the end of the previous round. */
   readonly fromLsn: Lsn;
-  /** Of the records that it took, about. */
+  /** The approximate size of the round's records. */
   readonly logBytes: number;
 }
 
-/** When the MTR that ends at `lsn` was committed, by its writer's stamp. */
+/** The commit time of the MTR that ends at `lsn`, as stamped by its writer. */
 export interface Commit {
   readonly lsn: Lsn;
   readonly commitTimeMicros: number;
 }
 
-/** That the page has records in a round: the first and the last of them. */
+/** The first and last LSN of one page's records in a round. */
 export interface PageSpan {
   readonly page: PageNumber;
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
 }
 
-/** The pages of one coalescing round, which its key says the end of. */
+/** The pages that one coalescing round changed. Its key holds the LSN at which the round ended. */
 export interface RoundChanges {
-  /** Where the round began: the end of the one before. */
+  /** The LSN at which the round began, which is the end of the previous round. */
   readonly fromLsn: Lsn;
-  /** Ascending. */
+  /** The changed pages in ascending order. */
   readonly spans: readonly PageSpan[];
 }
 
-/** How far a hydration has come: written with the pages it speaks of, so that it is never ahead of them. */
+/** The progress of a hydration. It is written in one batch with the copied pages, so it is never ahead. */
 export interface HydrationProgress {
-  /** Names the hydration: one that is over says nothing of the next. */
+  /** Identifies the hydration, so that the progress of a finished one is not applied to the next. */
   readonly id: string;
-  /** The pages as of here are copied. */
+  /** The LSN as of which pages are copied. */
   readonly throughLsn: Lsn;
-  /** Everything up to here is copied; null: nothing yet. */
+  /** The position up to which everything is copied, or null if nothing is copied yet. */
   readonly cursor: PageCursor | null;
   readonly highestPage: number;
   readonly copiedBytes: number;
-  /** All is: the log goes on from throughLsn. */
+  /** True once all pages are copied. The log then continues from `throughLsn`. */
   readonly isCopied: boolean;
 }
 
@@ -151,14 +140,14 @@ export class ValueCodec {
     return sealEnvelope(IMAGE_FORMAT, fields, this.#boundTo(key));
   }
 
-  /** An image record of zeros. */
+  /** Encodes an image record of an all-zero page. */
   encodeZeroImage(key: Uint8Array, prevLsn: Lsn): Uint8Array {
     return sealEnvelope(ZERO_IMAGE_FORMAT, [prevLsn], this.#boundTo(key));
   }
 
   /**
-   * As `encodeImage` makes them, of many pages that differ in nothing but their bytes: one buffer for all,
-   * and nothing copied twice. `data`: a page for each key.
+   * Like `encodeImage`, for many pages that differ only in their contents. It uses one buffer for all and
+   * copies nothing twice. `data` holds one page per key.
    */
   encodeImages(
     keys: readonly Uint8Array[],
@@ -239,7 +228,7 @@ export class ValueCodec {
     };
   }
 
-  /** Commits in LSN order, at least one; differences, so that one takes about five bytes. */
+  /** Encodes one or more commits in LSN order. Delta encoding brings each to about five bytes. */
   encodeCommits(key: Uint8Array, commits: readonly Commit[]): Uint8Array {
     const fields: number[] = [];
     let before: Commit = { lsn: NO_LSN, commitTimeMicros: 0 };
@@ -264,7 +253,7 @@ export class ValueCodec {
     return commits;
   }
 
-  /** Differences, so that a page takes about six bytes. */
+  /** Encodes a round's changed pages. Delta encoding brings each to about six bytes. */
   encodeChanges(key: Uint8Array, { fromLsn, spans }: RoundChanges): Uint8Array {
     const fields: number[] = [fromLsn];
     let before = 0;
@@ -319,7 +308,7 @@ export class ValueCodec {
   }
 }
 
-/** Guard values: the journal checks them; here only their form is. */
+/** Hard-state values have no envelope: the journal checksums them, and only their shape is checked here. */
 export function encodeEpoch(epoch: Epoch): Uint8Array {
   return packStrict([epoch.number, epoch.writerId]);
 }
