@@ -1,10 +1,10 @@
 /**
- * Admission: the one gate for redo records, whichever way they come (append, recovery's append, gossip, the
- * store and the journal at a start). A record exists only if its LSN lies in a run of the installed manifest
- * and its birth epoch is that run's: so what a manifest cut can never come back. What exists is new, known
- * already, or in conflict with what is held.
+ * Admission is the single check for redo records from every source: appends, recovery appends, gossip, and
+ * the store and journal at startup. A record exists only if its LSN lies in a run of the installed manifest
+ * and its birth epoch is that run's epoch, so a record that a manifest cut can never return. An existing
+ * record is new, already known, or in conflict with what the segment holds.
  *
- * Authority (may this sender write now?) is checked before, by the way it came; here only existence is.
+ * This file checks only existence. The caller has already checked that the sender may write.
  */
 import type { PackedBoxcar } from '../../../src/log/codec.ts';
 import { sameEpoch } from '../../../src/log/epoch.ts';
@@ -14,7 +14,7 @@ import { runOf } from '../../../src/timeline/visibility.ts';
 import type { HeldRecords, Piece } from './held-log.ts';
 
 export type Admission =
-  /** `isWhole`: the boxcar is new from end to end and one piece, so its bytes can be stored as they came. */
+  /** `isWhole` is true if the entire boxcar is one new piece, so its bytes can be stored as received. */
   | {
       readonly kind: 'admitted';
       readonly pieces: readonly Piece[];
@@ -25,8 +25,8 @@ export type Admission =
   | { readonly kind: 'conflict'; readonly lsn: Lsn };
 
 /**
- * Sifts a boxcar: cut records are left out and counted, known ones are dropped, the rest comes in maximal
- * pieces. Nothing is taken from a boxcar of which one record conflicts.
+ * Filters a boxcar: counts and skips cut records, drops known ones, and returns the rest as maximal pieces.
+ * If one record conflicts, nothing in the boxcar is admitted.
  */
 export function sift(
   boxcar: PackedBoxcar,

@@ -1,6 +1,6 @@
 /**
- * What runs in the background for one segment. Who starts work says so before its first step, and when it has
- * ended (core/background.ts does both for all of it); everybody else asks here what may run beside it.
+ * Tracks a segment's background tasks. core/background.ts registers each task before its first step and after
+ * its last. Other code checks here what may run concurrently.
  */
 import { assert } from '../../../src/base/assert.ts';
 
@@ -13,7 +13,7 @@ export type Work =
   | 'looking for pages'
   | 'repair';
 
-/** These write what they found when they began. */
+/** These tasks write data based on the state that they saw when they began. */
 const WRITING: ReadonlySet<Work> = new Set(['coalescing', 'collection', 'hydration', 'repair']);
 
 export class BackgroundWork {
@@ -25,7 +25,7 @@ export class BackgroundWork {
     return this.#running.has(work);
   }
 
-  /** Something has begun that may write yet. */
+  /** True while a running task may still write. */
   get isWriting(): boolean {
     for (const work of this.#running) if (WRITING.has(work)) return true;
     return false;
@@ -40,7 +40,7 @@ export class BackgroundWork {
     this.#running.delete(work);
   }
 
-  /** After damage: nothing is begun before then. */
+  /** Prevents new tasks from starting before `untilMs`. It is called after damage is found. */
   pause(untilMs: number): void {
     this.#pausedUntilMs = untilMs;
   }

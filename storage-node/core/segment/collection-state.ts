@@ -11,23 +11,23 @@ const PAGES_PER_RANGE = 1_024;
 /** A range is compacted once this much of it was deleted. */
 const RECLAIM_BYTES = 1 * MIB;
 
-/** What keeps history below the floor, apart from the current pages. */
+/** What retains history below the GC horizon, apart from the current pages. */
 export interface Holds {
   readonly pins: readonly Lsn[];
-  /** Everything up to this LSN that only an abandoned branch showed can be deleted. */
+  /** Data up to this LSN can be deleted if it is visible only on an abandoned branch. */
   readonly abandonedThrough: Lsn;
 }
 
 export class CollectionState {
-  /** The value that the last pass has fully acted on. */
+  /** The retention value that the last pass fully applied. */
   retention: RetentionValue | null = null;
-  /** The first page that the sweep has not visited; null: no sweep is due. */
+  /** The first page that the sweep has not visited, or null if no sweep is due. */
   sweepFrom: PageNumber | null = null;
   #holds: Holds | null = null;
   #hasAssumedDeleted = false;
   readonly #deletedBytes = new Map<number, number>();
 
-  /** Starts a sweep when a hold has ended, and after a start, which cannot know whether one has. */
+  /** Starts a sweep when a hold has ended, and after a restart, when that is unknown. */
   noteHolds(holds: Holds): void {
     const before = this.#holds;
     const pins = new Set(holds.pins);
@@ -42,7 +42,7 @@ export class CollectionState {
     this.#deletedBytes.set(range, (this.#deletedBytes.get(range) ?? 0) + bytes);
   }
 
-  /** Once per start: what was deleted before it may never have been compacted. */
+  /** Marks all pages once per process start, because earlier deletions may never have been compacted. */
   assumeDeleted(firstPage: number, lastPage: number): void {
     if (this.#hasAssumedDeleted) return;
     this.#hasAssumedDeleted = true;

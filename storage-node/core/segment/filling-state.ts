@@ -1,6 +1,6 @@
 /**
- * How far a segment is filled by whoever makes its volume (members/filling.ts decides). Kept in memory alone:
- * a node that was restarted meanwhile has lost count, and is hydrated like any newcomer.
+ * The progress of a segment's bulk load, which members/filling.ts controls. It is kept only in memory: a node
+ * that restarts during the load is hydrated like any newcomer.
  */
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 
@@ -12,7 +12,7 @@ export class FillingState {
   #isLasting = false;
   #writing = 0;
 
-  /** Of this filler, and not over. */
+  /** Returns whether a load by this epoch is in progress. */
   isOf(epoch: Epoch): boolean {
     return this.#epoch !== null && sameEpoch(epoch, this.#epoch);
   }
@@ -22,19 +22,19 @@ export class FillingState {
   get lastPage(): number {
     return this.#lastPage;
   }
-  /** As they are stored. */
+  /** The stored size of the loaded pages. */
   get bytes(): number {
     return this.#bytes;
   }
-  /** Nothing comes any more. */
+  /** True once no more pages are accepted. */
   get isClosed(): boolean {
     return this.#isClosed;
   }
-  /** All that came is in the store to last. */
+  /** True once all received pages are flushed. */
   get isLasting(): boolean {
     return this.#isLasting;
   }
-  /** Pages are on their way to the store. */
+  /** True while page writes to the store are in flight. */
   get isWriting(): boolean {
     return this.#writing > 0;
   }
@@ -61,7 +61,7 @@ export class FillingState {
     this.#isLasting = true;
   }
 
-  /** Its pages are the segment's now, or never will be. */
+  /** Ends the load. Its pages now belong to the segment, or never will. */
   end(): void {
     this.#epoch = null;
   }

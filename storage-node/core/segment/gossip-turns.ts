@@ -1,21 +1,21 @@
 /**
- * When a segment asks its next peer for what it lacks, and whom: soon after it has heard of something, sooner
- * while it lacks records, and more and more rarely while nobody has anything new to tell.
+ * Schedules a segment's gossip and picks the next peer. An exchange comes soon after the segment learns
+ * something new, sooner while it lacks records, and less and less often while no peer has news.
  */
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 import type { CoreLimits } from '../seam/limits.ts';
 import type { InstalledManifest } from './installed-manifest.ts';
 
-/** So many of five peers have a log that begins above ours before pages are copied instead. */
+/** Pages are copied instead once this many of the five peers have a log that starts above our SCL. */
 const UNREACHED_PEERS = 3;
 /**
- * The pause between quiet exchanges doubles after each so many, up to so many times the first one. All peers
- * are heard before they count as absent.
+ * The idle interval doubles after every `QUIET_PER_PAUSE` idle exchanges, up to `MAX_QUIET_FACTOR` times its
+ * initial value. Every peer is still contacted before it would count as absent.
  */
 const QUIET_PER_PAUSE = 5;
 const MAX_QUIET_FACTOR = 10;
 
-/** What peers could have news of. */
+/** The local state whose change suggests that peers have news. */
 interface Known {
   readonly vdl: Lsn;
   readonly manifest: InstalledManifest | null;
@@ -27,16 +27,16 @@ export class GossipTurns {
   #isRunning = false;
   #gapSinceMs: number | null = null;
   #seen: Known = { vdl: NO_LSN, manifest: null };
-  /** Exchanges in a row that told nothing new, since the segment last had this VDL and manifest. */
+  /** The number of consecutive exchanges without news since the VDL or manifest last changed. */
   #quiet = 0;
   /**
-   * Exchanges since one with records last moved the SCL, and peers whose logs were found to begin above it
-   * since.
+   * The number of exchanges since one last advanced the SCL, and the peers whose logs were found to start
+   * above the SCL in that time.
    */
   #fruitless = 0;
   readonly #unreached = new Set<NodeId>();
 
-  /** On every tick. */
+  /** Updates the schedule. It is called on every tick. */
   look({ vdl, manifest }: Known, lacksRecords: boolean, nowMs: number, limits: CoreLimits): void {
     if (vdl !== this.#seen.vdl || manifest !== this.#seen.manifest) {
       this.#seen = { vdl, manifest };
@@ -48,7 +48,7 @@ export class GossipTurns {
       this.#nextAtMs = Math.min(this.#nextAtMs, nowMs + limits.gossipGapIntervalMs);
   }
 
-  /** What is lacking has not come by itself for a while. */
+  /** Returns whether records have been missing for too long to be merely in flight. */
   isGapOld(nowMs: number, { gapAgeMs }: CoreLimits): boolean {
     return this.#gapSinceMs !== null && nowMs - this.#gapSinceMs >= gapAgeMs;
   }
@@ -57,7 +57,7 @@ export class GossipTurns {
     return !this.#isRunning && nowMs >= this.#nextAtMs;
   }
 
-  /** Whose turn it is: an exchange with that peer begins. Null: there are none. */
+  /** Begins an exchange with the next peer and returns that peer, or null if there are no peers. */
   begin(peers: readonly NodeId[]): NodeId | null {
     const peer = peers[this.#cursor % Math.max(1, peers.length)];
     if (peer === undefined) return null;
@@ -74,15 +74,15 @@ export class GossipTurns {
     this.#nextAtMs = nowMs + (isQuiet ? limits.gossipQuietIntervalMs * factor : limits.gossipIntervalMs);
   }
 
-  /** Records have come that moved the SCL. */
+  /** Records that an exchange advanced the SCL. */
   noteFruit(): void {
     this.#fruitless = 0;
     this.#unreached.clear();
   }
 
   /**
-   * The peer's log begins above the SCL. Returns whether that is so with too many to go on waiting, and all
-   * have been asked.
+   * Records that the peer's log starts above the SCL. Returns true if all peers have been asked and this
+   * holds for too many of them to keep waiting.
    */
   isOutOfReach(peer: NodeId, peers: readonly NodeId[]): boolean {
     this.#unreached.add(peer);

@@ -1,4 +1,4 @@
-/** A segment's entries in the guard: small, and durable in order with all else that is. */
+/** Builds the operations on a segment's hard state, which become durable in order with all other persists. */
 import type { PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import type { DurableOp } from '../seam/effects.ts';
 import { type SegmentGuard, segmentGuardKey } from '../seam/keys.ts';

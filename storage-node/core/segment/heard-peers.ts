@@ -1,4 +1,4 @@
-/** What a segment's peers have told since this start: it may be older than the truth, never ahead of it. */
+/** What a segment's peers have reported since startup. It may lag their real state but is never ahead. */
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 
 export class HeardPeers {
@@ -6,11 +6,11 @@ export class HeardPeers {
   readonly #lasting = new Map<NodeId, Lsn>();
   readonly #atMs = new Map<NodeId, number>();
 
-  /** NO_LSN: it has told none. */
+  /** Returns the peer's SCL, or NO_LSN if it has reported none. */
   sclOf(peer: NodeId): Lsn {
     return this.#scls.get(peer) ?? NO_LSN;
   }
-  /** Up to where pages last with the peer whatever happens to it. */
+  /** Returns the LSN up to which the peer has flushed its pages. */
   lastingOf(peer: NodeId): Lsn {
     return this.#lasting.get(peer) ?? NO_LSN;
   }
@@ -27,7 +27,7 @@ export class HeardPeers {
     this.#scls.set(peer, scl);
   }
 
-  /** A manifest has cut records: the peers lose them, too. */
+  /** Lowers the peers' SCLs after a manifest has cut records, because the peers lose those records too. */
   clampScls(clamp: (lsn: Lsn) => Lsn): void {
     for (const [peer, scl] of this.#scls) this.#scls.set(peer, clamp(scl));
   }

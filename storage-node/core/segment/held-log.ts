@@ -1,21 +1,20 @@
 /**
- * The part of a segment's log that is in memory: every record that is not yet in page form (LSN > `baseLsn`),
- * as *pieces*. A piece is what one chunk of the store holds: records of one run that follow each other by
+ * The in-memory part of a segment's log: every record that is not yet coalesced (LSN > `baseLsn`), grouped
+ * into *pieces*. A piece corresponds to one chunk in the store: records of one run that are consecutive by
  * their backlinks.
  *
  *     … base | piece piece piece | gap | piece … gap … piece
  *            +------ chain ------+       +---- beyond ------+
  *                             SCL
  *
- * Records stay packed. The chain's records of one page are found by links: the page's newest is known, and
- * each names the one before it.
+ * Records stay packed. Within the chain, each page's records form a linked list from newest to oldest.
  *
  * Invariants
  * 1. The chain follows the backlinks without a gap from baseLsn to scl; scl is a record's LSN, or baseLsn
  *    when the chain is empty.
- * 2. `beyond` is ascending, its pieces do not overlap, and none of them follows on scl.
- * 3. scl never goes down except by `cut`.
- * 4. `recordsOf(page)` are exactly the chain's records of that page.
+ * 2. `beyond` is ascending, its pieces do not overlap, and none of them directly follows scl.
+ * 3. scl never decreases except through `cut`.
+ * 4. `recordsOf(page)` returns exactly the chain's records of that page.
  */
 import { assert } from '../../../src/base/assert.ts';
 import { recordsSizeBytes } from '../../../src/log/codec.ts';
@@ -24,10 +23,10 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PackedRecords } from '../../../src/log/packed-records.ts';
 import type { RecordKind, RedoRecord } from '../../../src/log/record.ts';
 
-/** Records of one piece: more than a message has room for. */
+/** An upper bound on the records in one piece. No message can hold this many. */
 const MAX_RECORDS = 2 ** 20;
 
-/** Where a record lies among pieces, as one number: which piece it is in, and which record of that. */
+/** Packs a record's position into one number: its piece and its index in that piece. */
 export function placeOf(piece: number, index: number): number {
   return piece * MAX_RECORDS + index;
 }
@@ -40,17 +39,17 @@ export function indexOf(place: number): number {
 
 export interface Piece {
   readonly birthEpoch: Epoch;
-  /** One at least. */
+  /** The piece's records; there is at least one. */
   readonly records: PackedRecords;
 }
 
 /**
- * What a record is to the log. `conflict`: it contradicts what is held, which cannot happen to honest copies
- * of one chain.
+ * How a record relates to the held log. `conflict` means that it contradicts the log, which cannot happen
+ * between correct copies of one chain.
  */
 export type Standing = 'new' | 'known' | 'conflict';
 
-/** Of a stretch of pieces together. */
+/** Limits on the total size of a sequence of pieces. */
 export interface StretchBounds {
   readonly records: number;
   readonly bytes: number;
@@ -58,13 +57,13 @@ export interface StretchBounds {
 }
 
 export interface Cut {
-  /** Pieces that lost records: their chunks go. */
+  /** The pieces that lost records. Their chunks are deleted. */
   readonly removed: readonly Piece[];
-  /** What is left of them: written back as chunks of their own. */
+  /** The surviving parts of those pieces, which are written back as new chunks. */
   readonly kept: readonly Piece[];
 }
 
-/** What of a record its page's history needs. */
+/** The fields of a record that its page's history needs. */
 export interface PageRecord {
   readonly lsn: Lsn;
   readonly kind: RecordKind;
@@ -72,29 +71,26 @@ export interface PageRecord {
 }
 
 export interface LinkedRecord extends PageRecord {
-  /** Of the page's record before it; null: that is not in the chain. */
+  /** The LSN of the page's previous record, or null if that record is not in the chain. */
   readonly prevLsn: Lsn | null;
 }
 
 /**
- * The newest record of a page in the chain, and how many it has there. Its place counts the pieces that have
- * left, too.
+ * The position of a page's newest record in the chain, and the number of its records there. The position also
+ * counts pieces that have been released.
  */
 interface PageTail {
   place: number;
   count: number;
 }
 
-/** What others than the segment see of its log: only that changes it. */
+/** The read-only view of the log. Only the segment itself modifies the log. */
 export type HeldRecords = Omit<HeldLog, 'add' | 'release' | 'cut' | 'rebase' | 'reset'>;
 
 export class HeldLog {
   #baseLsnValue: Lsn;
   #chain: Piece[] = [];
-  /**
-   * Pieces that were at the chain's beginning and have left it: a place in the log counts them, so that it
-   * stays what it is.
-   */
+  /** The number of pieces released from the front of the chain. Positions include it to stay stable. */
   #piecesLeft = 0;
   #beyond: Piece[] = [];
   readonly #pages = new Map<PageNumber, PageTail>();
@@ -106,7 +102,7 @@ export class HeldLog {
     this.#baseLsnValue = baseLsn;
   }
 
-  /** The last record of the chain that is in page form; NO_LSN when none is. */
+  /** The LSN of the last coalesced record, or NO_LSN if there is none. */
   get baseLsn(): Lsn {
     return this.#baseLsnValue;
   }
@@ -155,7 +151,7 @@ export class HeldLog {
     return tail.count;
   }
 
-  /** The page's records in the chain with aboveLsn < LSN ≤ throughLsn, newest first. */
+  /** Yields the page's records in the chain with aboveLsn < LSN ≤ throughLsn, newest first. */
   *recordsOf(page: PageNumber, throughLsn: Lsn, aboveLsn = NO_LSN): Generator<LinkedRecord> {
     const tail = this.#pages.get(page);
     if (tail === undefined) return;
@@ -177,7 +173,7 @@ export class HeldLog {
     return this.#pages.keys();
   }
 
-  /** Everything held with LSN > lsn, the chain and beyond, ascending. */
+  /** Yields all held pieces with records above `lsn`, from the chain and beyond, in ascending order. */
   *piecesAbove(lsn: Lsn): Generator<Piece> {
     for (const pieces of [this.#chain, this.#beyond]) {
       for (let i = firstEndingAfter(pieces, lsn); i < pieces.length; i += 1) yield pieces[i] as Piece;
@@ -190,14 +186,14 @@ export class HeldLog {
     return count;
   }
 
-  /** Whether all of `records` are new, and the chain goes on with them: what appends usually bring. */
+  /** Returns whether all of `records` are new and directly extend the chain, as is usual for appends. */
   isNext(records: PackedRecords): boolean {
     return this.#beyond.length === 0 && records.prevLsn === this.scl;
   }
 
   /**
-   * Where a record stands to what is held. One at or below baseLsn counts as known: it has been in the chain,
-   * and its bytes are not at hand any more.
+   * Classifies a record against the held log. A record at or below baseLsn counts as known: it was in the
+   * chain once, and its bytes are no longer available for comparison.
    */
   standing(record: Pick<RedoRecord, 'lsn' | 'prevLsn' | 'checksum'>, birthEpoch: Epoch): Standing {
     const { lsn, prevLsn } = record;
@@ -213,15 +209,15 @@ export class HeldLog {
         next.records.prevLsnAt(index) === prevLsn;
       return isSame && sameEpoch(next.birthEpoch, birthEpoch) ? 'known' : 'conflict';
     }
-    // Not held, yet the chain is without gaps, or its backlink skips what is held, or a held backlink skips
-    // it.
+    // The record is not held. It conflicts if it falls inside the gapless chain, if its backlink skips a held
+    // record, or if a held record's backlink skips it.
     if (pieces === this.#chain || prevLsn < this.scl) return 'conflict';
     if (next !== undefined && next.records.prevLsn < lsn) return 'conflict';
     const before = pieces[at - 1];
     return before !== undefined && prevLsn < before.records.lastLsn ? 'conflict' : 'new';
   }
 
-  /** Takes in a piece whose records all stand as 'new'. */
+  /** Adds a piece whose records are all 'new' according to `standing`. */
   add(piece: Piece): void {
     const { records } = piece;
     if (records.prevLsn === this.scl) {
@@ -234,9 +230,9 @@ export class HeldLog {
   }
 
   /**
-   * The longest stretch of whole pieces from the base on, all ending at or below `throughLsn` and all of one
-   * run as `runOf` tells, with at least one piece and otherwise within the bounds. Empty when the first piece
-   * reaches above `throughLsn`.
+   * Returns the longest prefix of whole pieces that end at or below `throughLsn`, belong to one run and fit
+   * `bounds`. The first piece may exceed the bounds. The result is empty if the first piece ends above
+   * `throughLsn`.
    */
   oldest(throughLsn: Lsn, bounds: StretchBounds, runOf: (lsn: Lsn) => number | null): Piece[] {
     const taken: Piece[] = [];
@@ -259,7 +255,7 @@ export class HeldLog {
     return taken;
   }
 
-  /** The records up to `lsn`, the end of a piece of the chain, are in page form now. */
+  /** Releases the records up to `lsn`, which are now coalesced. `lsn` must end a piece of the chain. */
   release(lsn: Lsn): void {
     if (lsn <= this.#baseLsnValue) return;
     let count = 0;
@@ -279,8 +275,8 @@ export class HeldLog {
   }
 
   /**
-   * Removes every record that `exists` denies: what a committed manifest cut. What it removes of the chain
-   * must be its end.
+   * Removes the records that a committed manifest cut, which are those that `exists` rejects. Records removed
+   * from the chain must form its end.
    */
   cut(exists: (lsn: Lsn, birthEpoch: Epoch) => boolean): Cut {
     const removed: Piece[] = [];
@@ -316,8 +312,8 @@ export class HeldLog {
   }
 
   /**
-   * Everything up to `baseLsn` is in page form now, wherever it came from: what is held above it stays.
-   * Returns the LSN of a record that contradicts the new base; null when there is none.
+   * Moves the base to `baseLsn`, up to which everything is now in page form, and keeps the records above it.
+   * Returns the LSN of a record that contradicts the new base, or null if there is none.
    */
   rebase(baseLsn: Lsn): Lsn | null {
     const pieces = [...this.piecesAbove(baseLsn)];
@@ -330,7 +326,7 @@ export class HeldLog {
     return null;
   }
 
-  /** Starts anew from another base; everything held is forgotten. */
+  /** Discards all held records and restarts from `baseLsn`. */
   reset(baseLsn: Lsn): void {
     this.#baseLsnValue = baseLsn;
     this.#chain = [];

@@ -1,6 +1,6 @@
 /**
- * What is known of a segment's hydration while it lasts (members/hydration.ts decides; the store and the
- * guard keep what must survive).
+ * The in-memory state of a segment's hydration, which members/hydration.ts controls. The store and the hard
+ * state keep the parts that must survive a restart.
  */
 import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
@@ -8,15 +8,15 @@ import type { PageCursor } from '../../../src/messages/pages.ts';
 import type { HydrationProgress } from '../seam/values.ts';
 import { PeerTurns } from './peer-turns.ts';
 
-/** Unused pace is kept for so long. */
+/** The rate limiter accumulates at most this much unused time. */
 const BURST_MS = 100;
 
-/** How far a copy has come. */
+/** The progress of a copy. */
 type Copied = Pick<HydrationProgress, 'cursor' | 'highestPage' | 'copiedBytes'>;
 
 export class Hydration {
   readonly id: string;
-  /** Who is asked for pages, and when. */
+  /** Selects which peer to ask for pages, and when. */
   readonly sources = new PeerTurns();
   #throughLsn: Lsn | null = null;
   #provenLsn: Lsn = NO_LSN;
@@ -26,20 +26,20 @@ export class Hydration {
   #isComplete = false;
   #promised: Epoch = NO_EPOCH;
   #startedAtMs: number | null = null;
-  /** What was copied is paid for up to here. */
+  /** The time at which the bytes copied so far are within the rate limit. */
   #paidUntilMs = 0;
 
   constructor(id: string) {
     this.id = id;
   }
 
-  /** Pages are copied as of here; null: no source has been found yet. */
+  /** The LSN as of which pages are copied, or null until a source is found. */
   get throughLsn(): Lsn | null {
     return this.#throughLsn;
   }
   /**
-   * The first source had all records up to here in its pages: above `throughLsn` there are none up to here.
-   * Not known after a restart.
+   * The first source's pages included all records up to this LSN, so no record lies between `throughLsn` and
+   * it. A restart loses this value.
    */
   get provenLsn(): Lsn {
     return this.#provenLsn;
@@ -47,7 +47,7 @@ export class Hydration {
   get cursor(): PageCursor | null {
     return this.#copied.cursor;
   }
-  /** Highest page copied, and the highest one that the source has. */
+  /** The highest page copied. `pagesAtSource` is the highest page that the source has. */
   get highestPage(): number {
     return this.#copied.highestPage;
   }
@@ -57,22 +57,19 @@ export class Hydration {
   get copiedBytes(): number {
     return this.#copied.copiedBytes;
   }
-  /** All pages are here and durable; the log's end is still to come. */
+  /** True once all pages are copied and durable. The end of the log still has to be fetched. */
   get isCopied(): boolean {
     return this.#isCopied;
   }
-  /**
-   * What belongs to it beside its own records and pages is here: its peers' memory (recovery/peer-memory.ts),
-   * its bases.
-   */
+  /** True once the node also has the segment's bases and its peers' memory (recovery/peer-memory.ts). */
   get isComplete(): boolean {
     return this.#isComplete;
   }
-  /** The highest promise that the peers which vouch for its end have told. */
+  /** The highest promise reported by the peers that the segment catches up with. */
   get promised(): Epoch {
     return this.#promised;
   }
-  /** Of this process's first look at it. */
+  /** When this process first worked on the hydration. */
   get startedAtMs(): number | null {
     return this.#startedAtMs;
   }
@@ -81,7 +78,7 @@ export class Hydration {
     return { id, throughLsn: this.#throughLsn ?? NO_LSN, cursor, highestPage, copiedBytes, isCopied };
   }
 
-  /** As a start finds it; null: nothing of it has survived, or it was of another one. */
+  /** Restores stored progress at startup, unless none survived or it belongs to another hydration. */
   resume(progress: HydrationProgress | null): void {
     if (progress === null || progress.id !== this.id) return;
     this.#throughLsn = progress.throughLsn;
@@ -93,7 +90,7 @@ export class Hydration {
     this.#startedAtMs ??= nowMs;
   }
 
-  /** A source says as of when its pages are. */
+  /** Fixes the LSN as of which pages are copied, as reported by a source. */
   settleThrough(throughLsn: Lsn): void {
     this.#throughLsn = throughLsn;
   }
@@ -102,13 +99,13 @@ export class Hydration {
     this.#provenLsn = lsn;
   }
 
-  /** So much is in the store. */
+  /** Records the progress that has been written to the store. */
   moveTo(copied: Copied, pagesAtSource: number): void {
     this.#copied = copied;
     this.#pagesAtSource = pagesAtSource;
   }
 
-  /** So much more was copied: how long the next reply has to wait for that. */
+  /** Charges copied bytes to the rate limiter, which delays the next request accordingly. */
   pay(bytes: number, bytesPerSecond: number, nowMs: number): void {
     this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - BURST_MS) + (1_000 * bytes) / bytesPerSecond;
     this.sources.waitUntil(this.#paidUntilMs);

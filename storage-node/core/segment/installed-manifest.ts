@@ -1,4 +1,4 @@
-/** A manifest as one segment has it in force, and what it says of the segment's PG. */
+/** A manifest as installed in one segment, with the values that it implies for the segment's PG. */
 import type { Epoch } from '../../../src/log/epoch.ts';
 import type { Lsn, NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
@@ -8,15 +8,15 @@ import { clampToRuns, configOf } from './manifests.ts';
 
 export class InstalledManifest {
   readonly value: ManifestValue;
-  /** As it came: what is stored, reported and passed on. */
+  /** The encoding as received, which is stored, reported and forwarded unchanged. */
   readonly bytes: Uint8Array;
-  /** As this PG sees them: one that a clone grew by itself has nothing of the parent beneath. */
+  /** The runs as this PG sees them. A PG that a clone added itself inherits nothing from the parent. */
   readonly runs: readonly Run[];
-  /** Of the PG's records in sealed runs the last. */
+  /** The LSN of the PG's last record in a sealed run. */
   readonly sealedTail: Lsn;
   readonly #pg: PgIndex;
 
-  /** `bytes` must not change any more. */
+  /** The caller must not modify `bytes` afterwards. */
   constructor(value: ManifestValue, bytes: Uint8Array, pg: PgIndex) {
     this.value = value;
     this.bytes = bytes;
@@ -35,7 +35,7 @@ export class InstalledManifest {
     return configOf(this.value, this.#pg)?.members ?? [];
   }
 
-  /** The newest LSN that still exists at or below `lsn`: see clampToRuns. */
+  /** Returns the newest LSN that still exists at or below `lsn`. See `clampToRuns`. */
   clamp(lsn: Lsn): Lsn {
     return clampToRuns(this.value.runs, this.#pg, lsn);
   }

@@ -1,17 +1,17 @@
-/** What is left of a segment whose node does not belong to its PG (members/membership.ts). */
+/** The state of a segment whose node does not belong to its PG (members/membership.ts). */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { encodeLsns } from '../seam/values.ts';
 
 export interface Left {
-  /** Messages of this or an older configuration come from those who do not know that it is over. */
+  /** Messages with this configuration version or an older one come from outdated senders. */
   readonly configVersion: number;
-  /** Kept, read-only, for what clones on this node see of it. */
+  /** True if the segment is kept, read-only, as a base for clones on this node. */
   readonly isBase: boolean;
-  /** Its volume was dropped: nothing of it ever comes here again, under whatever configuration. */
+  /** True if the volume was dropped. The segment then never returns, under any configuration. */
   readonly isDropped: boolean;
 }
 
-/** In the guard, beside the configuration. */
+/** Flags stored in the hard state next to the configuration version. */
 const FLAGS = { base: 1, dropped: 2 };
 
 export function encodeLeft({ configVersion, isBase, isDropped }: Left): Uint8Array {

@@ -1,8 +1,8 @@
 /**
- * What a segment makes of manifests. Manifests of one volume form a sequence: the epoch's holder alone writes
- * them, each extending the one before: the open head may be closed, runs and PGs are added, the oldest runs
- * are sealed and become one, nothing else changes. A segment checks that before it lets one cut its records,
- * whoever sent it.
+ * Compares and validates manifests for a segment. A volume's manifests form a sequence. Only the epoch's
+ * primary writes them, and each extends the previous one: it may close the open head run, add runs and PGs,
+ * or seal and merge the oldest runs, but changes nothing else. A segment verifies this before it lets a
+ * manifest cut its records, regardless of the sender.
  */
 import { type Epoch, compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../../src/log/lsn.ts';
@@ -12,23 +12,23 @@ import { isSealed, type Run } from '../../../src/log/run.ts';
 import { lastSealed, sealedTail } from '../../../src/timeline/sealed-runs.ts';
 import { closingTail, headRun, runById, runOf } from '../../../src/timeline/visibility.ts';
 
-/** > 0: `a` is the later one. Manifests of one epoch order by what they added. */
+/** Returns a positive number if `a` is later. Manifests of one epoch are ordered by what they added. */
 export function compareManifests(a: ManifestValue, b: ManifestValue): number {
   const byEpoch = compareEpochs(a.epoch, b.epoch);
   if (byEpoch !== 0) return byEpoch;
   return a.runs.length - b.runs.length || configSum(a) - configSum(b) || closedRuns(a) - closedRuns(b);
 }
 
-/** What a segment already holds for durable, which no committed manifest can cut. */
+/** What a segment already knows to be durable. No committed manifest can cut it. */
 export interface Durable {
   readonly pg: PgIndex;
   readonly vdl: Lsn;
-  /** Records' LSNs, or NO_LSN. */
+  /** `tail` and `coalesced` are each the LSN of a record, or NO_LSN. */
   readonly tail: Lsn;
   readonly coalesced: Lsn;
 }
 
-/** null when `next` extends `known` and cuts nothing that is durable; else why not. */
+/** Returns null if `next` extends `known` and cuts nothing durable. Otherwise returns the reason. */
 export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable: Durable): string | null {
   if (next.volume !== known.volume) return `it is of volume ${next.volume}`;
   if (next.pgPages !== known.pgPages || next.pageSizeBytes !== known.pageSizeBytes)
@@ -52,7 +52,7 @@ export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable
 }
 
 function whyCuts(runs: readonly Run[], { pg, vdl, tail, coalesced }: Durable): string | null {
-  // Which LSNs were cut among sealed runs is not known any more, but which record is the last there.
+  // Sealed runs no longer record which LSNs were cut, only which record is their last.
   const openFrom = runs.find((run) => !isSealed(run))?.firstLsn ?? Number.POSITIVE_INFINITY;
   const lastThere = sealedTail(runs, pg);
   const isCut = (lsn: Lsn): boolean => (lsn < openFrom ? lsn > lastThere : runOf(runs, lsn) === null);
@@ -66,7 +66,7 @@ export function configOf(manifest: ManifestValue, pg: PgIndex): PgConfig | null 
   return manifest.pgs[pg] ?? null;
 }
 
-/** The nodes that keep a segment of the PG: its members, and those that are to follow while they change. */
+/** Returns the PG's hosts: its members and, during a membership change, the incoming members. */
 export function hostsOf(manifest: ManifestValue, pg: PgIndex): readonly NodeId[] {
   const config = configOf(manifest, pg);
   return config === null ? [] : QuorumSet.of(config).nodes;
@@ -76,7 +76,7 @@ export function peersOf(manifest: ManifestValue, pg: PgIndex, self: NodeId): rea
   return hostsOf(manifest, pg).filter((member) => member !== self);
 }
 
-/** What a committed manifest proves durable: all before the head run, and the PG's last record there. */
+/** Returns the VDL and tail that a committed manifest proves: everything in closed runs is durable. */
 export function provenBy(manifest: ManifestValue, pg: PgIndex): { readonly vdl: Lsn; readonly tail: Lsn } {
   const head = headRun(manifest.runs);
   const before = manifest.runs[manifest.runs.length - 2];
@@ -88,9 +88,9 @@ export function provenBy(manifest: ManifestValue, pg: PgIndex): { readonly vdl: 
 }
 
 /**
- * The newest LSN of the PG that still exists at or below `lsn`, a record that was held once: itself, or the
- * tail where its run was cut. Of sealed runs it is not known where each was cut: there it may be a cut one,
- * but none beyond the last record there is.
+ * Given the LSN of a record that was once held, returns the PG's newest surviving LSN at or below it: `lsn`
+ * itself, or the tail at which its run was cut. Sealed runs do not record where they were cut, so within them
+ * the result may be a cut LSN, but it never exceeds their last record.
  */
 export function clampToRuns(runs: readonly Run[], pg: PgIndex, lsn: Lsn): Lsn {
   let clamped = Math.min(lsn, sealedTail(runs, pg)) as Lsn;
@@ -102,9 +102,7 @@ export function clampToRuns(runs: readonly Run[], pg: PgIndex, lsn: Lsn): Lsn {
   return clamped;
 }
 
-/**
- * What is in page form of the run stays in a run. Where it was open, it is not known here how far that is.
- */
+/** Checks that `runs` still covers the coalesced part of `run`. For an open run, that extent is unknown. */
 function isCovered(runs: readonly Run[], run: Run): boolean {
   const now = runById(runs, run.id);
   if (now === null || now.firstLsn > run.firstLsn) return false;

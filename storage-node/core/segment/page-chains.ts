@@ -1,6 +1,6 @@
 /**
- * How many records a read of a page's head puts on an image, and which pages are to be made because that are
- * too many.
+ * Tracks how many records a read at the head applies to each page's image, and which pages must be
+ * materialized because their chains are too long.
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import type { PackedRecords } from '../../../src/log/packed-records.ts';
@@ -9,11 +9,11 @@ import { PageHeads } from './page-memory.ts';
 
 export interface ChainLimits {
   readonly pageHeads: number;
-  /** More are a long chain. */
+  /** A chain with more records than this is long. */
   readonly chainRecords: number;
 }
 
-/** Pages that wait for something to be done with them, each once, in the order in which they came. */
+/** A FIFO queue of pages, without duplicates. */
 class PageQueue {
   readonly #pages = new Set<PageNumber>();
 
@@ -29,7 +29,7 @@ class PageQueue {
     this.#pages.clear();
   }
 
-  /** One after the other; who is given one has taken it out. */
+  /** Yields the pages in order, removing each one as it is yielded. */
   *taken(): Generator<PageNumber> {
     for (const page of this.#pages) {
       this.#pages.delete(page);
@@ -39,11 +39,11 @@ class PageQueue {
 }
 
 export class PageChains {
-  /** How the pages' histories end in page form. */
+  /** The heads of the pages' stored histories. */
   readonly heads: PageHeads;
-  /** Long chains, unless a version of the page is in memory. */
+  /** Pages whose chains are long unless the cache has a version of them. */
   readonly long = new PageQueue();
-  /** Not in memory although their chain in the store is long: the next round makes them. */
+  /** Pages that left the cache and have a long stored chain. The next round materializes them. */
   readonly leftMemory = new PageQueue();
   readonly #held: HeldRecords;
   readonly #chainRecords: number;
@@ -54,12 +54,12 @@ export class PageChains {
     this.#chainRecords = limits.chainRecords;
   }
 
-  /** Unless the page is kept in memory. About: an image among the held records counts as one. */
+  /** Estimates the page's chain length, ignoring the cache. A held image record counts as one record. */
   lengthOf(page: PageNumber): number {
     return this.#held.countOf(page) + (this.heads.get(page)?.chainRecords ?? 0);
   }
 
-  /** These are held now, too. */
+  /** Queues the pages whose chains these newly held records make long. */
   note(records: PackedRecords): void {
     for (let i = 0; i < records.length; i += 1) {
       const page = records.pageAt(i);
@@ -67,12 +67,12 @@ export class PageChains {
     }
   }
 
-  /** `chainRecords`: how long its chain is, unless its head tells. */
+  /** Queues an evicted page if its chain is long. `chainRecords` is used if its head is unknown. */
   noteLeftMemory(page: PageNumber, chainRecords: number): void {
     if ((this.heads.get(page)?.chainRecords ?? chainRecords) > this.#chainRecords) this.leftMemory.add(page);
   }
 
-  /** All pages were replaced. */
+  /** Resets the tracking after all pages were replaced. */
   clear(): void {
     this.heads.clear();
     this.long.clear();

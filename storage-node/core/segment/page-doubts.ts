@@ -1,10 +1,11 @@
 /**
- * Pages of a segment whose stored history may lack something: what a damaged table of the store held, or what
- * a read, a round or a scrub found wrong. They are not read and not given to peers until they were copied
- * anew (repair.ts). Kept in the guard, as intervals: a change returns what must be durable with it.
+ * A segment's suspect pages, whose stored history may be incomplete: they were in a damaged table, or a read,
+ * round or scrub found an error in them. They are neither read nor sent to peers until they have been copied
+ * again (repair.ts). They are kept as intervals in the hard state, and each change returns the operations to
+ * persist.
  *
- * Invariant: ascending, disjoint, not adjacent; at most MAX_INTERVALS (more are joined: rather too much in
- * doubt than too little).
+ * Invariant: the intervals are ascending, disjoint and not adjacent. Beyond MAX_INTERVALS they are merged,
+ * because suspecting too many pages is safer than suspecting too few.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
@@ -32,7 +33,7 @@ export class PageDoubts {
     return this.#list.length === 0;
   }
 
-  /** The lowest pages in doubt. */
+  /** The lowest interval of suspect pages. */
   get lowest(): PageInterval | null {
     return this.#list[0] ?? null;
   }
@@ -49,7 +50,7 @@ export class PageDoubts {
     return this.#list.some((interval) => interval.first <= last && first <= interval.last);
   }
 
-  /** The stored history of pages first … last may lack something. */
+  /** Marks pages first … last as suspect. */
   add(first: PageNumber, last: PageNumber): DurableOp[] {
     if (this.#list.some((interval) => interval.first <= first && last <= interval.last)) return [];
     const joined = this.#list.filter((interval) => interval.first <= last + 1 && first <= interval.last + 1);
@@ -63,26 +64,26 @@ export class PageDoubts {
     return [this.#kept()];
   }
 
-  /** Copies of their whole history are durable. */
+  /** Clears the suspicion on pages whose whole history has been copied and is durable. */
   settle(first: PageNumber, last: PageNumber): DurableOp {
     this.#remove(first, last);
     return this.#kept();
   }
 
-  /** There are no other pages. The guard may go on naming them. */
+  /** Discards suspect pages outside first … last, which do not exist. The hard state may still list them. */
   keepTo(first: number, last: number): void {
     this.#remove(0 as PageNumber, (first - 1) as PageNumber);
     this.#remove((last + 1) as PageNumber, LAST_PAGE);
   }
 
-  /** All pages are about to be copied. */
+  /** Clears all intervals, because all pages are about to be copied. */
   clear(): DurableOp[] {
     if (this.isEmpty) return [];
     this.#list = [];
     return [this.#kept()];
   }
 
-  /** Adds what the guard has. Throws CORRUPT. */
+  /** Adds the intervals from a hard-state value. Throws CORRUPT if it is malformed. */
   load(bytes: Uint8Array): void {
     const pages = unpackStrict(bytes);
     if (!Array.isArray(pages) || !pages.every((page) => Number.isSafeInteger(page))) throw malformed();

@@ -1,7 +1,6 @@
 /**
- * What a segment keeps in memory about pages beyond the records themselves: versions made (a cache, bounded
- * in bytes over all segments of the node) and heads (bounded in number per segment). Both may be forgotten at
- * any time.
+ * In-memory page data other than records: materialized versions (a cache bounded in bytes across the node's
+ * segments) and page heads (bounded in number per segment). Both may be discarded at any time.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn, PageNumber, RunId } from '../../../src/log/lsn.ts';
@@ -10,28 +9,28 @@ import { applyInPlace } from '../../../src/log/page-diff.ts';
 import type { PageRecord } from './held-log.ts';
 
 /**
- * A page as read points of `run` see it from `lsn` on, until its next record; a clone's may be as its parent
- * left it. Invariant: no record of the page that is in page form has a higher LSN, so that what came since is
- * all in memory.
+ * A page as read points of `run` see it from `lsn` until its next record. For a clone, this may be the
+ * parent's version. Invariant: no coalesced record of the page has a higher LSN, so all later records are in
+ * memory.
  */
 export interface CachedPage {
   readonly run: RunId;
   readonly lsn: Lsn;
   readonly data: Uint8Array;
-  /** How many records of its segment a read puts on an image without this entry, at most. */
+  /** An upper bound on the segment's records that a read would apply to an image without this entry. */
   readonly chainRecords: number;
-  /** Nobody else was given these bytes: they may be changed. */
+  /** True if `data` has not been shared, so it may be modified in place. */
   readonly isOwn: boolean;
 }
 
-/** The page of a cache entry as it is at its LSN, for good. */
+/** Returns the entry's page as bytes that will not change later. */
 export function pageOf({ data, isOwn }: CachedPage): Uint8Array {
   return isOwn ? new Uint8Array(data) : data;
 }
 
 /**
- * The entry after the page's next deltas, of which there is one at least; `cached` must not be used any more.
- * Throws CORRUPT, as its readers would.
+ * Applies one or more deltas and returns the new entry; `cached` must not be used afterwards. Throws CORRUPT
+ * where a read of the page would.
  */
 function withDeltas(cached: CachedPage, deltas: readonly PageRecord[]): CachedPage {
   const data = cached.isOwn ? cached.data : new Uint8Array(cached.data);
@@ -43,7 +42,7 @@ function withDeltas(cached: CachedPage, deltas: readonly PageRecord[]): CachedPa
   return { run: cached.run, lsn, data, chainRecords: cached.chainRecords + deltas.length, isOwn: true };
 }
 
-/** A page had to make room for another. */
+/** Called when a page is evicted. */
 type OnLeft = (segment: string, page: PageNumber, chainRecords: number) => void;
 
 interface Slot {
@@ -52,7 +51,7 @@ interface Slot {
   cached: CachedPage;
 }
 
-/** The node's page versions, least recently used go first. */
+/** The node's LRU cache of page versions. */
 export class PageCache {
   readonly #maxPages: number;
   readonly #onLeft: OnLeft;
@@ -64,7 +63,7 @@ export class PageCache {
     this.#onLeft = onLeft;
   }
 
-  /** As `get`, but no use of the page: it goes no later for that. */
+  /** Like `get`, but does not update the LRU order. */
   peek(segment: string, page: PageNumber): CachedPage | null {
     return this.#segments.get(segment)?.get(page)?.cached ?? null;
   }
@@ -91,9 +90,7 @@ export class PageCache {
     }
   }
 
-  /**
-   * Puts the page's next records, all of `run`, on its version. Where that cannot be, it is forgotten: false.
-   */
+  /** Applies the page's next records, all from `run`. If that fails, drops the entry and returns false. */
   renew(segment: string, page: PageNumber, run: RunId, next: readonly PageRecord[]): boolean {
     const slot = this.#use(segment, page);
     if (slot === null) return false;
@@ -104,14 +101,14 @@ export class PageCache {
         return true;
       }
     } catch (error) {
-      // Those who read the page meet the same one.
+      // A read of the page will hit the same error.
       if (!isTidemarkError(error)) throw error;
     }
     this.#forget(slot);
     return false;
   }
 
-  /** Clones' versions are made of their parents' pages: where one of those is wrong, all go. */
+  /** Drops everything. Clones' versions derive from their parents' pages, so one bad page can affect any. */
   clear(): void {
     this.#segments.clear();
     this.#byUse.clear();
@@ -137,19 +134,19 @@ export class PageCache {
   }
 }
 
-/** The head of a page's history in page form, as the head run sees it. */
+/** The head of a page's stored history, as the head run sees it. */
 export interface PageHead {
-  /** Its newest record in page form, visible or not. */
+  /** The LSN of the page's newest coalesced record, visible or not. */
   readonly newestLsn: Lsn;
-  /** Visible delta records over the newest visible image. */
+  /** The number of visible delta records above the newest visible image. */
   readonly chainRecords: number;
-  /** Bytes of deltas since the last image that is kept. */
+  /** The delta bytes since the last kept image. */
   readonly sinceKeptBytes: number;
-  /** The newest visible image, if it may be thinned out once a newer one is there. */
+  /** The LSN of the newest visible image, if it may be deleted once a newer one exists. */
   readonly thinnableImageLsn: Lsn | null;
 }
 
-/** Bounded memory of heads. Valid for one head run: cleared when the head moves. */
+/** A bounded cache of page heads. It is valid for one head run and is cleared when that run changes. */
 export class PageHeads {
   readonly #maxHeads: number;
   readonly #heads = new Map<PageNumber, PageHead>();

@@ -1,6 +1,6 @@
 /**
- * The records of one page among those of some pieces of the log, oldest first: as numbers that say where each
- * lies, until its page is made.
+ * One page's records within some pieces of the log, oldest first. They are held as positions until the page
+ * is materialized.
  */
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PackedRecords } from '../../../src/log/packed-records.ts';
@@ -14,7 +14,7 @@ export class PageStretch {
     this.#pieces = pieces;
   }
 
-  /** Without records: of a page that none of the pieces changes. */
+  /** The empty stretch, for a page that none of the pieces changes. */
   static readonly NONE = new PageStretch([]);
 
   static byPage(pieces: readonly Piece[]): Map<PageNumber, PageStretch> {
@@ -43,7 +43,7 @@ export class PageStretch {
     return this.length === 0 ? NO_LSN : this.#lsnAt(this.length - 1);
   }
 
-  /** How many deltas there are behind the last image, and whether there is one. */
+  /** The number of deltas after the last image record, and whether there is such an image. */
   get tail(): { readonly deltas: number; readonly hasImage: boolean } {
     for (let at = this.length - 1; at >= 0; at -= 1) {
       if (this.#recordsAt(at).kindAt(this.#indexAt(at)) === 'image')
@@ -58,7 +58,7 @@ export class PageStretch {
     return bytes;
   }
 
-  /** Those with LSN > lsn. */
+  /** Returns the records with LSN > lsn. */
   recordsAfter(lsn: Lsn): PageRecord[] {
     const found: PageRecord[] = [];
     for (let at = 0; at < this.length; at += 1) {

@@ -1,4 +1,4 @@
-/** Whose turn it is among peers that can all help, and not before when. */
+/** Rotates among equivalent peers and tracks when the next request is allowed. */
 import type { NodeId } from '../../../src/log/lsn.ts';
 
 export class PeerTurns {
@@ -13,7 +13,7 @@ export class PeerTurns {
     return peers[this.#cursor % Math.max(1, peers.length)] ?? null;
   }
 
-  /** It was of no use: another one is asked, not before then. */
+  /** Moves on to the next peer after a failed attempt, and waits until `notBeforeMs`. */
   pass(notBeforeMs: number): void {
     this.#cursor += 1;
     this.#notBeforeMs = notBeforeMs;

@@ -1,34 +1,34 @@
 /**
- * One segment: this node's copy of one protection group. What it has promised, acknowledged and learnt is
- * changed here alone, and everybody else reads it: each change is a method that keeps the invariants below
- * and returns what must be durable with it. Who may ask for one is decided in the files named after the
- * requests (members/append.ts, members/take-over.ts, members/gossip.ts), and by the start
- * (recovery/recovery.ts).
+ * A segment is this node's copy of one protection group. Only this class changes what the segment has
+ * promised, acknowledged and learned. Each change is a method that preserves the invariants below and returns
+ * the operations to persist. The request handlers (members/append.ts, members/take-over.ts,
+ * members/gossip.ts) and startup (recovery/recovery.ts) decide whether a change is allowed.
  *
- * What needs no more than itself is a part with a file and methods of its own:
+ * Self-contained parts have their own files and methods:
  *
- *     part         says                              file                 changed by
- *     log          what the store has of the log     stored-log.ts        pages/coalesce, pages/collect
- *     storedPages  what is in page form              stored-pages.ts      pages/, members/hydration
- *     chains       which pages have long histories   page-chains.ts       pages/
- *     collection   what is left to sweep, to compact collection-state.ts  pages/collect
- *     doubts       which pages are not to be read    page-doubts.ts       node, scrub/repair
- *     hydration    how far pages are copied          hydration-state.ts   members/hydration, /gossip
- *     filling      which pages its maker has sent    filling-state.ts     members/filling
- *     peers        what they have told               heard-peers.ts       members/gossip
- *     gossip       whom to ask next, and when        gossip-turns.ts      members/gossip
- *     repairs      who is asked for pages in doubt   peer-turns.ts        scrub/repair
- *     work         what runs in the background       background-work.ts   background
+ *     part         tracks                            file                 changed by
+ *     log          the log in the store              stored-log.ts        pages/coalesce, pages/collect
+ *     storedPages  the pages in the store            stored-pages.ts      pages/, members/hydration
+ *     chains       pages with long record chains     page-chains.ts       pages/
+ *     collection   pending sweeps and compactions    collection-state.ts  pages/collect
+ *     doubts       suspect pages                     page-doubts.ts       node, scrub/repair
+ *     hydration    progress of the page copy         hydration-state.ts   members/hydration, /gossip
+ *     filling      progress of a bulk load           filling-state.ts     members/filling
+ *     peers        what peers have reported          heard-peers.ts       members/gossip
+ *     gossip       the next gossip peer and time     gossip-turns.ts      members/gossip
+ *     repairs      the next repair source            peer-turns.ts        scrub/repair
+ *     work         running background tasks          background-work.ts   background
  *
  * Invariants (asserted by `check`)
  * 1. promised ≥ installed: a manifest is installed only under an epoch that is promised by then.
- * 2. coalesced ≤ VDL, coalesced ≤ SCL; tail ≤ VDL. VDL never goes down.
- * 3. collected < floor, or nothing is collected.
- * 4. SCL goes down only when a committed manifest cuts (HeldLog.cut); the watermark is ≥ every SCL that was
- *    acknowledged, and goes down only with such a cut.
- * 5. In quarantine absences prove nothing (trust.ts): the segment says so to recovery and acknowledges no new
- *    appends.
- * 6. That it has to be hydrated is in the guard before anything else of it is durable, and until it is.
+ * 2. coalesced ≤ VDL, coalesced ≤ SCL; tail ≤ VDL. The VDL never decreases.
+ * 3. collected < floor (the GC horizon), or nothing is collected.
+ * 4. The SCL decreases only when a committed manifest cuts records (HeldLog.cut). The watermark is ≥ every
+ *    acknowledged SCL and decreases only with such a cut.
+ * 5. In quarantine, a missing record proves nothing (trust.ts). The segment reports this to recovery and
+ *    acknowledges no new appends.
+ * 6. The need for hydration is in the hard state before anything else of the segment is durable, and stays
+ *    there until hydration ends.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -68,7 +68,7 @@ const NO_OPS: readonly DurableOp[] = [];
 export class Segment {
   readonly volume: VolumeId;
   readonly pg: PgIndex;
-  /** `volume/pg`. */
+  /** The name in the form `volume/pg`. */
   readonly name: string;
   readonly keys: SegmentKeys;
 
@@ -115,7 +115,7 @@ export class Segment {
     this.doubts = new PageDoubts(this.#guards);
   }
 
-  // What it is to its volume
+  // Role in the volume
 
   get promised(): Epoch {
     return this.#promised;
@@ -126,41 +126,41 @@ export class Segment {
   get installedEpoch(): Epoch | null {
     return this.#manifest?.epoch ?? null;
   }
-  /** As this PG sees them. */
+  /** The runs as this PG sees them. */
   get runs(): readonly Run[] {
     return this.#manifest?.runs ?? [];
   }
-  /** Here all up to it is in page form, or the segment is to be hydrated. */
+  /** The last record in sealed runs. The segment has coalesced up to it or must be hydrated. */
   get sealedTail(): Lsn {
     return this.#manifest?.sealedTail ?? NO_LSN;
   }
-  /** Of the PG's members, as installed here; 0 without a manifest. */
+  /** The version of the PG's installed configuration, or 0 without a manifest. */
   get configVersion(): number {
     return this.#manifest?.configVersion ?? 0;
   }
   get members(): readonly NodeId[] {
     return this.#manifest?.members ?? [];
   }
-  /** Between promise and install a segment listens to its take-over alone. */
+  /** True if the promised epoch is installed. Until then the segment obeys only that epoch's take-over. */
   get isInTerm(): boolean {
     return this.#manifest !== null && sameEpoch(this.#promised, this.#manifest.epoch);
   }
-  /** Not null: this node is no member of the PG (any more). */
+  /** Non-null if this node is not, or is no longer, a member of the PG. */
   get left(): Left | null {
     return this.#left;
   }
-  /** It takes part in its PG: not a tombstone, not a mere base of clones. */
+  /** True if the segment is active in its PG, rather than a tombstone or a base for clones. */
   get isInForce(): boolean {
     return this.#left === null;
   }
-  /** Its volume was dropped, as this node has been told. */
+  /** True if this node has learned that the volume was dropped. */
   get isDropped(): boolean {
     return this.#retention?.dropped === true || this.#left?.isDropped === true;
   }
   get retention(): RetentionValue | null {
     return this.#retention;
   }
-  /** As it came; empty without one. */
+  /** The encoded retention value as received, or empty if there is none. */
   get retentionValue(): Uint8Array {
     return this.#retentionBytes;
   }
@@ -168,9 +168,9 @@ export class Segment {
     return this.#retention?.floor ?? NO_LSN;
   }
 
-  // What it holds
+  // Contents
 
-  /** The records that are not in page form. */
+  /** The records that are not yet coalesced. */
   get held(): HeldRecords {
     return this.#held;
   }
@@ -188,7 +188,7 @@ export class Segment {
   get tail(): Lsn {
     return this.#tail;
   }
-  /** What may be shown and put in page form: durable, and held without a gap. */
+  /** The LSN up to which records are durable and held without a gap, and so may be read and coalesced. */
   get settledLsn(): Lsn {
     return Math.min(this.#vdl, this.scl) as Lsn;
   }
@@ -196,32 +196,32 @@ export class Segment {
   get watermark(): Lsn {
     return this.#watermark;
   }
-  /** History that nobody can read any more is gone up to here. */
+  /** History that no read point can see has been deleted up to this LSN. */
   get collected(): Lsn {
     return this.#collected;
   }
   /**
-   * Everything up to here is in page form, and stays so whatever happens to this node: it needs no log of it
-   * any more (pages/lasting.ts).
+   * The flushed LSN. Everything up to it is in page form and survives a crash without the log
+   * (pages/lasting.ts).
    */
   get lasting(): Lsn {
     return this.#lasting;
   }
-  /** When the oldest record of the backlog came, for pacing; null without a backlog. */
+  /** When the oldest uncoalesced record arrived, or null without a backlog. It paces coalescing. */
   get backlogSinceMs(): number | null {
     return this.#backlogSinceMs;
   }
-  /** Everything up to `lsn` is here. */
+  /** Returns whether the segment holds every record of its PG up to `lsn`. */
   holdsThrough(lsn: Lsn): boolean {
     return this.scl >= (this.#vdl >= lsn ? Math.min(lsn, this.#tail) : lsn);
   }
-  /** All records up to here are in page form. */
+  /** The LSN up to which all records are in page form. */
   get pagesThrough(): Lsn {
     const isAllCoalesced = this.#held.recordCount === 0 && this.scl >= this.#tail;
     return isAllCoalesced ? (Math.max(this.coalesced, this.#vdl) as Lsn) : this.coalesced;
   }
 
-  // What can be relied on
+  // Integrity
 
   get quarantine(): Quarantine | null {
     return this.#trust.quarantine;
@@ -229,19 +229,19 @@ export class Segment {
   get isQuarantined(): boolean {
     return this.quarantine !== null;
   }
-  /** Under way or yet to begin; null: nothing is to be copied here. */
+  /** The running or pending hydration, or null if there is nothing to copy. */
   get hydration(): Hydration | null {
     return this.#trust.hydration;
   }
-  /** It holds all history below its SCL, so that its SCL counts. */
+  /** True if the segment holds all history below its SCL, so that its SCL counts toward quorums. */
   get isHydrated(): boolean {
     return this.hydration === null;
   }
-  /** Background work has begun that may write here yet, be it for the segment that was here before. */
+  /** True while background work may still write, including work for the segment that this one replaced. */
   get isAtWork(): boolean {
     return this.work.isWriting || this.filling.isWriting || this.#remains?.isAtWork === true;
   }
-  /** By whoever makes its volume: no manifest is in force yet. */
+  /** True during a bulk load by the volume's creator, before any manifest is installed. */
   get isBeingFilled(): boolean {
     return this.filling.hasBegun && this.#manifest === null;
   }
@@ -254,8 +254,8 @@ export class Segment {
   }
 
   /**
-   * Takes in what `sift` admitted. `bytes` is the boxcar it came in, stored as it is when nothing of it was
-   * left out.
+   * Adds the records that `sift` admitted. `bytes` is their boxcar, which is stored unchanged if all of it
+   * was admitted.
    */
   take(admission: Extract<Admission, { kind: 'admitted' }>, bytes: Uint8Array, nowMs: number): DurableOp[] {
     if (admission.pieces.length === 0) return [];
@@ -271,7 +271,7 @@ export class Segment {
     return ops;
   }
 
-  /** A coalescing round is in the store: its records leave memory. The oldest `forgotten` rounds can go. */
+  /** Releases a stored round's records from memory and forgets the oldest `forgotten` rounds. */
   endRound(round: RememberedRound, forgotten: number, nowMs: number): void {
     this.#held.release(round.endLsn);
     this.log.remember(round, forgotten);
@@ -288,7 +288,7 @@ export class Segment {
     return [this.#guards.put('promise', encodeEpoch(epoch))];
   }
 
-  /** Knowledge of the VDL from a writer of this term, a peer in it, or a committed manifest. */
+  /** Learns the VDL from this epoch's writer, a peer in this epoch, or a committed manifest. */
   learnVdl(vdl: Lsn, tail: Lsn): boolean {
     if (vdl <= this.#vdl || tail > vdl || tail < this.#tail) return false;
     this.#vdl = vdl;
@@ -297,8 +297,8 @@ export class Segment {
   }
 
   /**
-   * A committed manifest that extends the installed one (the caller has checked both). Cuts what it denies,
-   * with everything the segment believed of it.
+   * Installs a manifest; the caller has checked that it is committed and extends the installed one. Removes
+   * the records that it cuts, along with all state that refers to them.
    */
   install(manifest: InstalledManifest): DurableOp[] {
     const { value, bytes, epoch, sealedTail } = manifest;
@@ -309,8 +309,8 @@ export class Segment {
       { kind: 'home', key: this.keys.manifest, value: bytes },
       this.#guards.put('installed', encodeEpoch(epoch)),
     ];
-    // Among what is sealed nothing tells records from cut ones any more: it is in page form here, or what is
-    // held is about to be replaced by copies.
+    // Within sealed runs, cut records can no longer be distinguished from valid ones. That range is either in
+    // page form here or about to be replaced by copied pages.
     const cut = this.#held.cut((lsn, birthEpoch) => lsn <= sealedTail || admits(value.runs, lsn, birthEpoch));
     for (const piece of cut.removed)
       ops.push({ kind: 'home', key: this.keys.chunk(piece.records.lastLsn), value: null });
@@ -327,8 +327,9 @@ export class Segment {
   }
 
   /**
-   * A committed retention value. No pin below a committed floor can be new, so of two values with one floor
-   * the one that has such a pin is older, and its history may be gone; otherwise either will do. One that says dropped is the last word but for pins that go.
+   * Adopts a committed retention value unless it is older than the known one. No new pin can lie below a
+   * committed GC horizon, so of two values with the same horizon, the one with such a pin is older and its
+   * history may be gone. Otherwise either value will do. A drop is final; after it, pins can only be removed.
    */
   learnRetention(value: RetentionValue, bytes: Uint8Array): DurableOp[] {
     if (this.#retention !== null && value.floor < this.#retention.floor) return [];
@@ -338,18 +339,18 @@ export class Segment {
     this.#retention = value;
     this.#retentionBytes = bytes;
     const told: DurableOp = { kind: 'home', key: this.keys.retention, value: bytes };
-    // Nobody will ever tell the VDL again, and clones stand on what is durable by it.
+    // No writer will report the VDL again, and clones depend on the data below it, so persist it now.
     return value.dropped ? [told, this.marks()] : [told];
   }
 
-  /** History below `floor` that nobody can read is gone. */
+  /** Records that unreadable history below `floor` has been deleted. */
   noteCollected(floor: Lsn): void {
     this.#collected = (floor - 1) as Lsn;
   }
 
   /**
-   * The store was flushed with the pages up to `lsn`, when the log was needed from `logNeededFrom` on. While
-   * pages are copied that says nothing.
+   * Records a store flush that covered pages up to `lsn`, when the log was needed from `logNeededFrom` on. It
+   * has no effect during hydration.
    */
   noteLasting(lsn: Lsn, logNeededFrom: Lsn): void {
     if (!this.isHydrated) return;
@@ -357,9 +358,9 @@ export class Segment {
     this.log.spare(logNeededFrom);
   }
 
-  // Trust in itself
+  // Lost state and quarantine
 
-  /** What the peers remember of this segment, and it had forgotten: in force again at once. */
+  /** Immediately restores the promise and watermark that the peers remember and this segment had lost. */
   recall({ promised, watermark }: { readonly promised: Epoch; readonly watermark: Lsn }): DurableOp[] {
     const ops = compareEpochs(promised, this.#promised) > 0 ? this.promise(promised) : [];
     if (watermark <= this.#watermark) return ops;
@@ -367,7 +368,7 @@ export class Segment {
     return [...ops, this.marks()];
   }
 
-  /** This node has forgotten an unknown part of what it held. */
+  /** Quarantines the segment because the node has lost an unknown part of its data. */
   doubt(): void {
     if (this.isInForce) this.#trust.doubt();
   }
@@ -377,7 +378,7 @@ export class Segment {
     return [this.#guards.put('distrust', encodeText(reason))];
   }
 
-  /** A peer told its SCL, in answer to a question asked after this start. */
+  /** Records the SCL that a peer reported in response to a request sent since startup. */
   hearPeer(peer: NodeId, scl: Lsn, isIntact: boolean, promised: Epoch | null): DurableOp[] {
     this.peers.hearScl(peer, scl);
     if (!isIntact || this.quarantine === null) return [];
@@ -387,18 +388,18 @@ export class Segment {
 
   // Hydration
 
-  /** What is here is not enough to go on from: everything in page form is copied anew from a peer. */
+  /** Starts a hydration: the local data is insufficient, so all pages are copied again from a peer. */
   hydrate(id: string): DurableOp[] {
     this.#trust.hydrate(id);
     this.#lasting = NO_LSN;
-    // All pages will be copied.
+    // All pages will be copied, so none remains suspect.
     return [this.#guards.put('hydration', encodeText(id)), ...this.doubts.clear()];
   }
 
-  /** All pages are copied, and durable, as of `throughLsn`: the log goes on from there. */
+  /** Continues the log from `throughLsn`, once all pages as of that LSN are copied and durable. */
   rebase(throughLsn: Lsn, highestPage: number): DurableOp[] {
     const { hydration } = this;
-    // Copying began when nothing wrote for it any more.
+    // The copy began only after all writes for the replaced segment had ended.
     this.#remains = null;
     assert(hydration !== null && throughLsn >= this.coalesced, 'a copy replaces what is older');
     this.#trust.catchUp();
@@ -411,15 +412,15 @@ export class Segment {
     const contradiction = this.#held.rebase(throughLsn);
     const ops =
       contradiction === null ? [] : this.distrust(`record ${contradiction} contradicts the copied pages`);
-    // A base follows nothing: there is nothing to catch up with.
+    // A base does not follow the log, so it has nothing to catch up with.
     if (this.#left?.isBase === true) ops.push(...this.#endHydration(this.#trust.end()));
     this.check();
     return ops;
   }
 
   /**
-   * All its pages have come from whoever made the volume, and are durable: it is whole as of `lsn`, as one
-   * that is born empty is before the first record.
+   * Completes a bulk load whose pages are all durable. The segment is then complete as of `lsn`, just as a
+   * new, empty segment is before its first record.
    */
   fill(lsn: Lsn): DurableOp[] {
     const { hydration, filling } = this;
@@ -434,23 +435,23 @@ export class Segment {
   // Leaving the PG
 
   /**
-   * This node does not belong to the PG by a committed configuration. What was promised and acknowledged
-   * stays: late messages must not find a blank page.
+   * Records that a committed configuration excludes this node from the PG. The promise and watermark remain,
+   * so that late messages do not find a blank segment.
    */
   leave(left: Left): DurableOp[] {
     this.#left = left;
     return [this.#guards.put('left', encodeLeft(left))];
   }
 
-  /** It belongs to the PG again. */
+  /** Records that this node belongs to the PG again. */
   rejoin(): DurableOp[] {
     this.#left = null;
     return [this.#guards.drop('left')];
   }
 
   /**
-   * Nothing of it is needed here. A tombstone takes its place, which keeps its promises, forgets what it knew
-   * of itself as a member, and has its data deleted once nothing writes it any more.
+   * Returns a tombstone to replace a segment that is no longer needed. The tombstone keeps the promise and
+   * watermark and drops the membership state. The data is deleted once no task writes to it any more.
    */
   bury(left: Left): { readonly tombstone: Segment; readonly ops: readonly DurableOp[] } {
     const tombstone = new Segment(this.volume, this.pg, this.#crc32, this.#limits);
@@ -465,7 +466,7 @@ export class Segment {
     return { tombstone, ops: [...tombstone.leave(left), ...forgotten, tombstone.marks()] };
   }
 
-  /** Of a tombstone: its data is to be deleted, and nothing that began before writes any more. */
+  /** True for a tombstone whose data can now be deleted, because all earlier writes have ended. */
   get isRemovalDue(): boolean {
     return this.#left?.isBase === false && !this.#isRemoved && !this.isAtWork;
   }
@@ -475,16 +476,16 @@ export class Segment {
     this.#remains = null;
   }
 
-  // At a start, in this order (recovery/recovery.ts)
+  // Startup, in this order (recovery/recovery.ts)
 
-  /** One that the store or the journal has. Returns whether it is the newest so far. */
+  /** Loads a manifest from the store or the journal. Returns whether it is the newest so far. */
   loadManifest(manifest: InstalledManifest): boolean {
     if (this.#manifest !== null && compareManifests(manifest.value, this.#manifest.value) <= 0) return false;
     this.#manifest = manifest;
     return true;
   }
 
-  /** What the guard says of it. A tombstone goes by no manifest. */
+  /** Loads the segment's hard state. A tombstone has no manifest. */
   loadGuard(guard: { readonly promised: Epoch; readonly watermark: Lsn; readonly left: Left | null }): void {
     this.#promised = guard.promised;
     this.#watermark = guard.watermark;
@@ -496,26 +497,26 @@ export class Segment {
     return this.#trust.resume(id);
   }
 
-  /** The log is in page form up to `coalesced`. */
+  /** Loads the stored progress: the log is in page form up to `coalesced`. */
   loadPages(coalesced: Lsn, collected: Lsn): void {
     this.#held.reset(coalesced);
     this.#lasting = coalesced;
     this.#collected = Math.min(collected, Math.max(0, this.floor - 1)) as Lsn;
     if (this.#manifest !== null) this.#learnProven(this.#manifest);
-    // Only durable records are ever in page form.
+    // Only durable records are ever coalesced.
     this.learnVdl(coalesced, coalesced);
   }
 
-  /** All there is of it has been read: what may be claimed now. */
+  /** Decides whether the segment needs quarantine, once all of its data has been loaded. */
   judge(distrust: string | null, isDamaged: boolean): void {
     if (this.#manifest !== null) this.#clampWatermark(this.#manifest);
     this.#trust.judge({ distrust, isDamaged, isInForce: this.isInForce }, this);
     this.check();
   }
 
-  // What must be durable
+  // Hard state
 
-  /** What was acknowledged, and what is known of the VDL. */
+  /** Returns the operation that persists the watermark, the VDL and its tail. */
   marks(): DurableOp {
     return this.#guards.put('marks', encodeLsns(this.#watermark, this.#vdl, this.#tail));
   }
@@ -545,7 +546,7 @@ export class Segment {
     return this.#endHydration(this.#trust.endIfFilled(this));
   }
 
-  /** It counts from now on, and its promises are those of the peers that vouched for its end. */
+  /** Makes the segment count toward quorums, adopting the highest promise of the peers it caught up with. */
   #endHydration(ended: Hydration | null): readonly DurableOp[] {
     if (ended === null) return NO_OPS;
     this.#watermark = Math.max(this.#watermark, this.scl) as Lsn;
@@ -562,7 +563,7 @@ export class Segment {
     this.learnVdl(vdl, tail);
   }
 
-  /** `bytes`: the piece as it came, if it came by itself. */
+  /** Returns the operation that stores a piece. `bytes` is its encoding, if it arrived as a whole boxcar. */
   #store(piece: Piece, bytes: Uint8Array | null): DurableOp {
     const { birthEpoch, records } = piece;
     const value =

@@ -1,18 +1,17 @@
 /**
- * What the store has of a segment's log, about: how large it is, which coalescing rounds could be done again
- * from it, and what of it is collected. Sizes are sums of what was written: to look at the entries would cost
- * more than the rest.
+ * Tracks a segment's log in the store: its approximate size, which coalescing rounds can be redone from it,
+ * and how much has been collected. Sizes are running sums, because scanning the entries would cost too much.
  */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 
 /** A coalescing round that recovery could go back to: the log still has its records. */
 export interface RememberedRound {
   readonly endLsn: Lsn;
-  /** Of the records that it took, about. */
+  /** The approximate size of the round's records. */
   readonly logBytes: number;
 }
 
-/** A stretch of the log that was deleted and whose space the store still has. */
+/** A deleted range of the log whose space the store has not yet reclaimed. */
 export interface DeletedLog {
   readonly afterLsn: Lsn;
   readonly throughLsn: Lsn;
@@ -26,7 +25,7 @@ export class StoredLog {
   #neededFrom: Lsn = NO_LSN;
   #spareThrough: Lsn = NO_LSN;
   #lostThrough: Lsn = NO_LSN;
-  /** Those before them whose records are still in the log, as far as known: for its size alone. */
+  /** Forgotten rounds whose records are believed to be still in the log. They serve only to estimate size. */
   #pastRounds: RememberedRound[] = [];
   #bytes = 0;
   #collected: Lsn = NO_LSN;
@@ -40,46 +39,46 @@ export class StoredLog {
   get rounds(): readonly RememberedRound[] {
     return this.#rounds;
   }
-  /** Where the first of them began: up to here the log is not needed to do a round again. */
+  /** The start of the oldest remembered round. No round needs the log up to this LSN to be redone. */
   get neededFrom(): Lsn {
     return this.#neededFrom;
   }
-  /** `neededFrom` as no crash can put it back: up to here the log may go. */
+  /** The flushed value of `neededFrom`, which no crash can undo. The log up to it may be deleted. */
   get spareThrough(): Lsn {
     return this.#spareThrough;
   }
-  /** Of the log that is needed for no round, what may not go yet. */
+  /** The size of the log that no round needs but that cannot be deleted before a flush. */
   get unsparedBytes(): number {
     return logBytesOf(this.#pastRounds.filter(({ endLsn }) => endLsn > this.#spareThrough));
   }
   /**
-   * Page entries above what is in page form up to here are left over from rounds behind a lost one: each
-   * page's are replaced when it is coalesced.
+   * Page entries between the coalesced LSN and this LSN are leftovers of rounds that followed a lost round.
+   * Each page's leftovers are replaced when the page is next coalesced.
    */
   get lostThrough(): Lsn {
     return this.#lostThrough;
   }
-  /** Up to here it is deleted, or about to be, as far as this start knows. */
+  /** The LSN up to which the log is deleted or being deleted, as far as is known since startup. */
   get collected(): Lsn {
     return this.#collected;
   }
 
-  /** A chunk is stored. */
+  /** Accounts for a newly stored chunk. */
   grow(bytes: number): void {
     this.#bytes += bytes;
   }
 
-  /** The store was flushed when `neededFrom` was there. */
+  /** Records a store flush at which `neededFrom` was `throughLsn`. */
   spare(throughLsn: Lsn): void {
     this.#spareThrough = Math.max(this.#spareThrough, throughLsn) as Lsn;
   }
 
-  /** `neededFrom` as it is without the oldest `count` rounds. */
+  /** Returns what `neededFrom` would be without the oldest `count` rounds. */
   neededWithout(count: number): Lsn {
     return this.#rounds[count - 1]?.endLsn ?? this.#neededFrom;
   }
 
-  /** A round more; the oldest `forgotten` are needed no longer. */
+  /** Adds a round and forgets the oldest `forgotten` rounds. */
   remember(round: RememberedRound, forgotten: number): void {
     this.#neededFrom = this.neededWithout(forgotten);
     this.#pastRounds.push(...this.#rounds.slice(0, forgotten));
@@ -90,7 +89,7 @@ export class StoredLog {
     this.#rounds = [...this.#rounds.slice(forgotten), round];
   }
 
-  /** At a start; `bytes` as it was noted last. */
+  /** Loads the state at startup. `bytes` is the last recorded size. */
   load(rounds: readonly RememberedRound[], neededFrom: Lsn, lostThrough: Lsn, bytes: number): void {
     this.#rounds = rounds;
     this.#neededFrom = neededFrom;
@@ -100,7 +99,7 @@ export class StoredLog {
     this.#bytes = bytes;
   }
 
-  /** The pages up to here were copied: no round made them. */
+  /** Resets the rounds, because the pages up to `throughLsn` were copied rather than coalesced. */
   rebase(throughLsn: Lsn): void {
     this.#rounds = [];
     this.#neededFrom = throughLsn;
@@ -109,14 +108,14 @@ export class StoredLog {
   }
 
   /**
-   * Said before anything goes: the scrub's walk over the log must not take for a loss what is collected
+   * Must be called before any deletion, so that the log scrub does not mistake collected chunks for lost ones
    * (scrub/log-scrub.ts).
    */
   beginCollecting(throughLsn: Lsn): void {
     this.#collected = throughLsn;
   }
 
-  /** The log up to there is deleted; of what is left, so many bytes are in memory. */
+  /** Updates the size after a deletion. `heldBytes` is the part of the remaining log that is in memory. */
   endCollecting(heldBytes: number): void {
     const before = this.#bytes;
     this.#pastRounds = this.#pastRounds.filter(({ endLsn }) => endLsn > this.#collected);
@@ -125,7 +124,7 @@ export class StoredLog {
     this.#unreclaimedBytes += before - this.#bytes;
   }
 
-  /** What was deleted since the last time, once it is so much: its space is asked back now. */
+  /** Returns the range deleted since the last result, for reclaiming, once it amounts to `leastBytes`. */
   takeDeleted(leastBytes: number): DeletedLog | null {
     if (this.#unreclaimedBytes < leastBytes) return null;
     const deleted = {

@@ -1,12 +1,12 @@
 /**
- * What a segment has in page form: about how much, up to which page, and which pages may have entries in the
- * store: a bit for each. A clone of a clone of a clone is read level by level, and most levels have nothing
- * of most pages; this is what spares asking the store for it.
+ * Tracks a segment's stored pages: their approximate size, the highest page, and a bitmap of the pages that
+ * may have entries in the store. Nested clones are read level by level, and most levels have no entries for
+ * most pages; the bitmap avoids those store queries.
  *
  * Invariants
- * 1. Every page of which an entry is written is added before it is written; none is ever taken out. So a page
- *    that is not here has no entry, as long as all is known.
- * 2. After a start nothing is known, and every page may have entries, until the store has been looked through
+ * 1. A page is added before any of its entries is written, and is never removed. So once the bitmap is
+ *    complete, a page that is not in it has no entries.
+ * 2. After a restart the bitmap is incomplete, and any page may have entries until the store has been scanned
  *    (`learnStoredPages`).
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
@@ -20,7 +20,7 @@ const ENTRIES_PER_QUERY = 256;
 export class StoredPages {
   readonly #blocks = new Map<number, Uint8Array>();
   #isWhole = true;
-  /** Somebody asked while it was not known, and nobody looks yet. */
+  /** True if a read consulted the incomplete bitmap and no scan has started yet. */
   #isAskedFor = false;
   #highest = 0;
   #bytes = 0;
@@ -28,33 +28,33 @@ export class StoredPages {
   get highest(): number {
     return this.#highest;
   }
-  /** About. */
+  /** The approximate size of the page entries. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** They are as a start finds them, or as they were copied. */
+  /** Sets the totals at startup or after a copy. */
   load(highest: number, bytes: number): void {
     this.#highest = highest;
     this.#bytes = bytes;
   }
 
-  /** Pages up to this one are written, or may have been. */
+  /** Records that pages up to this one have been written, or may have been. */
   reach(page: number): void {
     this.#highest = Math.max(this.#highest, page);
   }
 
-  /** Entries of so many bytes were written; less than none: deleted. */
+  /** Accounts for written entries, or for deleted ones if `bytes` is negative. */
   grow(bytes: number): void {
     this.#bytes = Math.max(0, this.#bytes + bytes);
   }
 
-  /** The store may have more than was told here. */
+  /** Marks the bitmap as incomplete: the store may have pages that were not added. */
   forget(): void {
     this.#isWhole = false;
   }
 
-  /** All that the store had at some moment has been added, and all that was written since. */
+  /** Marks the bitmap as complete: a full scan and all writes since it began have been added. */
   complete(): void {
     this.#isWhole = true;
   }
@@ -84,7 +84,7 @@ export class StoredPages {
     return true;
   }
 
-  /** At most so many pages first … last have entries. */
+  /** Returns an upper bound on how many of the pages first … last have entries. */
   mostBetween(first: PageNumber, last: PageNumber): number {
     if (!this.#isWhole) return last - first + 1;
     let count = 0;
@@ -98,7 +98,7 @@ export class StoredPages {
   }
 }
 
-/** Looks through the store, while rounds and copies add what they write. */
+/** Scans the store to complete the bitmap. Concurrent rounds and copies add their own pages. */
 export function* learnStoredPages({ keys, storedPages }: Segment): Program<void> {
   storedPages.startLearning();
   for (let next = 0 as PageNumber; ; ) {

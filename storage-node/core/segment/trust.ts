@@ -1,10 +1,11 @@
 /**
- * What a segment's absences prove: nothing while it is in quarantine, or is being hydrated.
+ * Tracks whether a record's absence from a segment proves anything. During quarantine or hydration it does
+ * not.
  *
  * Invariants
- * 1. What is to be hydrated is in quarantine.
- * 2. A quarantine ends when the segment holds what it lacked, and any hydration with it, not before; a
- *    conflict is never over by itself.
+ * 1. A segment that needs hydration is in quarantine.
+ * 2. A quarantine, and any hydration with it, ends only when the segment holds what it lacked. A conflict
+ *    never ends by itself.
  */
 import { assert } from '../../../src/base/assert.ts';
 import type { Epoch } from '../../../src/log/epoch.ts';
@@ -12,14 +13,14 @@ import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { Hydration } from './hydration-state.ts';
 
 /**
- * Why absences prove nothing.
- * - hydrating: its pages are being copied from a peer (members/hydration.ts); `damaged` follows, with the
- *   log's end still to come.
- * - missing: it acknowledged more than it holds; over when it holds everything up to `throughLsn` or that was
- *   cut.
- * - damaged: what it acknowledged is not known; over when it holds all that three intact peers held when
- *   first asked (3 + 4 > 6).
- * - conflict: it holds, or was sent, two records that cannot both be.
+ * The reason for a quarantine.
+ * - hydrating: pages are being copied from a peer (members/hydration.ts). `damaged` follows while the end of
+ *   the log is fetched.
+ * - missing: the segment acknowledged more than it holds. This ends when it holds everything up to
+ *   `throughLsn`, or those records are cut.
+ * - damaged: what the segment acknowledged is unknown. This ends when it holds everything that three intact
+ *   peers held when first asked (3 + 4 > 6).
+ * - conflict: the segment holds, or was sent, two records that contradict each other.
  */
 export type Quarantine =
   | { readonly kind: 'hydrating' }
@@ -28,27 +29,24 @@ export type Quarantine =
   | { readonly kind: 'conflict'; readonly reason: string };
 
 /**
- * Peers to catch up with, to end a quarantine of unknown extent: any three of five meet every write quorum
- * this segment was in.
+ * How many peers a segment must catch up with to end a quarantine of unknown extent. Any three of the five
+ * intersect every write quorum that included this segment.
  */
 const CLEARING_PEERS = 3;
 
-/** What the segment holds, as far as a quarantine depends on it. */
+/** The segment state on which a quarantine depends. */
 interface Holdings {
   readonly scl: Lsn;
   readonly watermark: Lsn;
-  /**
-   * Those that are yet to become members have not been in the write quorums so far: they prove nothing of
-   * what those held.
-   */
+  /** The current members. Incoming members were in no earlier write quorum, so they prove nothing here. */
   readonly members: readonly NodeId[];
 }
 
-/** What a start has found out. */
+/** What startup found out about the segment. */
 interface Findings {
-  /** Why the segment distrusted itself before; null: it did not. */
+  /** The reason why the segment distrusted its data before the restart, or null if it did not. */
   readonly distrust: string | null;
-  /** Something of it, or of the node, was lost. */
+  /** True if the segment or the node lost data. */
   readonly isDamaged: boolean;
   readonly isInForce: boolean;
 }
@@ -60,12 +58,12 @@ export class Trust {
   get quarantine(): Quarantine | null {
     return this.#quarantine;
   }
-  /** Under way or yet to begin; null: nothing is to be copied here. */
+  /** The running or pending hydration, or null if there is nothing to copy. */
   get hydration(): Hydration | null {
     return this.#hydration;
   }
 
-  /** An unknown part of what it held is forgotten. */
+  /** Records that an unknown part of the segment's data is lost. */
   doubt(): void {
     const kind = this.#quarantine?.kind;
     if (kind !== 'conflict' && kind !== 'hydrating') this.#quarantine = damaged();
@@ -75,27 +73,27 @@ export class Trust {
     this.#quarantine = { kind: 'conflict', reason };
   }
 
-  /** Everything in page form is to be copied anew. */
+  /** Starts a hydration, which copies all pages again. */
   hydrate(id: string): void {
     this.#hydration = new Hydration(id);
     this.#quarantine = { kind: 'hydrating' };
   }
 
-  /** All pages are copied; the log's end is still to come. */
+  /** Records that all pages are copied. The end of the log still has to be fetched. */
   catchUp(): void {
     assert(this.#hydration !== null, 'only a hydration copies pages');
     this.#hydration.endCopy();
     this.#quarantine = damaged();
   }
 
-  /** An intact peer tells what it holds. */
+  /** Records the first SCL that an intact peer reports as a catch-up target. */
   hear(peer: NodeId, scl: Lsn, promised: Epoch | null): void {
     if (this.#quarantine?.kind !== 'damaged' || this.#quarantine.targets.has(peer)) return;
     this.#quarantine.targets.set(peer, scl);
     if (promised !== null) this.#hydration?.hearPromise(promised);
   }
 
-  /** A manifest has cut records: nobody waits for those. */
+  /** Lowers the catch-up targets after a manifest has cut records. */
   clamp(clamp: (lsn: Lsn) => Lsn): void {
     const quarantine = this.#quarantine;
     if (quarantine?.kind === 'missing') {
@@ -105,37 +103,37 @@ export class Trust {
     }
   }
 
-  /** Ends the quarantine if what is held suffices. Returns the hydration that is over with it, or null. */
+  /** Ends the quarantine if the segment holds enough. Returns the hydration that ends with it, or null. */
   endIfFilled(held: Holdings): Hydration | null {
     if (this.#quarantine?.kind === 'damaged') {
       if (reachedOf(this.#quarantine.targets, held) < CLEARING_PEERS) return null;
       this.#quarantine = { kind: 'missing', throughLsn: held.watermark };
     }
-    // (At the start quarantine is not judged yet, and records of an earlier life are taken again.)
+    // At startup, records of an earlier incarnation are replayed before the quarantine has been decided.
     if (this.#hydration !== null && !(this.#hydration.isCopied && this.#hydration.isComplete)) return null;
     if (this.#quarantine?.kind === 'missing' && held.scl >= this.#quarantine.throughLsn)
       this.#quarantine = null;
     return this.#quarantine === null ? this.#takeHydration() : null;
   }
 
-  /** There is nothing to catch up with. Returns the hydration that is over with that. */
+  /** Ends the quarantine when there is nothing to catch up with. Returns the hydration that ends with it. */
   end(): Hydration | null {
     this.#quarantine = null;
     return this.#takeHydration();
   }
 
-  /** Nobody needs the segment any more: copies under way lead nowhere. */
+  /** Abandons the hydration of a segment that is no longer needed. Copies in flight have no effect. */
   abandon(): void {
     this.#hydration = null;
   }
 
-  /** At a start: the guard knows of a hydration that is not over. */
+  /** Resumes, at startup, an unfinished hydration that the hard state records. */
   resume(id: string): Hydration {
     this.#hydration = new Hydration(id);
     return this.#hydration;
   }
 
-  /** At a start, when all that there is of the segment has been read. */
+  /** Decides on quarantine at startup, after all of the segment's data has been loaded. */
   judge({ distrust, isDamaged, isInForce }: Findings, { scl, watermark }: Holdings): void {
     if (this.#quarantine?.kind === 'conflict') return;
     if (distrust !== null) this.distrust(distrust);
