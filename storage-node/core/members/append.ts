@@ -1,10 +1,9 @@
 /**
- * Appends: the foreground. Authority first (is this the epoch that was promised and installed here?), then
- * checksums and admission, then durability, and only behind it the answer: the SCL.
+ * Handles appends, the foreground write path. The node checks authority (is this epoch promised and installed
+ * here?), then checksums and admission. It makes the records durable and only then responds with its SCL.
  *
- * A take-over's own appends (`recovery`) come before the install of its manifest: they need the promise
- * alone, are admitted by the manifest that is known, and teach no VDL, since that take-over's is not
- * committed yet.
+ * A take-over's own appends (`recovery`) precede the install of its manifest. They need only the promise and
+ * are admitted under the known manifest. Their VDL is ignored, because the take-over has not committed it.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { unpackBoxcar } from '../../../src/log/codec.ts';
@@ -120,8 +119,8 @@ function whyUnable(ctx: NodeContext, segment: Segment, body: AppendRequest): Ref
 }
 
 /**
- * By what will go without anything more being taken in. Not by records above the VDL: those of a large
- * transaction stay until its last one has come, so refusing that one would be for ever.
+ * Counts only the backlog that can drain without further appends. Records above the VDL do not count: a large
+ * transaction's records stay until its last one arrives, so refusing that one would block forever.
  */
 function isFull({ limits }: NodeContext, { held, settledLsn }: Segment): boolean {
   if (held.beyondBytes > limits.maxBeyondGapBytes) return true;
@@ -132,7 +131,7 @@ function isFull({ limits }: NodeContext, { held, settledLsn }: Segment): boolean
 
 interface Rejected {
   readonly because: Refusal;
-  /** What this segment holds is called into question. */
+  /** True if the rejection casts doubt on this segment's own data. */
   readonly isOurs: boolean;
 }
 

@@ -1,8 +1,8 @@
 /**
- * Bases: what clones on this node see of their parents. A clone's page lies on top of its parent's page at
- * the branch point, on the same node; so where a clone's segment is, the parent's must be, up to the branch
- * point, also when this node is no member of the parent's PG: a read-only segment that votes for nothing,
- * follows nothing, and is deleted with the last clone that needs it.
+ * A base holds the part of a parent volume that clones on this node see. A clone's pages build on the
+ * parent's pages at the branch point, on the same node. A node with a clone's segment therefore needs the
+ * parent's segment up to the branch point, even if it is not a member of the parent's PG. Such a segment is
+ * read-only, does not vote or follow the log, and is deleted with the last clone that needs it.
  */
 import {
   type Lsn,
@@ -20,14 +20,14 @@ import type { Segment } from '../segment/segment.ts';
 export interface NeededBase {
   readonly volume: VolumeId;
   readonly pg: PgIndex;
-  /** The newest branch point of the clones here, and the newest run that is named for one. */
+  /** The newest branch point of the local clones, and the newest run that any branch point names. */
   readonly throughLsn: Lsn;
   readonly newestRun: RunId;
-  /** Who has the same clones, and so the same base. */
+  /** The nodes that host the same clones and therefore have the same base. */
   readonly peers: readonly NodeId[];
 }
 
-/** What the segments kept here descend from in other volumes. */
+/** Returns the segments of other volumes that local segments descend from, by name. */
 export function neededBases(ctx: NodeContext): ReadonlyMap<string, NeededBase> {
   const needed = new Map<string, NeededBase>();
   for (const segment of ctx.segments.allKept()) {
@@ -49,7 +49,7 @@ export function neededBases(ctx: NodeContext): ReadonlyMap<string, NeededBase> {
   return needed;
 }
 
-/** Whether everything that the segment stands on is on this node. */
+/** Returns whether all of the segment's ancestors are complete on this node up to their branch points. */
 export function areBasesWhole(ctx: NodeContext, segment: Segment): boolean {
   const parents = segment.runs.map(({ parent }) => parent);
   return parents.every((parent) => {
@@ -60,8 +60,8 @@ export function areBasesWhole(ctx: NodeContext, segment: Segment): boolean {
 }
 
 /**
- * Whether a segment kept as a base shows all that clones here see of it. Their runs may be named as they were
- * after its manifest.
+ * Returns whether a base has everything that local clones see of it. The clones may refer to runs that are
+ * newer than the base's manifest.
  */
 export function isBaseEnough(base: Segment, { throughLsn, newestRun }: NeededBase): boolean {
   const runs = base.manifest?.value.runs;

@@ -1,7 +1,7 @@
 /**
- * Discovery: which segments this node should have, learnt from the others. A node that was down when a
- * protection group was made, or whose journal forgot one, hears of it here and adopts the manifest that names
- * it a member; gossip then fills it.
+ * Discovery asks peers which segments this node should have. A node that was down when a protection group was
+ * created, or whose journal lost one, learns of it here and adopts the manifest that names it as a member.
+ * Gossip then fills the segment.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { compareEpochs } from '../../../src/log/epoch.ts';
@@ -13,14 +13,14 @@ import { type Program, callPeer } from '../seam/program.ts';
 import { configOf, hostsOf } from '../segment/manifests.ts';
 import { adoptManifest, keepBases, leaveIfNoHost, openSegment, readManifest, whyLeft } from './membership.ts';
 
-/** One peer is asked at such intervals. */
+/** The node asks one peer per interval. */
 const INTERVAL_MS = 5_000;
 
 export class Discovery {
   #nextAtMs = 0;
   #cursor = 0;
 
-  /** A start has heard enough for now. */
+  /** Postpones the next request by a full interval. Startup calls this after its own discovery. */
   schedule(ctx: NodeContext): void {
     this.#nextAtMs = ctx.now.monotonicMs + INTERVAL_MS;
   }
@@ -40,7 +40,7 @@ export class Discovery {
   }
 }
 
-/** Returns whether `peer` has told all it knows. */
+/** Adopts missing segments that `peer` knows of. Returns whether the peer reported all that it knows. */
 export function* discoverFrom(ctx: NodeContext, peer: NodeId): Program<boolean> {
   if (ctx.clusterId === '') return false;
   try {
@@ -53,8 +53,8 @@ export function* discoverFrom(ctx: NodeContext, peer: NodeId): Program<boolean> 
       if (ctx.segments.get(volume, pg)?.manifest == null && !(yield* adoptFrom(ctx, peer, volume, pg)))
         return false;
     }
-    // Remains of which nothing else is known here: a damaged guard may have lost the word that the volume was
-    // dropped.
+    // Also ask about leftover segments without a manifest: damaged hard state may have lost the record that
+    // their volume was dropped.
     for (const { volume, pg, manifest, isQuarantined } of [...ctx.segments.all()]) {
       if (manifest === null && isQuarantined) yield* adoptFrom(ctx, peer, volume, pg);
     }
@@ -67,7 +67,7 @@ export function* discoverFrom(ctx: NodeContext, peer: NodeId): Program<boolean> 
 
 type SegmentKey = Parameters<NodeContext['segments']['get']>;
 
-/** Returns whether the peer has told all it knows of the segment. */
+/** Adopts one segment's manifest from the peer. Returns whether the peer reported all that it knows of it. */
 function* adoptFrom(
   ctx: NodeContext,
   peer: NodeId,
@@ -92,7 +92,7 @@ function* adoptFrom(
     return true;
   }
   if (answer.body.refusal !== null && answer.body.refusal.code !== 'QUARANTINED') return false;
-  // A segment that was fenced and not yet installed has no manifest: there was nothing to forget.
+  // A segment that was fenced but never installed has no manifest, so nothing can have been lost.
   if (answer.body.manifest.length === 0) return true;
   const manifest = readManifest(answer.body.manifest);
   if (manifest === null || manifest.volume !== volume) return false;

@@ -1,16 +1,16 @@
 /**
- * Volumes that were dropped. Their retention register says so, for ever; nobody writes to them again. No
- * writer's heartbeat will tell the storage nodes, so compute nodes do (`tellRetention`), until no node has
- * anything of the volume left.
+ * Handles dropped volumes. The retention register records a drop permanently, and the volume is never written
+ * again. No writer's heartbeat will announce the drop, so compute nodes send `tellRetention` until no storage
+ * node has any of the volume left.
  *
- * While clones stand on it, a dropped volume's segments stay as they are, for their pins, and take nothing
- * new. With its last pin gone nothing can be read there any more and no pin can come: a tombstone takes the
- * place of each segment, and its data is deleted behind it.
+ * While clones depend on a dropped volume, its segments stay for their pins and accept nothing new. Once the
+ * last pin is gone, nothing can be read and no pin can be added. A tombstone then replaces each segment, and
+ * the data is deleted afterwards.
  *
  * Invariants
- * 1. Only a committed retention value that says dropped *and* names no pin lets go of the data.
- * 2. A node that has been told never acknowledges anything for the volume again: with three of six told, its
- *    writer has no quorum.
+ * 1. Data is deleted only on a committed retention value that is marked dropped *and* has no pins.
+ * 2. A node that knows of the drop never acknowledges anything for the volume again. Once three of six nodes
+ *    know, the writer has no quorum.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -22,15 +22,12 @@ import { bury } from './membership.ts';
 import { droppedRefusal, refusal, refusalOf, refuse } from '../seam/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** What is left when it is dropped and the last clone has gone. */
+/** Returns whether the volume is dropped and its last clone is gone. */
 export function isOver({ dropped, pins }: Pick<RetentionValue, 'dropped' | 'pins'>): boolean {
   return dropped && pins.length === 0;
 }
 
-/**
- * Why nothing of the volume may be promised or acknowledged here any more; null: as far as is known here, it
- * stands.
- */
+/** Returns a refusal if this node knows that the volume was dropped, and null otherwise. */
 export function whyDropped(ctx: NodeContext, volume: VolumeId): Refusal | null {
   return ctx.segments.knownOf(volume).some((segment) => segment.isDropped) ? droppedRefusal(volume) : null;
 }
@@ -61,7 +58,7 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
   ctx.persist([], [{ to, reply }]);
 }
 
-/** The word is a committed retention value's, or a tombstone's that such a value has put in its place. */
+/** Discards a dropped segment. The caller's proof is a committed retention value or a peer's tombstone. */
 export function letGo(ctx: NodeContext, segment: Segment): void {
   ctx.log('info', 'the volume was dropped and no clone needs it', { segment: segment.name });
   bury(ctx, segment, { configVersion: segment.configVersion, isBase: false, isDropped: true });

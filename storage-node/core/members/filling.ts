@@ -1,21 +1,21 @@
 /**
- * A new volume's segment is filled with pages by whoever makes the volume: each is written once, in page
- * form, under the volume's first LSN (src/register/filled.ts), with no log of its making. What a segment is
- * meanwhile is a newcomer whose history has yet to come; so whatever goes wrong leaves one that is hydrated
- * from the others, or is cleared away with a volume that never got its name.
+ * Bulk load ("filling") of a new volume's segment by the volume's creator. Each page is written once,
+ * directly in page form, at the volume's first LSN (src/register/filled.ts) and without a log. During the
+ * load the segment is a newcomer without history. After any failure it is therefore hydrated from its peers,
+ * or deleted with a volume that never got its name.
  *
- * 1. *Begin.* The guard says that the segment is not whole.
- * 2. *Pages*, each once, sent in the order of their numbers.
- * 3. *Check.* All that came is made durable; then it is read back, stretch by stretch, and the filler compares
- *    it with what it sent: that shows what is missing, too.
- * 4. *Install* of the volume's first manifest, once that is committed: the segment is whole, as one that is
- *    born empty is (take-over.ts).
+ * 1. *Begin.* The hard state marks the segment as incomplete.
+ * 2. *Pages.* Each page is sent once, in page order.
+ * 3. *Check.* The pages are flushed and then read back range by range. The loader compares them with what it
+ *    sent, which also reveals missing pages.
+ * 4. *Install.* The volume's first manifest is committed and installed. The segment is now complete, like one
+ *    that was created empty (take-over.ts).
  *
  * Invariants
- * 1. No page is in the store before the guard says that the segment is not whole.
- * 2. A segment is whole by its filling only if every page that was sent is durable here, in the filler's own
- *    epoch: once anybody has fenced it, it is hydrated.
- * 3. Nothing is copied here from others while a filling may write.
+ * 1. No page reaches the store before the hard state marks the segment as incomplete.
+ * 2. A load completes a segment only if every page sent is durable here, in the loader's own epoch. A segment
+ *    that another epoch has fenced is hydrated instead.
+ * 3. Nothing is copied from peers while a load may still write.
  */
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -35,7 +35,7 @@ import type { Segment } from '../segment/segment.ts';
 import { whyDropped } from './drops.ts';
 import { openSegment } from './membership.ts';
 
-/** Read back in one step. */
+/** The number of pages read back in one step. */
 const PAGES_PER_QUERY = 256;
 
 export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFilling'>): void {
@@ -99,14 +99,14 @@ function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'check
 }
 
 /**
- * The volume's first manifest is in force here, by the word of `epoch`. Returns what must be durable when the
- * segment is whole by that.
+ * Ends the load after `epoch` has installed the volume's first manifest. If that completes the segment,
+ * returns the operations to persist.
  */
 export function endFilling(ctx: NodeContext, segment: Segment, epoch: Epoch): readonly DurableOp[] {
   const { filling, manifest, promised, hydration } = segment;
   if (!filling.hasBegun || manifest === null) return [];
   const isTheirs = filling.isOf(epoch) && sameEpoch(manifest.epoch, epoch) && sameEpoch(promised, epoch);
-  // Having heard of the manifest from a peer, it may have begun to copy.
+  // The segment may have learned the manifest from a peer and begun to copy pages.
   const isCopying = segment.isAtWork || hydration === null || hydration.throughLsn !== null;
   if (!isTheirs || !filling.isLasting || isCopying) {
     filling.end();
@@ -116,7 +116,7 @@ export function endFilling(ctx: NodeContext, segment: Segment, epoch: Epoch): re
   return segment.fill(FILLED_LSN);
 }
 
-/** The segment, or why nothing of the filling is taken here. */
+/** Returns the segment being loaded, or the reason to refuse the request. */
 function beingFilled(
   ctx: NodeContext,
   { volume, pg, epoch }: Pick<FillPagesRequest, 'volume' | 'pg' | 'epoch'>,
@@ -162,7 +162,7 @@ function imagesOf(
   return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
 }
 
-/** With the pages comes what a start needs to know of them, and the commit that moments are named by. */
+/** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */
 function* makeLasting(
   ctx: NodeContext,
   segment: Segment,
@@ -188,7 +188,7 @@ function* makeLasting(
   filling.noteLasting();
 }
 
-/** Of what the store has there, not of what it was given. */
+/** Computes the digest from pages read back from the store, not from the pages as received. */
 function* digestOfStored(
   ctx: NodeContext,
   { keys, name }: Segment,

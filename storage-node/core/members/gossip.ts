@@ -1,23 +1,21 @@
 /**
- * Gossip: the six segments of a PG fill each other's gaps. Each asks one peer at a time, in turn, for what
- * comes after its SCL, and learns the peer's VDL and a newer committed manifest. Original bytes travel, and
- * go through the same admission as appends.
+ * Gossip lets the six segments of a PG fill each other's gaps. Each segment asks one peer at a time, in
+ * rotation, for the records after its SCL, and learns the peer's VDL and any newer committed manifest.
+ * Records travel in their original encoding and pass the same admission checks as appends.
  *
- * A segment asks for records only when it knows that it lacks some (SCL below the tail, or records beyond a
- * gap) and they have not come by themselves for a while; otherwise the exchange is a few bytes. A segment
- * about which all its peers had nothing new to tell asks more and more rarely, until it hears of something: a
- * node may have thousands of clones that nobody uses.
+ * A segment requests records only if it has known for a while that some are missing (its SCL is below the
+ * tail, or it holds records beyond a gap). Otherwise an exchange takes a few bytes. If no peer has news, the
+ * segment asks less and less often until something changes, since a node may have thousands of idle clones.
  *
  * Invariants
- * 1. Between promise and install nothing is admitted by gossip: a segment then listens to its take-over
- *    alone.
- * 2. A peer's manifest is committed knowledge (it was installed there); it is put in force only if it is at
- *    or above the promise and extends what is installed here.
- * 3. A peer's VDL is believed only if its runs are known here. (VDLs in requests are not: an asker does not
- *    tell its manifest.)
- * 4. A tombstone of a dropped volume answers so, and that is believed: it was put there by a committed
- *    retention value (drops.ts). Who was down then, or was put back to an old disk since, has nobody else to
- *    tell it when the volume's record is gone.
+ * 1. Between promise and install, gossip admits nothing: the segment obeys only the take-over.
+ * 2. A peer's manifest is committed, because the peer installed it. It is installed here only if its epoch is
+ *    at or above the promise and it extends the installed manifest.
+ * 3. A peer's VDL is accepted only if the peer's runs are known here. A VDL in a request is never accepted,
+ *    because a request carries no manifest.
+ * 4. The tombstone of a dropped volume reports the drop, and peers believe it, because a committed retention
+ *    value created it (drops.ts). Once the volume's record is gone, this is the only way to inform a node
+ *    that was down at the time or has since been restored from an old disk.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { unpackBoxcar } from '../../../src/log/codec.ts';
@@ -37,13 +35,13 @@ import { droppedRefusal, refusal, refusalOf, refuse } from '../seam/refusals.ts'
 import type { Segment } from '../segment/segment.ts';
 
 const EMPTY = new Uint8Array(0);
-/** Chunks read at a time to answer a pull. */
+/** The number of chunks read per query when serving a pull. */
 const CHUNKS_PER_QUERY = 64;
-/** A reply stays below a message's limit whatever is asked for. */
+/** Keeps a reply below the message size limit, whatever the request asks for. */
 const MAX_REPLY_BYTES = 900 * 1024;
-/** Exchanges in a row with one peer that has more, before others get their turn. */
+/** The most consecutive pulls from one peer that has more records, before moving on to the next peer. */
 const MAX_PULLS_IN_A_ROW = 64;
-/** A newcomer remembers so many of its peers before it counts: any write quorum has one of them in it. */
+/** A newcomer must remember this many peers before it counts. Every write quorum includes one of them. */
 const WITNESSED_PEERS = 3;
 
 /** Starts an exchange when it is time. Called on every tick. */
@@ -55,7 +53,7 @@ export function gossipIfDue(ctx: NodeContext, segment: Segment): void {
   const peer = gossip.begin(peersOf(segment.manifest.value, segment.pg, ctx.options.nodeId));
   if (peer === null) return;
   const isGapOld = gossip.isGapOld(nowMs, ctx.limits);
-  // With little room on the disk nothing is taken in; what is told of the VDL still is.
+  // When the disk is short of space, the segment takes no records but still learns the VDL.
   const mayTake = ctx.diskRoom === 'enough' && !wantsPages(segment);
   ctx.run(exchange(ctx, segment, peer, mayTake && (isGapOld || segment.isQuarantined)));
 }
@@ -65,7 +63,7 @@ function lacksRecords(segment: Segment): boolean {
   return segment.held.hasGap || segment.scl < segment.tail || segment.isQuarantined;
 }
 
-/** The log begins where the pages end that are being copied. */
+/** Returns whether pages are being copied. No records are needed yet: the log starts where the copy ends. */
 function wantsPages(segment: Segment): boolean {
   return segment.quarantine?.kind === 'hydrating';
 }
@@ -76,7 +74,7 @@ function* exchange(ctx: NodeContext, segment: Segment, peer: NodeId, wantsRecord
     for (let pulls = 0; pulls < MAX_PULLS_IN_A_ROW; pulls += 1) {
       const request = pullFor(ctx, segment, wantsRecords);
       const answer = yield* callPeer(peer, { method: 'pullRecords', body: request });
-      // Meanwhile the segment may have left this node.
+      // The segment may have left this node during the call.
       if (answer.method !== 'pullRecords' || !segment.isInForce) break;
       const sclBefore = segment.scl;
       adopt(ctx, segment, peer, answer.body);
@@ -93,8 +91,9 @@ function* exchange(ctx: NodeContext, segment: Segment, peer: NodeId, wantsRecord
 }
 
 /**
- * The peers' logs are collected too: one that was away for long may find none that goes on where its own
- * ends. Once three peers have shown that, and all have been asked, only their pages can help.
+ * Detects that the segment is too far behind for gossip. Peers collect their logs, so after a long absence no
+ * peer's log may reach back to our SCL. Once all peers have been asked and three have shown this, the segment
+ * is hydrated from their pages.
  */
 function noteReach(
   ctx: NodeContext,
@@ -117,7 +116,7 @@ function noteReach(
     beginHydration(ctx, segment, `the logs of its peers begin above ${scl}`);
 }
 
-/** NO_LSN when it cannot be read. */
+/** Returns the backlink of the boxcar's first record, or NO_LSN if the boxcar is unreadable. */
 function firstPrevLsn(ctx: NodeContext, boxcar: Uint8Array): Lsn {
   try {
     return unpackBoxcar(boxcar, ctx.crc32).records.prevLsn;
@@ -139,8 +138,8 @@ function pullFor(ctx: NodeContext, segment: Segment, wantsRecords: boolean): Pul
     scl,
     vdl,
     tail,
-    // A damaged store may have brought back an older manifest, under pages of a later run: by its VDL peers
-    // would take it to have theirs (mayLackManifest).
+    // A damaged store may have brought back an older manifest beneath pages of a later run. From our VDL,
+    // peers would then wrongly conclude that we have their manifest (mayLackManifest).
     configVersion: segment.isQuarantined && !segment.isInTerm ? 0 : segment.configVersion,
   };
 }
@@ -150,7 +149,7 @@ function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullReco
     letGo(ctx, segment);
     return;
   }
-  // A peer in quarantine still gives what it holds; only its SCL proves nothing.
+  // A quarantined peer still supplies valid records; only its SCL proves nothing.
   const isIntact = reply.refusal === null;
   if (!isIntact && reply.refusal?.code !== 'QUARANTINED') return;
   segment.peers.hear(peer, reply.lastingLsn, ctx.now.monotonicMs);
@@ -170,9 +169,9 @@ function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullReco
 }
 
 /**
- * Whether the peer's VDL can be of no run that is unknown here: else it would turn this node's ghosts of an
- * earlier run into durable records. A peer leaves its manifest out only for one whose VDL shows that it has
- * it (mayLackManifest).
+ * Returns whether the peer's VDL must lie in a run that is known here. A VDL from an unknown run would make
+ * this node's ghosts from an earlier run look durable. A peer omits its manifest only if the requester's VDL
+ * shows that the requester has it (mayLackManifest).
  */
 function knowsRunsOf(segment: Segment, reply: PullRecordsReply): boolean {
   if (reply.manifest.length === 0) return true;
@@ -216,8 +215,8 @@ function* answerPull(
   { to, body }: Request<'pullRecords'>,
 ): Program<void> {
   try {
-    // What comes while the store is read is in the next reply: an SCL told with records is one that they
-    // reach, if the log does.
+    // Records that arrive during the read go into the next reply. Report the earlier SCL, which the returned
+    // records reach if the log does.
     const sclBefore = segment.scl;
     const boxcars = yield* chunksFor(segment, body);
     const { vdl, tail, promised: promisedEpoch } = segment;
@@ -246,14 +245,14 @@ function* answerPull(
 }
 
 /**
- * Stored chunks with records in (afterLsn, throughLsn], as they are. Their ends may reach beyond: who asks
- * drops what it has.
+ * Returns the stored chunks with records in (afterLsn, throughLsn], unchanged. They may extend beyond that
+ * range; the requester discards records that it already has.
  */
 function* chunksFor(segment: Segment, body: PullRecordsRequest): Program<readonly Uint8Array[]> {
   const boxcars: Uint8Array[] = [];
   if (body.throughLsn <= body.afterLsn) return boxcars;
   const maxBytes = Math.min(body.maxBytes, MAX_REPLY_BYTES);
-  // A chunk is found by its last LSN, so the one that throughLsn falls into ends above it.
+  // Chunks are keyed by their last LSN, so the chunk that contains throughLsn may end above it.
   let range: KvRange | null = segment.keys.chunksAfter(body.afterLsn);
   let bytes = 0;
   while (range !== null) {
@@ -270,8 +269,8 @@ function* chunksFor(segment: Segment, body: PullRecordsRequest): Program<readonl
 }
 
 /**
- * Whoever has the installed manifest knows of a VDL at least at the head run's start, and one with an older
- * manifest of none there.
+ * Returns whether the requester may lack our manifest. A segment with this manifest knows a VDL at or above
+ * the start of the head run; a segment with an older one does not.
  */
 function mayLackManifest(segment: Segment, { vdl, configVersion }: PullRecordsRequest): boolean {
   if (segment.manifest === null) return false;

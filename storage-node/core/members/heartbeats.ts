@@ -1,6 +1,6 @@
 /**
- * Heartbeats: leases, the VDL when no append carries it, the committed floor, and who holds a volume (for
- * status). One message for all volumes of a compute node.
+ * Handles heartbeats. They carry lease requests, the VDL when no append does, the committed GC horizon, and
+ * the identity of the volume's primary (for status). One message covers all volumes of a compute node.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
@@ -16,7 +16,7 @@ export function onHeartbeat(ctx: NodeContext, { to, body }: Request<'heartbeat'>
   const ops: DurableOp[] = [];
   const grants = body.volumes.map((volume) => onVolume(ctx, volume, body.computeId, body.computeUrl, ops));
   const { sequence } = body;
-  // The SCLs in the grants must be durable when they are told: behind everything on its way.
+  // The SCLs in the grants must be durable when reported, so the reply waits for all persists in flight.
   ctx.persist(ops, [
     {
       to,
@@ -55,7 +55,7 @@ function onVolume(
     ctx.leases.forgetHolder(volume, computeId);
     ctx.releaseHeld();
   }
-  // Promises made to it before stand until they run out: it may rely on them until it reads this.
+  // Earlier leases stand until they expire, as the old primary may rely on them until it gets this reply.
   if (newer !== undefined) return refused(stale(newer));
   const inTerm = segments.filter(
     (segment) => sameEpoch(segment.promised, epoch) && isInstalledAt(segment.manifest?.value ?? null, epoch),

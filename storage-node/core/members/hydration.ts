@@ -1,23 +1,23 @@
 /**
- * Hydration: how a segment that does not hold its PG's history comes by it: a newcomer of a changed PG, a
- * segment whose data is lost or damaged beyond what records can repair, one so far behind that its peers'
- * logs do not reach it any more, and a clone's base.
+ * Hydration gives a segment the history of its PG. It is needed by a newcomer to a changed PG, a segment
+ * whose data is lost or damaged beyond what records can repair, a segment that has fallen behind the start of
+ * its peers' logs, and a clone's base.
  *
- * 1. *Copy.* Everything in page form is copied from one peer as of one LSN (`throughLsn`: as far as the first
- *    source had coalesced), page by page from a cursor on (page-copies.ts). What lies here between two
- *    cursors is replaced in the batch that moves the cursor; sources can change at any cursor, and a restart
- *    goes on from the last. Nothing is deleted here before its replacement has come.
- * 2. *Rebase.* The pages are made durable, and the log goes on from `throughLsn`.
- * 3. *Catch up.* By gossip, as after damage: until the segment holds all that three intact members held when
- *    asked after the copy; the highest promise of those is taken over. Then, not before, it is hydrated: it
- *    vouches for its absences, serves reads, counts.
+ * 1. *Copy.* All stored pages are copied from one peer as of one LSN (`throughLsn`, the first source's
+ *    coalesced LSN), page by page from a cursor (page-copies.ts). The batch that advances the cursor also
+ *    replaces the local entries that it passes, so nothing is deleted before its replacement arrives. The
+ *    source can change at any cursor, and a restart resumes from the last one.
+ * 2. *Rebase.* The pages are flushed, and the log continues from `throughLsn`.
+ * 3. *Catch up.* As after damage, gossip runs until the segment holds everything that three intact members
+ *    held when asked after the copy, and it adopts their highest promise. Only then is it hydrated: its
+ *    missing records count as evidence, it serves reads, and it counts toward quorums.
  *
  * Invariants
- * 1. The guard says that hydration is needed before anything of the segment can be taken for whole, and until
- *    it is.
- * 2. The store's word on how far it came is written with the pages themselves, and is never ahead of them.
- * 3. Nothing is taken over unseen (page-batch.ts).
- * 4. While pages are copied nothing is coalesced, collected or read here.
+ * 1. The hard state records the need for hydration before the segment could be mistaken for complete, and
+ *    until it is complete.
+ * 2. The stored progress is written together with the pages and is never ahead of them.
+ * 3. Every copied entry is verified (page-batch.ts).
+ * 4. During the copy, the segment does not coalesce, collect or serve reads.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -34,7 +34,7 @@ import { PageBatch } from '../pages/page-batch.ts';
 import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../seam/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** What is here does not suffice: from now on the segment is being hydrated. */
+/** Starts hydrating a segment whose local data is insufficient. */
 export function beginHydration(ctx: NodeContext, segment: Segment, why: string): void {
   ctx.log('warn', 'a segment is to be hydrated', { segment: segment.name, why });
   ctx.cache.dropSegment(segment.name);
@@ -45,13 +45,13 @@ export function isCopyDue(ctx: NodeContext, segment: Segment): boolean {
   const { hydration } = segment;
   if (ctx.diskRoom !== 'enough') return false;
   if (hydration === null || segment.quarantine?.kind !== 'hydrating') return false;
-  // A round, a collection or a repair that began before writes what it found then; also one of the segment
-  // that was here before.
+  // Wait for earlier rounds, collections and repairs, including those of the segment that this one replaced:
+  // they would write data based on the old state.
   if (segment.isAtWork || segment.isBeingFilled) return false;
   return ctx.copies.in < ctx.limits.copiesIn && hydration.sources.isDue(ctx.now.monotonicMs);
 }
 
-/** Copies for a while; called again when it is time to go on. */
+/** Copies pages until the copy ends, fails or hits the rate limit. It is called again to continue. */
 export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydration): Program<void> {
   const { sources } = hydration;
   hydration.begin(ctx.now.monotonicMs);
@@ -80,21 +80,22 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
   }
 }
 
-/** Who may have what this segment lacks. */
+/** Returns the nodes that may have the data that this segment lacks. */
 export function sourcesOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
   if (!segment.isInForce) return neededOf(ctx, segment)?.peers ?? [];
   return segment.manifest === null ? [] : peersOf(segment.manifest.value, segment.pg, ctx.options.nodeId);
 }
 
 /**
- * A base is wanted at least up to its clones' branch points. It ends where its source's rounds have come,
- * like a member's copy: at a record, where the log goes on, should this node become a member later.
+ * Returns the lowest LSN that a copy must reach: for a base, its clones' branch points. Like a member's copy,
+ * it actually ends at the source's coalesced LSN. That is a record from which the log can continue if this
+ * node later becomes a member.
  */
 function wantedLsn(ctx: NodeContext, segment: Segment): Lsn {
   return segment.isInForce ? NO_LSN : (neededOf(ctx, segment)?.throughLsn ?? NO_LSN);
 }
 
-/** One reply's worth. Returns its bytes; throws when the source is of no use now. */
+/** Fetches and stores one reply and returns its size. Throws if the source cannot be used now. */
 function* copyNext(
   ctx: NodeContext,
   segment: Segment,
@@ -102,7 +103,7 @@ function* copyNext(
   source: NodeId,
 ): Program<number> {
   const { volume, pg } = segment;
-  // The first source settles as of when; the others are to have the same.
+  // The first source fixes the LSN of the copy; later sources must serve the same LSN.
   const isFirst = hydration.cursor === null;
   const atLeastLsn = isFirst ? wantedLsn(ctx, segment) : NO_LSN;
   const request = {
@@ -149,7 +150,10 @@ function* copyNext(
   return batch.bytes;
 }
 
-/** What the source goes by: its floor is ours before anything that it has collected by it is served here. */
+/**
+ * Adopts the source's manifest and retention value. Its GC horizon must apply here before we serve pages that
+ * it has collected up to that horizon.
+ */
 export function learnFromSource(
   ctx: NodeContext,
   segment: Segment,
@@ -166,7 +170,7 @@ export function learnFromSource(
   if (ops.length > 0) ctx.persist(ops, []);
 }
 
-/** The first source says as of when pages are copied; what is here already must not be newer than that. */
+/** Fixes the LSN of the copy as reported by the first source. The local data must not be newer. */
 function settleThrough(segment: Segment, hydration: Hydration, throughLsn: Lsn): void {
   if (hydration.cursor !== null && hydration.throughLsn !== throughLsn)
     throw new TidemarkError('CORRUPT', `pages as of ${throughLsn} instead of ${hydration.throughLsn}`);
@@ -177,7 +181,7 @@ function settleThrough(segment: Segment, hydration: Hydration, throughLsn: Lsn):
   hydration.settleThrough(throughLsn);
 }
 
-/** The pages are all here: made durable with the point where the log goes on, then believed. */
+/** Flushes the completed copy with the LSN from which the log continues, and only then switches to it. */
 function* finish(
   ctx: NodeContext,
   segment: Segment,

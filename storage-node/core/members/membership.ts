@@ -1,18 +1,18 @@
 /**
- * How segments come to this node and leave it: the committed manifest says who hosts a PG (its members, and
- * those that are to follow).
+ * Adds segments to this node and removes them. The committed manifest determines a PG's hosts: its members
+ * and its incoming members.
  *
- * A PG's segments are born empty under its first configuration: what one of them does not hold it never held.
- * Whoever comes to a PG under a later configuration has history to copy before its absences mean anything: it
- * is hydrated (hydration.ts).
+ * Under a PG's first configuration, segments start empty, so a record that one lacks was never there. A
+ * segment that joins under a later configuration must copy the history before its missing records prove
+ * anything (hydration.ts).
  *
- * Who is no host any more by a committed manifest deletes what it has, in the background, and keeps a
- * tombstone: its promise, and which configuration it left by. A message of that configuration or an older one
- * comes from somebody who does not know: it must not find a blank segment that would vouch for nothing having
- * been there.
+ * A node that a committed manifest removes as a host deletes the data in the background. It keeps a tombstone
+ * with its promise and the configuration that removed it. A message with that configuration or an older one
+ * comes from an outdated sender, which must not find a blank segment that claims it never held anything.
  *
  * Invariants
- * 1. Only a committed manifest that extends the installed one makes a segment, opens its term, or ends it.
+ * 1. Only a committed manifest that extends the installed one opens an epoch in a segment or ends the
+ *    segment. (A fence or a bulk load can create a segment that has no manifest yet.)
  * 2. A tombstone is durable before the first entry is deleted.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -34,18 +34,18 @@ import { type Portion, type Program, readPortion, writeStore } from '../seam/pro
 import { droppedRefusal, refusal } from '../seam/refusals.ts';
 import { Segment } from '../segment/segment.ts';
 
-/** For good, as far as its configuration goes. */
+/** The flags of a plain tombstone, which is final for its configuration. */
 const LEFT = { isBase: false, isDropped: false };
-/** Space is asked back for so much at a time: a range is rewritten in one go. */
+/** Space is reclaimed in ranges of this size, because the store rewrites a range in one operation. */
 const RECLAIM_BYTES = 16 * MIB;
-/** Less is left to the store's own compaction: asking for it costs a flush. */
+/** Smaller amounts are left to the store's own compaction, because a reclaim costs a flush. */
 const LEAST_RECLAIM_BYTES = 1 * MIB;
-/** Entries deleted in one step. */
+/** The number of entries deleted in one step. */
 const REMOVE_BATCH = 64;
 
 /**
- * The segment of a request that speaks of `configVersion`, made if it is not in force here. `ops` gets what
- * must be durable with it.
+ * Returns the active segment for a request with `configVersion`, creating or reactivating it if necessary.
+ * Appends the operations to persist to `ops`.
  */
 export function openSegment(
   ctx: NodeContext,
@@ -65,9 +65,9 @@ export function openSegment(
 }
 
 /**
- * The node is a newcomer by `configVersion`, and the segment has not heard of that: it has missed that it
- * left meanwhile, or that the change it came with was taken back. What was written in between was never owed
- * to it, and its absences mean as little as those of any newcomer.
+ * Restarts hydration if the node is a newcomer under `configVersion` and the segment has an older
+ * configuration. The segment then missed its own removal, or the rollback of the change that added it. It was
+ * not sent the writes in between, so its missing records prove nothing, as for any newcomer.
  */
 export function comeAnew(ctx: NodeContext, segment: Segment, configVersion: number): DurableOp[] {
   if (segment.manifest === null || segment.configVersion >= configVersion) return [];
@@ -75,8 +75,8 @@ export function comeAnew(ctx: NodeContext, segment: Segment, configVersion: numb
 }
 
 /**
- * Why a message of `configVersion` finds no segment here although there was one; null: it is for a segment in
- * force, or a new one.
+ * Returns a refusal if a message with `configVersion` addresses a segment that has left this node. Returns
+ * null if it addresses an active or a new segment.
  */
 export function whyLeft(
   ctx: NodeContext,
@@ -91,7 +91,7 @@ export function whyLeft(
   return refusal('STALE_CONFIG', `${known.name} left this node with configuration ${leftBy}`, known.promised);
 }
 
-/** A node that may have forgotten segments cannot vouch for the emptiness of a new one. */
+/** Creates a segment. It starts in quarantine if the node may have lost an earlier copy of it. */
 export function addSegment(ctx: NodeContext, volume: Segment['volume'], pg: Segment['pg']): Segment {
   const segment = new Segment(volume, pg, ctx.crc32, ctx.limits);
   if (ctx.isInDoubt) segment.doubt();
@@ -104,10 +104,7 @@ export function freshHydrationId(ctx: NodeContext): string {
   return `${ctx.incarnation}/${ctx.copies.begun}`;
 }
 
-/**
- * Puts a committed manifest in force, if it is newer than the installed one. It has been checked to extend
- * it.
- */
+/** Installs a committed manifest if it is newer. The caller has checked that it extends the installed one. */
 export function installManifest(
   ctx: NodeContext,
   segment: Segment,
@@ -134,8 +131,8 @@ export function installManifest(
 }
 
 /**
- * Whether the segment has slept through the sealing of runs that it does not have in page form, or not to
- * last, and lost them since: nobody gives it their records any more, nor would it know them from cut ones.
+ * Returns whether runs were sealed that this segment has not coalesced, or coalesced and then lost before a
+ * flush. Peers no longer supply those records, and the segment could not distinguish them from cut ones.
  */
 export function lacksSealed({ isInForce, quarantine, hydration, coalesced, sealedTail }: Segment): boolean {
   if (!isInForce || coalesced >= sealedTail || quarantine?.kind === 'conflict') return false;
@@ -143,7 +140,10 @@ export function lacksSealed({ isInForce, quarantine, hydration, coalesced, seale
   return hydration.throughLsn !== null && hydration.throughLsn < sealedTail;
 }
 
-/** Installs a peer's manifest if it is newer, above the promise, and fits; leaves the PG if it says so. */
+/**
+ * Installs a peer's manifest if it is newer, is not below the promise and extends ours. Leaves the PG if the
+ * manifest excludes this node.
+ */
 export function adoptManifest(
   ctx: NodeContext,
   segment: Segment,
@@ -152,7 +152,7 @@ export function adoptManifest(
 ): DurableOp[] {
   const known = segment.manifest;
   if (known !== null && sameBytes(known.bytes, bytes)) return [];
-  // A base is what clones see of it, and follows nothing: a newer manifest comes with newer pages.
+  // A base does not follow the volume. It gets a newer manifest only together with newer pages.
   if (known !== null && !segment.isInForce && segment.isHydrated) return [];
   const manifest = readManifest(bytes);
   if (manifest === null || manifest.volume !== segment.volume) return [];
@@ -175,7 +175,7 @@ export function adoptManifest(
   return ops;
 }
 
-/** A peer's manifest, or null when it cannot be read. */
+/** Decodes a peer's manifest. Returns null if it is unreadable. */
 export function readManifest(bytes: Uint8Array): ManifestValue | null {
   try {
     return decodeManifest(bytes);
@@ -185,7 +185,7 @@ export function readManifest(bytes: Uint8Array): ManifestValue | null {
   }
 }
 
-/** Whether this node is no host of the PG by the committed manifest, and has left by it. */
+/** Leaves the PG if the committed manifest does not list this node as a host. Returns whether it left. */
 export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: ManifestValue): boolean {
   if (!segment.isInForce || hostsOf(manifest, segment.pg).includes(ctx.options.nodeId)) return false;
   const config = configOf(manifest, segment.pg);
@@ -200,7 +200,7 @@ export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: Mani
   return true;
 }
 
-/** Nothing of the segment is needed here: a tombstone takes its place, behind which its data is deleted. */
+/** Replaces a segment that is no longer needed with a tombstone. Its data is deleted later. */
 export function bury(ctx: NodeContext, segment: Segment, left: Left): void {
   const { configVersion } = left;
   ctx.log('info', 'a segment has left and is deleted', { segment: segment.name, configVersion });
@@ -235,14 +235,14 @@ export function* removeData(ctx: NodeContext, tombstone: Segment): Program<void>
   ctx.log('info', 'the data of a segment that has left is deleted', { segment: tombstone.name, bytes });
 }
 
-/** Bases that clones here need and lack are made, those that nobody needs any more are buried. */
+/** Creates the bases that local clones lack, and removes those that no clone needs any more. */
 export function keepBases(ctx: NodeContext): void {
   const needed = neededBases(ctx);
   for (const wanted of needed.values()) {
     const { volume, pg, throughLsn } = wanted;
     const known = ctx.segments.known(volume, pg);
     if (known?.isInForce === true || (known?.left?.isBase === true && isBaseEnough(known, wanted))) continue;
-    // A clone that stands on it then was dropped too, and this node is yet to hear of it.
+    // The clone that depends on this base was dropped too, but this node has not learned that yet.
     if (known?.left?.isDropped === true) continue;
     if (known !== null && !known.isHydrated) continue;
     const base = known?.left?.isBase === true ? known : addSegment(ctx, volume, pg);

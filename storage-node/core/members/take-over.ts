@@ -1,13 +1,12 @@
 /**
- * The storage node's part of taking over: fence, inventory, install.
+ * The storage node's part of a take-over: fence, inventory and install.
  *
  * Invariants
- * 1. A fence is answered when the promise is durable; what it reports was durable before (effects are durable
- *    in order).
- * 2. Only a committed manifest is installed, by authority at or above the promise, and only if it extends the
- *    installed one. Then, and only then, records are cut.
- * 3. The acknowledgement of an install waits until this node's lease promises to other epochs have run out
- *    (leases.ts).
+ * 1. The reply to a fence is sent once the promise is durable. The state that it reports is durable by then,
+ *    because persists complete in order.
+ * 2. A manifest is installed only if it is committed, its sender's epoch is at or above the promise, and it
+ *    extends the installed one. Only an install cuts records.
+ * 3. The acknowledgement of an install waits until this node's leases to other epochs expire (leases.ts).
  */
 import { compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
@@ -81,7 +80,7 @@ export function onFence(ctx: NodeContext, { to, body }: Request<'fence'>): void 
   ]);
 }
 
-/** What is held above the VDL that the fence reported; below it nothing is in question. */
+/** Lists the records held above the VDL that the fence reported. Records below it are not in question. */
 export function onInventory(ctx: NodeContext, { to, body }: Request<'inventory'>): void {
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse({ method: 'inventory', body }, because, ctx));
   const segment = ctx.segments.get(body.volume, body.pg);
@@ -170,7 +169,7 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
     to,
     reply: { method: 'install', body: { installed: true, scl, incarnation, refusal: null, hydrated } },
   } as const;
-  // A manifest of an earlier epoch, on the way of a take-over, opens nothing.
+  // A take-over may first install a manifest of an earlier epoch. That opens nothing, so it need not wait.
   if (compareEpochs(manifest.epoch, body.epoch) < 0) {
     ctx.persist(ops, [reply]);
     return;
