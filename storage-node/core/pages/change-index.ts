@@ -1,17 +1,17 @@
 /**
- * Which pages changed between two LSNs: what makes the difference of two read points cost what differs, not
- * what there is. Records in memory tell themselves; every coalescing round writes one entry with its pages,
- * about six bytes each.
+ * The change index lists the pages that changed between two LSNs, so that the cost of a diff depends on the
+ * size of the change and not of the volume. Records in memory are read directly. Each coalescing round writes
+ * one entry with its pages, at about six bytes per page.
  *
- * The index proves that it is whole: an entry names the end of the round before, so a hole shows, whether
- * history was collected there, the segment was copied from a peer, or the store lost it. Then the pages' own
- * entries are gone through instead: slower, and as good, since whatever shows a change to a read point is
- * kept there as long as the read point is. So the index is neither copied nor repaired.
+ * Each entry names the end of the previous round, so any hole is detected, whether it comes from garbage
+ * collection, hydration or data loss. The query then scans the page entries instead. That is slower but
+ * equally correct, because a change is kept there as long as a read point can see it. The index is therefore
+ * never copied or repaired.
  *
  * Invariants
- * 1. No page with a record in the range is left out that a read point at or above the floor, or pinned, could
- *    see. Some more may be named.
- * 2. Entries go with the history below the floor, those that a pin's future begins in excepted.
+ * 1. The result includes every page with a record in the range that a pinned read point, or one at or above
+ *    the GC horizon, could see. It may include other pages too.
+ * 2. Entries are collected with the history below the GC horizon, except for those that follow a pin.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
@@ -33,7 +33,7 @@ import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { PageSpan, RoundChanges, ValueCodec } from '../seam/values.ts';
 
-/** Of one reply: five bytes each at most, well below a message's limit. */
+/** Each page number takes at most five bytes, so a reply stays well below the message size limit. */
 const MAX_PAGES_PER_REPLY = 100_000;
 /** Entries read from the store in one step. */
 const ENTRIES_PER_QUERY = 64;
@@ -43,7 +43,7 @@ interface LsnRange {
   readonly throughLsn: Lsn;
 }
 
-/** The index entry of one coalescing round. */
+/** Returns the write of one coalescing round's index entry. */
 export function changeOps(
   { values }: { readonly values: ValueCodec },
   segment: Segment,
@@ -63,7 +63,7 @@ function byPage(a: PageSpan, b: PageSpan): number {
   return a.page - b.page;
 }
 
-/** Drops what lies below the floor and below every pin. */
+/** Deletes the entries that lie below both the GC horizon and every pin. */
 export function* collectChanges(segment: Segment, floor: Lsn, batch: number): Program<void> {
   const pins = segment.retention?.pins ?? [];
   const oldest = Math.min(
@@ -79,7 +79,7 @@ export function* collectChanges(segment: Segment, floor: Lsn, batch: number): Pr
   }
 }
 
-/** A clone's parent is asked as well, where it is no member but a base. */
+/** Handles `changedPages`. Bases respond too, because a diff of a clone also queries its parent. */
 export function onChangedPages(ctx: NodeContext, { to, body }: Request<'changedPages'>): void {
   const segment = ctx.segments.kept(body.volume, body.pg);
   if (segment === null) {
@@ -115,8 +115,8 @@ function checkWhole(segment: Segment, { throughLsn, requiredScl }: ChangedPagesR
 }
 
 /**
- * What is in memory is taken first, in one step with how far the store has the rest: rounds in between change
- * nothing.
+ * Collects the changed pages. It reads the in-memory records and the coalesced LSN in the same step, so
+ * concurrent rounds do not affect the result.
  */
 function* changedPages(
   values: ValueCodec,
@@ -132,13 +132,13 @@ function* changedPages(
   }
   const stored = { afterLsn, throughLsn: Math.min(throughLsn, coalesced) as Lsn };
   if (stored.throughLsn <= afterLsn) return pages;
-  // For the whole history of the last pages, their own entries are fewer than the index's.
+  // Scanning page entries is cheaper than the index for the whole history of the remaining pages.
   const indexed = afterLsn === NO_LSN && afterPage > 0 ? null : yield* fromIndex(values, segment, stored);
   for (const page of indexed ?? (yield* fromPages(values, segment, stored, afterPage))) pages.add(page);
   return pages;
 }
 
-/** null: the index has a hole there. */
+/** Returns the changed pages from the index, or null if the index has a hole in the range. */
 function* fromIndex(
   values: ValueCodec,
   segment: Segment,
@@ -173,7 +173,7 @@ function decodedRound(values: ValueCodec, { key, value }: Entries[number]): Roun
   }
 }
 
-/** All that the store has of the segment's pages from `firstPage` on is looked at. */
+/** Finds the changed pages by scanning all stored entries from `firstPage` on. */
 function* fromPages(
   values: ValueCodec,
   segment: Segment,

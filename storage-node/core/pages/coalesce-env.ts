@@ -1,4 +1,4 @@
-/** What background work on pages is given, and what it does when a page cannot be read. */
+/** The environment of background work on pages, and its handling of unreadable pages. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
@@ -7,13 +7,13 @@ import type { Segment } from '../segment/segment.ts';
 import { type Level, levelsOf, PageDamage, type PageReadEnv } from './page-read.ts';
 
 export interface CoalesceEnv extends PageReadEnv {
-  /** That the node acts at (src/level/levels.ts). */
+  /** The level at which the node operates (src/level/levels.ts). */
   readonly level: number;
   readonly segments: Pick<SegmentTable, 'kept'>;
   doubtPages(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
 }
 
-/** Has what a read met repaired; throws what is no error of ours. */
+/** Schedules a repair if the error reports page damage. Rethrows anything that is not a TidemarkError. */
 export function noteDamage(env: CoalesceEnv, error: unknown): void {
   if (!isTidemarkError(error)) throw error;
   if (!(error instanceof PageDamage)) return;

@@ -1,22 +1,22 @@
 /**
- * Coalescing: records that are durable and held without a gap are brought into page form, in the background.
+ * Coalescing converts records that are durable and held without a gap into page form, in the background.
  *
- * A *round* takes the oldest pieces of the chain and writes, as one atomic batch of the store: for every page
- * its new delta records as a bundle and its image records as images; for pages whose chain has grown long,
- * the page made from them; the round's commits (commit-index.ts), which pages it changed (change-index.ts);
- * the progress of the segment; and a mark of the round. Then the records leave memory. Of images, the newest
- * of a page stays, and inside the window one per so many bytes of deltas; the others are only shortcuts and
- * go when a newer one comes.
+ * A *round* takes the oldest pieces of the chain and writes one atomic store batch. The batch holds each
+ * page's new delta records as a bundle and its image records as images, a materialized image of each page
+ * whose chain has grown long, the round's commits (commit-index.ts) and changed pages (change-index.ts), the
+ * segment's progress, and a mark of the round. The records then leave memory. A page keeps its newest
+ * materialized image and, within the retention window, one per fixed amount of deltas. The others are only
+ * shortcuts and are deleted when a newer one is written.
  *
  * Invariants
  * 1. A round ends at or below min(VDL, SCL), at the end of a piece, and lies in one run.
- * 2. Bundles and image records hold *all* records of a page; images made from them can be lost or thinned out
- *    without harm.
- * 3. Rounds form a chain (each names the end of the one before): the store's write-ahead log can lose a batch
- *    in its middle without a word, and recovery.ts goes back to the last unbroken round; the rounds up to
- *    `lostThrough` then replace what was left over.
- * 4. Only what the journal has is brought into page form. The store's part with the log may lose more by a
- *    crash than the one with the pages: the journal then has what the log lacks.
+ * 2. Bundles and image records hold *all* records of a page, so materialized images can be lost or thinned
+ *    out without harm.
+ * 3. Rounds form a chain in which each names the end of the previous one. The store's write-ahead log can
+ *    silently lose a batch in its middle. recovery.ts then goes back to the last unbroken round, and the
+ *    rounds up to `lostThrough` replace the leftovers.
+ * 4. Only journaled records are coalesced. In a crash the log store may lose more than the page store, and
+ *    the journal then has what the log lacks.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -36,9 +36,12 @@ import { type Program, journaled, readRange, writeStore } from '../seam/program.
 import type { Segment } from '../segment/segment.ts';
 import type { RememberedRound } from '../segment/stored-log.ts';
 
-/** A page's own image costs more than a small change does: one level below is cheaper to read than that. */
+/**
+ * A clone with this many ancestors stores an image of each page that it changes. With only one, reading the
+ * parent is cheaper than storing an image for a small change.
+ */
 const IMAGES_FROM_ANCESTORS = 2;
-/** Whether a round is worth its while now. */
+/** Returns whether the backlog is large or old enough for a round to start now. */
 export function isRoundDue(segment: Segment, limits: CoreLimits, nowMs: number): boolean {
   if (segment.quarantine?.kind === 'hydrating') return false;
   if (
@@ -52,13 +55,13 @@ export function isRoundDue(segment: Segment, limits: CoreLimits, nowMs: number):
   return segment.backlogSinceMs !== null && nowMs - segment.backlogSinceMs >= limits.roundAgeMs;
 }
 
-/** Enough records are waiting for a whole round. */
+/** Returns whether the backlog fills a whole round. */
 export function isBacklogFull(segment: Segment, limits: CoreLimits): boolean {
   const { recordCount, bytes, pageCount } = segment.held;
   return recordCount >= limits.roundRecords || bytes >= limits.roundBytes || pageCount >= limits.roundPages;
 }
 
-/** One round. Returns false when there was nothing to take. */
+/** Runs one round. Returns false if there was nothing to coalesce. */
 export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number): Program<boolean> {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) return false;
@@ -83,9 +86,9 @@ export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number
   for (const page of takeLeftMemory(env, segment)) if (!pages.has(page)) pages.set(page, PageStretch.NONE);
   const heads = yield* findHeads(env, segment, run, [...pages.keys()], fromLsn);
   const round = new RoundPages(env, segment, pages, heads, isDeep);
-  // The newest pages of a dropped volume have no reader, and their history may be collected.
+  // A dropped volume's newest pages have no readers, and their history may already be collected.
   if (!segment.isDropped) yield* round.makeImages(run, endLsn);
-  // Leftovers first: a later put of the batch may renew a key.
+  // Delete leftovers first, because a later put in the batch may reuse one of their keys.
   const ops = yield* leftovers(segment, [...pages.keys()], fromLsn);
   yield* round.addOps(ops);
   segment.storedPages.grow(addedBytes(ops));
@@ -107,7 +110,7 @@ export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number
   return true;
 }
 
-/** How many volumes its pages may stand on, as far as it matters. */
+/** Counts the segment's ancestor volumes, up to IMAGES_FROM_ANCESTORS. */
 function ancestorsOf(env: CoalesceEnv, segment: Segment): number {
   let count = 0;
   for (let at: Segment | null = segment; at !== null && count < IMAGES_FROM_ANCESTORS; ) {
@@ -119,7 +122,7 @@ function ancestorsOf(env: CoalesceEnv, segment: Segment): number {
   return count;
 }
 
-/** Pages that are to be made though they have no new records. */
+/** Dequeues the evicted pages that must be materialized even without new records. */
 function takeLeftMemory({ limits, cache }: CoalesceEnv, segment: Segment): PageNumber[] {
   const pages: PageNumber[] = [];
   for (const page of segment.chains.leftMemory.taken()) {
@@ -129,7 +132,7 @@ function takeLeftMemory({ limits, cache }: CoalesceEnv, segment: Segment): PageN
   return pages;
 }
 
-/** Entries above the round's start that rounds behind a lost one have written. */
+/** Returns deletions for the entries above `fromLsn` that were written by rounds after a lost one. */
 function* leftovers(segment: Segment, pages: readonly PageNumber[], fromLsn: Lsn): Program<KvOp[]> {
   const { lostThrough } = segment.log;
   if (fromLsn >= lostThrough) return [];
@@ -149,8 +152,8 @@ function roundOps(
 ): KvOp[] {
   const { keys, vdl, tail, collected, log, storedPages } = segment;
   const { endLsn, roundsFrom, highestPage } = round;
-  // While rounds are done again, those behind them have left entries above: another crash must not make that
-  // forgotten.
+  // While rounds are being redone, leftovers of later rounds remain above. Keep their extent in the progress
+  // so that it survives another crash.
   const roundsThrough = Math.max(endLsn, log.lostThrough) as Lsn;
   const progress = {
     vdl,
@@ -168,12 +171,12 @@ function roundOps(
   ];
 }
 
-/** What goes are images, of a page each. */
+/** Estimates the net growth of a batch. Each deletion counts as one page image. */
 function addedBytes(ops: readonly KvOp[]): number {
   return ops.reduce((sum, op) => sum + (op.type === 'put' ? op.value.length : -PAGE_SIZE_BYTES), 0);
 }
 
-/** The oldest of `rounds`, as far as those behind them are enough. The newest is always remembered. */
+/** Returns the oldest rounds that can be forgotten because newer ones suffice. The newest is always kept. */
 function forgottenRounds(limits: CoreLimits, rounds: readonly RememberedRound[]): readonly RememberedRound[] {
   let first = rounds.length - 1;
   let logBytes = rounds[first]?.logBytes ?? 0;

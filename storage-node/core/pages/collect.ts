@@ -1,32 +1,31 @@
 /**
- * Collection of history below the floor. A version or record goes only when no read point needs it: none at
- * or above the floor on any retained run, no pin. "Newest ≤ floor" alone would be wrong: the head may descend
- * from an older point.
+ * Garbage collection of history below the GC horizon (`floor`). A version or record is deleted only if no pin
+ * needs it and no read point at or above the horizon on any retained run does. Keeping just the newest
+ * version ≤ horizon would be wrong, because the head may descend from an older point.
  *
- * Where to look is known from garbage marks: whenever coalescing writes such an image over earlier history of
- * a page, it leaves a mark with the image's LSN. Once the floor has passed it, the page is looked at and the
- * mark goes. No mark leads to history that outlived its marks, so all pages are swept when a pin goes, when
- * a branch that a backtrack abandoned leaves the window, and when the volume is dropped: of a dropped volume
- * only what its clones' pins need stays.
+ * Garbage marks show where to look. Whenever coalescing writes a permanent image over a page's earlier
+ * history, it leaves a mark with the image's LSN. Once the horizon passes that LSN, the page is examined and
+ * the mark is deleted. History can outlive its marks, so all pages are swept when a pin is removed, when a
+ * branch abandoned by a backtrack leaves the window, and when the volume is dropped. A dropped volume keeps
+ * only what its clones' pins need.
  *
- * For one page: each retained run has a lowest read point that is still valid; what that one starts from, its
- * newest visible image that is not to be thinned out, is the oldest thing the run needs, and from there on
- * everything stays (readers check the backlinks of everything between). A pin needs the same up to itself. In
- * a clone a page may have no such image, as it stands on its parent's page: then all of it stays.
+ * For each page, every retained run has a lowest valid read point. The newest permanent image visible from
+ * that point is the oldest entry that the run needs, and everything from there on is kept, because readers
+ * check all backlinks in between. A pin needs the same, up to its own LSN. A clone's page may have no such
+ * image because it builds on the parent's page; all its entries are then kept.
  *
- * Chunks of the log go wherever the floor is: the pages have all of the history, and to keep it twice would
- * double what a window takes. They go when their records are in page form here, by rounds that are remembered
- * no more, and every peer holds them. One that has not been heard of for long is not waited for for ever:
- * should it come back further behind than the log then reaches, it is hydrated.
+ * Log chunks are deleted regardless of the horizon: the pages hold the full history, and keeping both would
+ * double the space of a window. A chunk is deleted once its records are coalesced here by rounds that are no
+ * longer remembered, and every peer holds them. The wait for a silent peer is bounded. If that peer returns
+ * after the log it needs is gone, it is hydrated.
  *
  * Invariants
- * 1. Only a floor from a committed retention value is collected to, with the pins of that same value.
- * 2. A reader that began before the floor rose looks at the floor again before it answers (read-requests.ts).
- * 3. The log reaches back to where the remembered rounds begin: should the store lose one, it is done again
- *    from there.
- * 4. No log goes before it lasts that no round needs it: the newest rounds a crash may take, and what was
- *    deleted of the log stays deleted, since that is another part of the store.
- * 5. No history goes before the retention value that releases it is in the journal.
+ * 1. Collection uses only the horizon of a committed retention value, with the pins of that same value.
+ * 2. A read that began before the horizon rose rechecks the horizon before it responds (read-requests.ts).
+ * 3. The log reaches back to the start of the remembered rounds, so that a lost round can be redone.
+ * 4. Log is deleted only after a flush has made it durable that no round needs it. A crash may lose the
+ *    newest rounds while the log deletions survive, because the log is in a separate part of the store.
+ * 5. No history is deleted before the retention value that releases it is in the journal.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -61,24 +60,24 @@ export interface CollectEnv {
   readonly nowMs: number;
   readonly startedAtMs: number;
   doubtPages(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
-  /** The store gives the space of what was deleted there back to the disk. */
+  /** Asks the store to return the space of the deleted entries in these ranges to the disk. */
   reclaim(ranges: readonly KvRange[]): void;
 }
 
-/** Of the log, deleted at a time: each is anything from a hundred bytes to a mebibyte. */
+/** The number of log chunks deleted per step. A chunk is between a hundred bytes and 1 MiB. */
 const CHUNKS_PER_STEP = 64;
 /**
- * So much of a segment's log is deleted before its space is asked back, as the store rewrites up to some 30
- * MiB for it.
+ * This much of a segment's log must be deleted before its space is reclaimed, because the store rewrites up
+ * to about 30 MiB to do so.
  */
 const RECLAIM_BYTES = 16 * MIB;
-/** Batches of keys that one pass sweeps: repairs wait for the end of a pass. */
+/** The most batches of keys swept in one pass. Repairs have to wait for the pass to end. */
 const SWEEP_BATCHES = 128;
 
 export function isCollectionDue(env: CollectEnv, segment: Segment): boolean {
   if (segment.isQuarantined || !segment.work.mayCollect(env.nowMs)) return false;
   if (isHistoryDue(segment)) return true;
-  // Most often no round has been forgotten since, whatever the peers hold.
+  // Usually no round has been forgotten since the last pass, and the peers' state need not be checked.
   const { spareThrough, collected } = segment.log;
   return spareThrough > collected && collectableChunks(env, segment) > collected;
 }
@@ -90,12 +89,12 @@ function isHistoryDue(segment: Segment): boolean {
   return floor > 1 && (collection.retention !== retention || collection.sweepFrom !== null);
 }
 
-/** What is not in page form yet is not collected: a pass ends below it and the next one goes on. */
+/** Caps the GC horizon at the coalesced LSN. A later pass handles the records above it. */
 function collectableFloor(segment: Segment): Lsn {
   return Math.min(segment.floor, segment.coalesced + 1) as Lsn;
 }
 
-/** Up to here the log is in page form here, for good, and held by every peer that is waited for. */
+/** Returns the LSN up to which the log is permanently coalesced here and held by every awaited peer. */
 function collectableChunks(env: CollectEnv, segment: Segment): Lsn {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) return NO_LSN;
@@ -104,7 +103,7 @@ function collectableChunks(env: CollectEnv, segment: Segment): Lsn {
   return Math.min(segment.log.spareThrough, ...heldByAll) as Lsn;
 }
 
-/** An absent peer may come back and need what the others still have. */
+/** Returns whether to keep the log for a peer. Even an absent peer may return and need it. */
 export function isWaitedFor(
   { limits, nowMs, startedAtMs }: Pick<CollectEnv, 'limits' | 'nowMs' | 'startedAtMs'>,
   segment: Segment,
@@ -115,7 +114,7 @@ export function isWaitedFor(
   return silentMs <= limits.absentLogMs && segment.log.bytes <= limits.absentLogBytes;
 }
 
-/** One pass up to the floor, and to the end of the log that is needed no more, as they are now. */
+/** Runs one pass over the history below the current GC horizon and the log that is no longer needed. */
 export function* collect(env: CollectEnv, segment: Segment): Program<void> {
   const floor = collectableFloor(segment);
   if (segment.retention !== null && isHistoryDue(segment))
@@ -132,7 +131,7 @@ function* collectHistory(
 ): Program<void> {
   const { collection, runs, volume } = segment;
   const pins = retention.pins.map(({ point }) => point).filter((point) => point.volume === volume);
-  // A segment that lacks a pin's run or records cannot tell yet what that pin needs.
+  // A segment that lacks a pin's run or records cannot yet determine what that pin needs.
   const isOnlyPinned =
     retention.dropped &&
     pins.every(({ run, lsn }) => runById(runs, run) !== null && lsn <= segment.pagesThrough);
@@ -155,7 +154,7 @@ function* collectHistory(
   segment.noteCollected(floor);
 }
 
-/** For a disk that is nearly full: has every range compacted that may hold something deleted, however little. */
+/** Compacts every range that may hold any deleted data. It is used when the disk is nearly full. */
 export function reclaimAllPages(env: CollectEnv, segment: Segment): void {
   const { collection, floor, manifest, pg, storedPages, work } = segment;
   if (manifest === null || floor === NO_LSN || work.isRunning('collection')) return;
@@ -168,7 +167,7 @@ function reclaimPages(env: CollectEnv, { collection, keys }: Segment, leastBytes
   if (ranges.length > 0) env.reclaim(ranges.map(({ first, last }) => keys.pagesBetween(first, last)));
 }
 
-/** What one read point sees of this volume, and where it ends. */
+/** The part of this volume that one read point sees, and the read point's LSN. */
 interface Need {
   readonly path: readonly VisibleStretch[];
   readonly lsn: Lsn;
@@ -177,7 +176,7 @@ interface Need {
 interface Needs {
   readonly oldestOfRuns: readonly Need[];
   readonly pins: readonly Need[];
-  /** Pages that were collected by these needs already. */
+  /** The pages already collected in this pass. */
   readonly visited: Set<PageNumber>;
 }
 
@@ -185,7 +184,7 @@ function needOf(segment: Segment, runs: readonly Run[], point: Pick<ReadPoint, '
   return { path: visiblePath(runs, point.run, point.lsn, segment.volume), lsn: point.lsn };
 }
 
-/** The lowest read point at or above the floor of every run that still has one. */
+/** Returns each run's lowest read point at or above the GC horizon, for the runs that still have one. */
 function oldestReadPoints(segment: Segment, runs: readonly Run[], floor: Lsn): Need[] {
   return runs
     .filter(
@@ -199,7 +198,7 @@ function oldestReadPoints(segment: Segment, runs: readonly Run[], floor: Lsn): N
     });
 }
 
-/** The end of the newest run below the floor that a backtrack has left. */
+/** Returns the end of the newest run below the GC horizon that a backtrack abandoned. */
 function abandonedThrough(runs: readonly Run[], floor: Lsn): Lsn {
   const abandoned = runs.findLast(
     ({ lastLsn }, index) => lastLsn !== null && lastLsn < floor && runs[index + 1]?.parent?.lsn !== lastLsn,
@@ -240,16 +239,14 @@ function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: 
   }
 }
 
-/** What is known of an entry once its value is put aside. */
+/** A page entry's key, LSN range and size, without its value. */
 interface EntryExtent {
   readonly key: Uint8Array;
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
   readonly sizeBytes: number;
   readonly isImage: boolean;
-  /**
-   * An image that coalescing will not thin out: only such a one can stand in for what is collected below it.
-   */
+  /** True for a permanent image, which is never thinned out. Only such an image can replace history. */
   readonly isLasting: boolean;
 }
 
@@ -260,10 +257,10 @@ function* collectPage(
   needs: Needs,
   floor: Lsn,
 ): Program<KvOp[]> {
-  // A page has a mark for each of its images, and one visit per pass does for all of them.
+  // A page has a mark for each of its images, but one visit per pass covers them all.
   if (needs.visited.has(page)) return [];
   needs.visited.add(page);
-  // Its marks may go: repair leaves new ones with what it copies.
+  // A suspect page's marks can be deleted: its repair writes new ones with the copied entries.
   if (segment.doubts.covers(page)) return [];
   const entries: EntryExtent[] = [];
   let range: KvRange | null = segment.keys.pageEntries(page, NO_LSN, (floor - 1) as Lsn);
@@ -311,7 +308,7 @@ function unneeded(
     if (image !== undefined) return image.firstLsn;
     return need.path.some(({ volume }) => volume !== segment.volume) ? NO_LSN : null;
   };
-  // A run without an image below the floor needs nothing below it.
+  // A run without an image below the GC horizon needs nothing below it.
   let keepFrom = (floor - 1) as Lsn;
   for (const need of needs.oldestOfRuns) keepFrom = Math.min(keepFrom, baseOf(need) ?? keepFrom) as Lsn;
   const kept = needs.pins.flatMap((need) => {
@@ -319,7 +316,7 @@ function unneeded(
     return from === null ? [] : [{ from, to: need.lsn }];
   });
   return entries.filter((entry) => {
-    // A bundle that ends where an image stands is in the image.
+    // An image already includes a bundle that ends at the image's LSN.
     const end = entry.isImage ? entry.lastLsn : entry.lastLsn - 1;
     const start = entry.firstLsn;
     if (end >= keepFrom) return false;
@@ -345,7 +342,9 @@ function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Pro
   if (deleted !== null) env.reclaim(equalParts(segment, deleted));
 }
 
-/** In parts of about the same size: a range is rewritten in one go. */
+/**
+ * Splits the deleted log into ranges of similar size, because the store rewrites a range in one operation.
+ */
 function equalParts({ keys }: Segment, { afterLsn, throughLsn, bytes }: DeletedLog): readonly KvRange[] {
   const parts = Math.floor(bytes / RECLAIM_BYTES);
   const endOf = (part: number): Lsn => Math.round(afterLsn + ((throughLsn - afterLsn) * part) / parts) as Lsn;

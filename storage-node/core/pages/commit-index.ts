@@ -1,17 +1,17 @@
 /**
- * The commits of a segment: which LSN ended an MTR, and when it was stamped. Page history forgets both, and
- * moments are named by them: a time means the newest commit stamped by then, an LSN the newest commit at or
- * below it.
+ * The commit index records the LSN and timestamp of each commit (the end of an MTR). Page history keeps
+ * neither, but points in time are resolved by them: a time means the newest commit stamped by then, and an
+ * LSN means the newest commit at or below it.
  *
- * A commit belongs to the segment that holds its last record, the CPL; who wants the volume's newest asks
- * every PG. While records are in memory they tell themselves; every coalescing round then writes its commits
- * as one entry, about five bytes each.
+ * A commit belongs to the segment that holds its last record, the CPL, so finding a volume's newest commit
+ * takes a request to every PG. Records in memory are read directly. Each coalescing round then writes its
+ * commits as one entry, at about five bytes per commit.
  *
  * Invariants
- * 1. Commits of one run ascend in LSN and in stamp, and an entry's are all of one, so both can be searched by
- *    halves.
- * 2. Entries go with the history below the floor; the newest below stays, so that the time of the floor can
- *    be told.
+ * 1. Within a run, commits ascend in both LSN and timestamp, and an entry's commits all belong to one run.
+ *    Binary search therefore works on both.
+ * 2. Entries are collected with the history below the GC horizon. The newest one below it is kept, so that
+ *    the time of the horizon can be reported.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -27,7 +27,7 @@ import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { Commit, ValueCodec } from '../seam/values.ts';
 
-/** The index entry of one coalescing round; nothing when no MTR ended in it. */
+/** Returns the write of a coalescing round's index entry, or nothing if no MTR ended in the round. */
 export function commitOps(
   { values }: { readonly values: ValueCodec },
   segment: Segment,
@@ -41,7 +41,7 @@ export function commitOps(
   return [{ type: 'put', key, value: values.encodeCommits(key, commits) }];
 }
 
-/** Drops what lies below the floor. */
+/** Deletes the entries below the GC horizon, except for the newest. */
 export function* collectCommits(segment: Segment, floor: Lsn, batch: number): Program<void> {
   const below = segment.keys.commitsBetween(NO_LSN, (floor - 1) as Lsn);
   const [newest] = yield* readRange({ ...below, reverse: true, limit: 1 });
@@ -67,7 +67,7 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'find
   try {
     const { firstLsn, lastLsn } = checkedRun(segment, body);
     const bounds = {
-      // The first release does not tell it, nor makes one run of several.
+      // The first release does not send `fromLsn`, and it never merges runs.
       fromLsn: body.fromLsn === NO_LSN ? firstLsn : body.fromLsn,
       throughLsn: Math.min(body.throughLsn, lastLsn ?? body.throughLsn) as Lsn,
       throughMicros: body.throughMicros,
@@ -119,8 +119,8 @@ function newestInMemory(segment: Segment, bounds: Bounds): Commit | null {
 }
 
 /**
- * By halves over the run's LSNs: the last entry that begins within the bounds. The newest entry is looked at
- * first, as the present is what is asked for most.
+ * Binary-searches the run's LSNs for the last entry that begins within the bounds. It probes the newest entry
+ * first, because most requests ask for the present.
  */
 function* newestInStore(
   { values }: { readonly values: ValueCodec },

@@ -1,6 +1,6 @@
 /**
- * Pages that change often are kept in memory, and near enough to their newest state that a read puts few
- * records on them: coalescing alone comes by too rarely for that.
+ * Keeps frequently changed pages cached and nearly current, so that a read applies only a few records.
+ * Coalescing alone runs too rarely for that.
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
@@ -10,7 +10,7 @@ import { readPages } from './page-read.ts';
 import type { Program } from '../seam/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** Brings pages up to date of which a read would put many records on an image. */
+/** Updates the cached versions of pages whose record chains are long. */
 export function* freshenPages(env: CoalesceEnv, segment: Segment): Program<void> {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) return;
@@ -28,7 +28,7 @@ export function* freshenPages(env: CoalesceEnv, segment: Segment): Program<void>
   try {
     yield* readPages(env, point, levels(env, segment, head, point.lsn), toRead);
   } catch (error) {
-    // Damage, or a clone's parent that is not here: whoever reads these pages is told.
+    // A page is damaged, or a clone's parent is missing. Reads of these pages will report the error.
     noteDamage(env, error);
   }
 }
@@ -39,7 +39,7 @@ function isShort({ cache, limits }: CoalesceEnv, segment: Segment, page: PageNum
   return segment.held.countOf(page, cached.lsn) < limits.chainRecords;
 }
 
-/** Puts the newest records on the version in memory; false where that takes more than the head run's own. */
+/** Applies the newest records to the cached version. Returns false unless the head run's records suffice. */
 function renewFromHeld({ cache }: CoalesceEnv, segment: Segment, head: Run, page: PageNumber): boolean {
   const cached = cache.get(segment.name, page);
   if (cached === null) return false;

@@ -1,13 +1,13 @@
 /**
- * Which part of the log is needed no more: it may go (collect.ts), and its runs may be sealed
- * (src/timeline/sealed-runs.ts). What rounds have put in page form the store could lose again with its newest
- * batches, and the log brings it back; only once the store was flushed it lasts. Each segment knows that of itself, and hears it from its peers with their
- * gossip.
+ * Flushes the store and determines which part of the log is no longer needed. That part may be deleted
+ * (collect.ts) and its runs sealed (src/timeline/sealed-runs.ts). Until a flush, the store can lose its
+ * newest rounds, which must then be redone from the log. Each segment tracks its own flushed LSN (`lasting`)
+ * and learns its peers' through gossip.
  *
  * Invariants
- * 1. What lasts survives a power cut of all nodes at once.
- * 2. A run is sealable only when all its records last here, and with every peer that may still come back for
- *    its log (collect.ts).
+ * 1. Flushed data survives a simultaneous power failure of all nodes.
+ * 2. A run can be sealed only when all its records are flushed in page form here and on every peer that may
+ *    still return for its log (collect.ts).
  */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { isSealed } from '../../../src/log/run.ts';
@@ -19,7 +19,7 @@ import { type Program, writeStoreDurably } from '../seam/program.ts';
 import type { Segment } from '../segment/segment.ts';
 import { isWaitedFor } from './collect.ts';
 
-/** Whether a flush would let enough runs be sealed or log be collected, or is needed for runs that are sealed. */
+/** Returns whether a flush would release enough runs or log, or is needed for runs already sealed. */
 export function isFlushDue(
   segment: Segment,
   { lastingAfterRuns, lastingAfterLogBytes }: CoreLimits,
@@ -40,7 +40,7 @@ export function isFlushDue(
   return count >= lastingAfterRuns;
 }
 
-/** One flush does for all segments of the node. */
+/** Flushes the store once for all of the node's segments. */
 export function* makeLasting(segments: readonly Segment[]): Program<void> {
   const before = segments.map((segment) => {
     const { coalesced, log } = segment;
@@ -50,7 +50,7 @@ export function* makeLasting(segments: readonly Segment[]): Program<void> {
   for (const { segment, coalesced, neededFrom } of before) segment.noteLasting(coalesced, neededFrom);
 }
 
-/** Runs that end at or below it may be sealed, as far as this segment knows. */
+/** Returns the LSN up to which runs may be sealed, as far as this segment knows. */
 export function sealableLsn(ctx: NodeContext, segment: Segment): Lsn {
   const { manifest, pg, lasting, isQuarantined, doubts } = segment;
   if (manifest === null || isQuarantined || !doubts.isEmpty) return NO_LSN;

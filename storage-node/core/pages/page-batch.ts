@@ -1,11 +1,11 @@
 /**
- * One reply of a copy of pages (`pullPages`) on its way into the store, for hydration and for repair: what it
- * brings replaces what lies here in the stretch that it covers.
+ * Turns one `pullPages` reply into a store batch, for hydration and repair. The reply's entries replace the
+ * local entries in the range that it covers.
  *
  * Invariants
- * 1. Nothing is taken over unseen: an entry's checksum, its place behind the ones before it, and that its
- *    records exist by the manifest's runs and lie at or below the copy's LSN.
- * 2. Nothing is deleted here before its replacement has come: both are one batch.
+ * 1. Every entry is verified: its checksum, its order, and that its records lie in the manifest's runs and at
+ *    or below the copy's LSN.
+ * 2. Nothing is deleted before its replacement arrives: both are in one batch.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp, KvRange } from '../../../src/env/env.ts';
@@ -19,10 +19,10 @@ import type { Segment } from '../segment/segment.ts';
 import type { ValueCodec } from '../seam/values.ts';
 
 const NOTHING = new Uint8Array(0);
-/** Own entries looked at in one step, when old ones are replaced. */
+/** The number of local entries read per step when looking for entries to replace. */
 const ENTRIES_PER_QUERY = 64;
 
-/** What is copied as a whole: pages of the PG, and its commit index when the last is that. */
+/** The extent of a whole copy. It includes the commit index if `last` is COMMIT_INDEX. */
 export interface CopyScope {
   readonly first: PageNumber;
   readonly last: PageNumber;
@@ -42,7 +42,7 @@ export class PageBatch {
   #before: PageCursor | null;
   #next: PageCursor | null = null;
 
-  /** `cursor`: where the reply goes on; null: at the scope's beginning. */
+  /** `cursor` is where the reply continues, or null at the start of the scope. */
   constructor(
     values: ValueCodec,
     segment: Segment,
@@ -58,7 +58,7 @@ export class PageBatch {
     this.#before = cursor;
   }
 
-  /** Throws when the entry is not what it should be. */
+  /** Verifies an entry and adds it to the batch. Throws if it is invalid. */
   take(entry: PageEntry): void {
     const { page, lsn, image, value } = entry;
     const { keys } = this.#segment;
@@ -74,7 +74,7 @@ export class PageBatch {
     } else if (image) {
       const { isRecord, isKept } = this.#values.decodeImage(key, value);
       this.#admit(lsn);
-      // Whatever of the page came before may be collectable once the floor has passed this.
+      // The page's earlier history may be collectable once the GC horizon passes this image.
       if ((isRecord || isKept) && this.#before?.page === page)
         this.ops.push({ type: 'put', key: keys.garbage(lsn, page), value: NOTHING });
     } else {
@@ -94,7 +94,7 @@ export class PageBatch {
     this.#before = { page, lsn: lastLsn, image };
   }
 
-  /** Where the reply says that it ends; at or behind its last entry. */
+  /** Records the reply's end cursor, which must be at or after its last entry. */
   end(cursor: PageCursor | null): void {
     const last = this.#before;
     const isOnward = cursor === null || isBehind(this.#cursor, cursor);
@@ -103,7 +103,7 @@ export class PageBatch {
     this.#next = cursor;
   }
 
-  /** What lies here in the stretch that the reply covers, and is not in it. */
+  /** Returns deletions for the local entries that lie in the reply's range but are not in the reply. */
   *replaced(): Program<KvOp[]> {
     const { keys } = this.#segment;
     const cursor = this.#cursor;
@@ -147,7 +147,7 @@ export class PageBatch {
     return page === COMMIT_INDEX || pgOfPage(page, this.#manifest.pgPages) === this.#segment.pg;
   }
 
-  /** A record that is in no run does not exist, and was not there when its page was put together. */
+  /** Rejects a record above the copy's LSN or in no run. The latter does not exist and is in no page. */
   #admit(lsn: Lsn): void {
     const isCopied = lsn <= this.#scope.throughLsn;
     if (!isCopied || runOf(this.#manifest.runs, lsn) === null)

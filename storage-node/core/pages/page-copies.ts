@@ -1,22 +1,21 @@
 /**
- * The source's side of copying pages (`pullPages`): raw page entries, for a newcomer's hydration
- * (hydration.ts) and for repair. It keeps no state between requests: a cursor says what the asker has, so
- * that it may go on with another source at any moment.
+ * The source's side of `pullPages`, which sends raw page entries for hydration (hydration.ts) and repair. It
+ * keeps no state between requests. A cursor describes what the requester has, so the requester can switch
+ * sources at any time.
  *
- * Why it may. Two copies of a page in page form differ in where bundles begin and end and in which images
- * were made, never in the records. So a cursor speaks of records, not of entries: who asks has all of the
- * page's up to its LSN. A bundle that reaches over the cursor, or above `throughLsn`, is cut to what lies
- * between. Coalescing adds only above `throughLsn`. Collection and thinning in between take away only what no
- * read point at or above the floor (or pinned) needs; the floor they went by travels with every reply, and
- * who copies adopts it before it serves anything.
+ * This works because two stored copies of a page differ only in their bundle boundaries and materialized
+ * images, never in their records. A cursor therefore refers to records, not entries: the requester has all of
+ * the page's records up to the cursor's LSN. A bundle that spans the cursor or `throughLsn` is trimmed to the
+ * records between them. Coalescing adds entries only above `throughLsn`. Concurrent collection and thinning
+ * remove only what no pin and no read point at or above the GC horizon needs. Every reply carries that
+ * horizon, and the requester adopts it before it serves anything.
  *
- * Behind the last page the commit index follows (commit-index.ts), as entries of a page number that no page
- * has.
+ * The commit index (commit-index.ts) follows the last page, under a page number that no real page has.
  *
  * Invariants
- * 1. Only a segment that is intact and has coalesced through `throughLsn` is a source; rounds that are done
- *    again count from their end.
- * 2. Every entry sent was read with its checksum; damage ends the reply, it is never passed on.
+ * 1. A source must be intact and have coalesced through `throughLsn`. While it redoes lost rounds, it is not
+ *    a source until they are finished.
+ * 2. Every entry sent has passed its checksum. Damage ends the reply and is never propagated.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
@@ -30,15 +29,15 @@ import type { Segment } from '../segment/segment.ts';
 import type { Bundle, ValueCodec } from '../seam/values.ts';
 
 const EMPTY = new Uint8Array(0);
-/** A reply stays below a message's limit whatever is asked for. */
+/** Keeps a reply below the message size limit, whatever the request asks for. */
 const MAX_REPLY_BYTES = 900 * 1024;
-/** A larger bundle travels in parts: each is a bundle of its own. */
+/** A larger bundle is sent in parts, each of which is a valid bundle. */
 const MAX_PART_BYTES = 256 * 1024;
-/** Entries read from the store at a time: an image each, or a bundle of a whole round. */
+/** The number of entries read per query. Each is an image or a bundle of a whole round. */
 const ENTRIES_PER_QUERY = 32;
-/** Queries for one reply: pages with nothing to send must not hold it up for long. */
+/** The most queries per reply, so that pages with nothing to send cannot delay it for long. */
 const MAX_QUERIES = 64;
-/** Envelope, key fields and protobuf around a value. */
+/** The size of the envelope, key fields and protobuf framing around a value. */
 const ENTRY_OVERHEAD_BYTES = 40;
 const MAX_LSN = Number.MAX_SAFE_INTEGER as Lsn;
 
@@ -87,7 +86,7 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'pull
   }
 }
 
-/** Up to where the copy reaches. */
+/** Throws unless the segment can serve the copy. Returns the LSN that the copy reaches. */
 function checkSource(segment: Segment, throughLsn: Lsn, range: PageRange): Lsn {
   const { name, coalesced, pagesThrough } = segment;
   if (segment.manifest === null) throw new TidemarkError('BEHIND', `${name} has no manifest yet`);
@@ -104,7 +103,7 @@ function checkSource(segment: Segment, throughLsn: Lsn, range: PageRange): Lsn {
 interface PageRange {
   readonly first: PageNumber;
   readonly last: PageNumber;
-  /** The commit index comes behind the pages. */
+  /** True if the commit index follows the pages. */
   readonly withCommits: boolean;
 }
 
@@ -119,7 +118,7 @@ function rangeOf(segment: Segment, { firstPage, lastPage, pg }: PullPagesRequest
   };
 }
 
-/** One reply in the making. */
+/** Builds one reply. */
 class Copy {
   readonly entries: PageEntry[] = [];
   readonly #values: ValueCodec;
@@ -128,7 +127,7 @@ class Copy {
   readonly #throughLsn: Lsn;
   readonly #maxBytes: number;
   #bytes = 0;
-  /** Of the last record in the last entry put. */
+  /** The LSN of the last record in the last entry added. */
   #lastLsn: Lsn = NO_LSN;
 
   constructor(values: ValueCodec, segment: Segment, throughLsn: Lsn, maxBytes: number) {
@@ -139,7 +138,7 @@ class Copy {
     this.#maxBytes = maxBytes;
   }
 
-  /** Returns where the next reply goes on, null at the end. */
+  /** Fills the reply. Returns the cursor for the next reply, or null at the end. */
   *read(range: PageRange, cursor: PageCursor | null): Program<PageCursor | null> {
     if (this.#throughLsn === NO_LSN) return null;
     const isBehindPages = range.first > range.last || cursor?.page === COMMIT_INDEX;
@@ -161,7 +160,7 @@ class Copy {
       for (const entry of some) {
         const { page, lsn } = parsePageKey(entry.key);
         const count = this.entries.length;
-        // What else the page has above throughLsn is passed over.
+        // Skip the page's remaining entries, which are above throughLsn.
         if (lsn > this.#throughLsn) position = { page, lsn: MAX_LSN, image: true };
         else if (this.#take(entry)) position = this.#end();
         else return this.entries.length > count ? this.#end() : position;
@@ -192,7 +191,7 @@ class Copy {
     }
   }
 
-  /** What the bundle that the cursor falls into has above it; false when there is no room for all of that. */
+  /** Adds the rest of the bundle that contains the cursor. Returns false if not all of it fits. */
   *#rest(cursor: PageCursor): Program<boolean> {
     if (cursor.lsn === MAX_LSN) return true;
     const { page } = cursor;
@@ -210,7 +209,7 @@ class Copy {
     return this.#putBundle(page, { prevLsn, records: bundle.records.slice(from) });
   }
 
-  /** False: there was no room for it, or not for all of it. */
+  /** Adds a stored entry. Returns false if not all of it fits. */
   #take({ key, value }: Entries[number]): boolean {
     const { page, lsn, kind } = parsePageKey(key);
     if (kind === IMAGE) {
@@ -249,7 +248,7 @@ class Copy {
     return flush();
   }
 
-  /** `lastLsn`: of the bundle's last record. */
+  /** Adds an entry if it fits. For a bundle, `lastLsn` is the LSN of its last record. */
   #put(entry: PageEntry, lastLsn: Lsn = entry.lsn): boolean {
     const sizeBytes = entry.value.length + ENTRY_OVERHEAD_BYTES;
     if (this.entries.length > 0 && this.#bytes + sizeBytes > this.#maxBytes) return false;
@@ -263,7 +262,7 @@ class Copy {
     return decodedFor(this.#segment, page, decode);
   }
 
-  /** The cursor behind what was put so far. */
+  /** Returns the cursor after the entries added so far. */
   #end(): PageCursor | null {
     const last = this.entries[this.entries.length - 1];
     return last === undefined ? null : { page: last.page, lsn: this.#lastLsn, image: last.image };

@@ -1,18 +1,18 @@
 /**
- * Pages at a read point: the newest *visible* version plus the visible deltas since.
+ * Reads pages at a read point: the newest *visible* image plus the visible deltas after it.
  *
- * A page's history lies in memory (records above `baseLsn` of the segment), in the store (bundles and images
- * up to it) and, for a clone, below that in its parents' segments on this same node. It is read newest first,
- * until a visible image ends the search; of many pages, each at the level that it has got to, all at once.
+ * A page's history lies in memory (records above the segment's `baseLsn`), in the store (bundles and images
+ * up to that LSN) and, for a clone, in its ancestors' segments on the same node. The search runs newest first
+ * until it finds a visible image. All pages of a request are searched together, each at its own level.
  *
  * Invariants
- * 1. Never an older page in silence: between the image found and the read point every record names the page's
- *    record before it (`prevLsn`), visible or not; a name that is not met means that something was lost:
- *    CORRUPT.
- * 2. Pages in doubt are not read: QUARANTINED, from the first look until they were copied anew.
- * 3. What is taken from memory is taken in one step, before the store is asked; the store is asked only for
- *    what was in page form in that step, and so is written. So coalescing and thinning in between change
- *    nothing, and nothing on its way to the store is waited for.
+ * 1. A read never silently returns an older page. Between the image and the read point, every record, visible
+ *    or not, names the page's previous record (`prevLsn`). If that record is not found, data was lost and the
+ *    read fails with CORRUPT.
+ * 2. Suspect pages are not read. Reads fail with QUARANTINED until the pages have been copied again.
+ * 3. Memory is read in one step, before the store. The store is asked only for what was already coalesced,
+ *    and therefore written, at that step. Concurrent coalescing and thinning thus do not affect the result,
+ *    and the read never waits for writes in flight.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvRange } from '../../../src/env/env.ts';
@@ -36,27 +36,24 @@ import type { StoredPages } from '../segment/stored-pages.ts';
 import type { ValueCodec } from '../seam/values.ts';
 
 /**
- * Entries asked for per page at first, and then at a time: the head of a page is an image and a bundle or
- * two.
+ * The number of entries per page in the first query and in later ones. The head of a page is usually an image
+ * and one or two bundles.
  */
 const FIRST_ENTRIES = 4;
 const MORE_ENTRIES = 32;
 /**
- * From so many neighbouring pages on, one range over all of them is tried first. It may pass over some that
- * are not wanted: a range of its own costs as much as several entries more.
+ * With at least this many neighbouring pages, one range query over all of them is tried first. It may also
+ * read unwanted pages, because a separate range costs as much as several extra entries.
  */
 const MIN_NEIGHBOURS = 2;
 const MAX_BETWEEN = 4;
-/** In pages: what is worth looking through for it. */
+/** The widest span of pages that is worth checking for such a range query. */
 const MAX_SPAN = 2_048;
 const ENTRIES_PER_NEIGHBOUR = 2;
 
 const EMPTY = new Uint8Array(0);
 
-/**
- * What a segment stores of a page is not right: CORRUPT to who asked, and pages to be copied from peers
- * (repair.ts).
- */
+/** A page's stored data is damaged. The requester gets CORRUPT, and the page is repaired (repair.ts). */
 export class PageDamage extends TidemarkError {
   readonly segments: readonly Segment[];
   readonly page: PageNumber;
@@ -74,7 +71,7 @@ export interface PageReadEnv {
   readonly cache: PageCache;
 }
 
-/** For reads that put no page into memory. */
+/** Returns limits under which reads add no pages to the cache. */
 export function keepingNoPage(limits: CoreLimits): CoreLimits {
   return { ...limits, cacheFromRecords: Number.POSITIVE_INFINITY };
 }
@@ -87,7 +84,7 @@ export interface Level {
   readonly upToLsn: Lsn;
 }
 
-/** A record of the page, visible or not. `prevLsn` null: not known here. */
+/** A record of the page, visible or not. `prevLsn` is null if it is unknown here. */
 interface HistoryRecord {
   readonly lsn: Lsn;
   readonly prevLsn: Lsn | null;
@@ -95,32 +92,30 @@ interface HistoryRecord {
   readonly body: Uint8Array;
 }
 
-/**
- * What deltas are put on: an image, or a version kept in memory, which may itself have been made of records.
- */
+/** The version to which deltas are applied: an image or a cached page, which may itself include deltas. */
 type PageBase = Pick<CachedPage, 'lsn' | 'data' | 'chainRecords'>;
 
 interface Search {
   readonly page: PageNumber;
   /** Index of the level being searched. */
   level: number;
-  /** Of the level being searched, newest first. */
+  /** The records found at the current level, newest first. */
   history: HistoryRecord[];
   /** Visible deltas found so far on all levels, newest first. */
   readonly deltas: HistoryRecord[];
   base: PageBase | null;
-  /** It ends on the newest state there is, so that the page is worth keeping. */
+  /** True if the read sees the page's newest state, which makes the result worth caching. */
   isOfHead: boolean;
   /**
-   * What is still to be read of the store on this level; null: nothing. A bundle and an image may share an
-   * LSN, so by key.
+   * The unread part of the store at this level, or null. It is a key range because a bundle and an image may
+   * share an LSN.
    */
   rest: KvRange | null;
 }
 
 /**
- * The path of `point`, by the volumes it goes through. Throws NO_SEGMENT when a parent's segment is not on
- * this node, BEHIND when it does not hold all it needs to. (That the first one does, the caller has seen.)
+ * Splits the path of `point` into one level per volume. Throws NO_SEGMENT if an ancestor's segment is not on
+ * this node, and BEHIND if it is incomplete. The caller has checked the point's own segment.
  */
 export function levelsOf(
   point: ReadPoint,
@@ -130,8 +125,8 @@ export function levelsOf(
   if (path === null) throw new TidemarkError('NO_SEGMENT', `a parent of ${point.volume} has no segment here`);
   const levels: Level[] = [];
   const own = segmentOf(point.volume);
-  // The point's own volume comes first even where nothing of it shows yet: versions of its pages are kept in
-  // memory under its name.
+  // The point's own volume comes first even if none of its records is visible yet, because its pages are
+  // cached under its name.
   if (own !== null && path[0]?.volume !== point.volume)
     levels.push({ segment: own, path, upToLsn: path[0]?.lastLsn ?? NO_LSN });
   for (const { volume, lastLsn } of path) {
@@ -148,7 +143,7 @@ function runsOf(segment: Segment | null): readonly Run[] | null {
   return segment === null || segment.manifest === null ? null : segment.runs;
 }
 
-/** A clone's parent: all it has up to the branch point must be held here. */
+/** Throws BEHIND unless a clone's parent is complete here up to the branch point. */
 function checkParent(base: Segment, upToLsn: Lsn): void {
   if (!base.holdsThrough(upToLsn) || base.quarantine?.kind === 'conflict' || !base.isHydrated) {
     throw new TidemarkError(
@@ -158,12 +153,12 @@ function checkParent(base: Segment, upToLsn: Lsn): void {
   }
 }
 
-/** A page, and how many records had to be put on an image to make it. */
+/** A page, and the number of records that were applied to an image to produce it. */
 export interface PageRead extends PageVersion {
   readonly chainRecords: number;
 }
 
-/** The versions of `pages` at `point`, in their order. */
+/** Returns the versions of `pages` at `point`, in the order given. */
 export function* readPages(
   env: PageReadEnv,
   point: ReadPoint,
@@ -204,8 +199,8 @@ export function* readPages(
 }
 
 /**
- * Looks through memory, level by level, down to the first whose store is to be asked: null when the search
- * ends before.
+ * Searches memory level by level. Returns the first level whose store must be read, or null if the search
+ * ends before that.
  */
 function descend(env: PageReadEnv, point: ReadPoint, levels: readonly Level[], search: Search): Level | null {
   for (let level = levels[search.level]; level !== undefined; level = levels[search.level]) {
@@ -223,7 +218,7 @@ function descend(env: PageReadEnv, point: ReadPoint, levels: readonly Level[], s
   return null;
 }
 
-/** How much of what the read point sees of the level is in page form now. */
+/** Returns the LSN up to which the visible part of this level is in the store. */
 function inStore({ segment, upToLsn }: Level): Lsn {
   return Math.min(upToLsn, segment.coalesced) as Lsn;
 }
@@ -244,8 +239,8 @@ function searchMemory(
   const cached = isOwn ? env.cache.get(segment.name, search.page) : null;
   const usable = cached !== null && cached.run === point.run && cached.lsn <= level.upToLsn ? cached : null;
   for (const record of segment.held.recordsOf(search.page, level.upToLsn, usable?.lsn)) {
-    // Before the oldest in memory comes the newest in page form, where that is remembered: a lost end of
-    // those shows.
+    // The oldest record in memory follows the newest stored one. If the head is cached, use it as the
+    // backlink, so that a lost end of the stored history is detected.
     const inPageForm = usable === null ? (segment.chains.heads.get(search.page)?.newestLsn ?? null) : null;
     const prevLsn = record.prevLsn ?? inPageForm;
     const { lsn, kind, body } = record;
@@ -259,8 +254,8 @@ function searchMemory(
 }
 
 /**
- * Reads the store downwards from `fromLsn` for all searches together, until each has its image or nothing is
- * left.
+ * Reads the store backwards from `fromLsn` for all searches together, until each has found its image or run
+ * out of entries.
  */
 function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Program<void> {
   const { keys, storedPages } = level.segment;
@@ -280,7 +275,7 @@ function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLs
   }
 }
 
-/** Ascending, with little in the store between them that is not wanted. */
+/** Returns whether the pages are ascending, with few unwanted stored pages between them. */
 function areNeighbours(stored: StoredPages, searches: readonly Search[]): boolean {
   const [first, last] = [searches[0], searches[searches.length - 1]];
   if (first === undefined || last === undefined || searches.length < MIN_NEIGHBOURS) return false;
@@ -291,7 +286,7 @@ function areNeighbours(stored: StoredPages, searches: readonly Search[]): boolea
   return span <= most || (span <= MAX_SPAN && stored.mostBetween(first.page, last.page) <= most);
 }
 
-/** A scan's case: one range over all pages answers for those whose whole history came back. */
+/** Serves scans: reads one range over all pages and resolves those whose whole history was returned. */
 function* searchNeighbours(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Program<void> {
   const [first, last] = [searches[0] as Search, searches[searches.length - 1] as Search];
   const limit = Math.ceil(searches.length * MAX_BETWEEN) * ENTRIES_PER_NEIGHBOUR;
@@ -320,7 +315,7 @@ function* searchNeighbours(env: PageReadEnv, level: Level, searches: Search[], f
   }
 }
 
-/** `entries` newest first. Fewer than `limit` of them: the page has no older ones. */
+/** Consumes `entries`, newest first. Fewer than `limit` entries mean that the page has no older ones. */
 function takeEntries(
   env: PageReadEnv,
   level: Level,
@@ -353,7 +348,7 @@ function takeEntries(
   if (entries.length < limit) search.rest = null;
 }
 
-/** What decodes a stored value of the page; that it cannot be is damage of the page. */
+/** Runs `decode` on a stored value of the page and converts a failure into PageDamage. */
 export function decodedFor<Value>(segment: Segment, page: PageNumber, decode: () => Value): Value {
   try {
     return decode();
@@ -363,7 +358,7 @@ export function decodedFor<Value>(segment: Segment, page: PageNumber, decode: ()
   }
 }
 
-/** Checks the level's history against loss and keeps what is visible of it. */
+/** Checks the level's history for missing records and keeps the visible ones. */
 function finishLevel(level: Level, search: Search): void {
   const { history } = search;
   const { segment, path } = level;
@@ -374,8 +369,7 @@ function finishLevel(level: Level, search: Search): void {
     const { lsn, prevLsn } = history[at] as HistoryRecord;
     const before = history[at + 1]?.lsn ?? search.base?.lsn ?? NO_LSN;
     if (prevLsn === null || prevLsn === before) continue;
-    // Below records of a rewound stretch alone, what the read point does not see either may have been
-    // collected.
+    // If only rewound records were found, an earlier record that is also invisible may have been collected.
     if (!isShown && !isVisible(path, segment.volume, prevLsn)) continue;
     throw new PageDamage(
       [segment],
@@ -396,7 +390,7 @@ function finish(
 ): PageRead {
   const { page, base, deltas } = search;
   const lsn = deltas[0]?.lsn ?? base?.lsn ?? NO_LSN;
-  // Another page of this read may have taken longer than this one.
+  // The page may have become suspect while the read waited for another page.
   for (const { segment } of levels.slice(0, search.level)) checkDoubts(segment, page);
   if (own !== undefined) checkHead(point, own, page, lsn);
   if (base === null && deltas.length > 0) {
@@ -410,7 +404,7 @@ function finish(
   const data = applyChanges(base.data, deltas.toReversed()) as Uint8Array;
   const isKept = own?.segment.isInForce === true;
   if (deltas.length >= env.limits.cacheFromRecords && isKept && search.isOfHead) {
-    // What was coalesced while the store was read may include newer records of the page.
+    // Do not cache the page if newer records of it may have been coalesced during the read.
     if (point.lsn >= own.segment.coalesced) {
       const ownDeltas = deltas.filter((delta) => isVisible(own.path, own.segment.volume, delta.lsn));
       const chainRecords = base.chainRecords + ownDeltas.length;
@@ -420,10 +414,7 @@ function finish(
   return { page, lsn, data, chainRecords: deltas.length };
 }
 
-/**
- * A read of the head that ends on an older record than the one remembered for the page is damage, not an
- * answer.
- */
+/** Throws PageDamage if a read at the head ends on an older record than the page's cached head names. */
 function checkHead(point: ReadPoint, own: Level, page: PageNumber, lsn: Lsn): void {
   const { segment, path, upToLsn } = own;
   const manifest = segment.manifest;

@@ -1,7 +1,7 @@
 /**
- * Page reads: whether this segment can serve a read point at all, before and after the pages are put together
- * (page-read.ts). A segment that cannot says why: BEHIND, GONE, CUT, QUARANTINED; never an older page in
- * silence.
+ * Handles page reads. It checks that the segment can serve the read point, both before and after the pages
+ * are built (page-read.ts). If it cannot, it refuses with BEHIND, GONE, CUT or QUARANTINED, and never
+ * silently returns an older page.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
@@ -17,7 +17,7 @@ import type { Program } from '../seam/program.ts';
 import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** Chains of so many records and more are counted as one: limits.ts keeps them far shorter. */
+/** The last bucket of the chain-length histogram. limits.ts keeps chains far shorter than this. */
 export const COUNTED_CHAIN_RECORDS = 64;
 
 /** The read point of a request, and what a segment must hold to serve it. */
@@ -39,7 +39,7 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'read
     checkSize(ctx, segment, body);
     checkPoint(segment, body);
     const pages = yield* read(ctx, segment, body);
-    // The floor may have risen, and collection begun, while the store was read.
+    // The GC horizon may have risen, and collection begun, during the read.
     checkFloor(segment, body);
     if (!segment.isInForce) throw new TidemarkError('NO_SEGMENT', `${segment.name} has left this node`);
     for (const { chainRecords } of pages) {
@@ -55,8 +55,8 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'read
 }
 
 /**
- * Collection may have taken what the read was looking for: then the floor has passed it, and nothing is
- * damaged.
+ * Converts a read error into a refusal and marks damaged pages as suspect. If the GC horizon has passed the
+ * read point, the missing data was collected and nothing is damaged.
  */
 export function whyNot(ctx: NodeContext, segment: Segment, body: AskedPoint, error: unknown): Refusal {
   if (!(error instanceof PageDamage)) return refusalOf(error);
@@ -77,7 +77,7 @@ function* read(ctx: NodeContext, segment: Segment, body: ReadPagesRequest): Prog
     return yield* readPages(ctx, point, levels, body.pages);
   } catch (error) {
     if (!isTidemarkError(error, 'CORRUPT')) throw error;
-    // What was kept in memory may itself be what is wrong: once more without it.
+    // The cached version may be what is wrong, so retry without the cache.
     ctx.cache.dropSegment(segment.name);
     return yield* readPages(ctx, point, levels, body.pages);
   }
@@ -109,7 +109,7 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
     }
     throw new TidemarkError('CUT', `there is no run ${body.run}`);
   }
-  // Who asks may know that the run and those before it have become one.
+  // The requester may already know that this run was merged with earlier ones.
   if (body.lsn < run.firstLsn - 1)
     throw new TidemarkError('BEHIND', `${segment.name} does not know run ${body.run} from ${body.lsn} on`);
   if (run.lastLsn !== null && body.lsn > run.lastLsn && !isSealed(run))
@@ -119,7 +119,7 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
     throw new TidemarkError('QUARANTINED', `${segment.name} distrusts itself: ${segment.quarantine.reason}`);
   }
   if (!segment.isHydrated) throw new TidemarkError('QUARANTINED', `${segment.name} is being hydrated`);
-  // A reader that is not the writer knows the tail no better than the LSN; the segment may.
+  // A reader other than the writer can only send its LSN as the tail. The segment may know the real tail.
   const isHeld = body.requiredScl <= body.lsn && segment.holdsThrough(body.lsn);
   const asked = isHeld ? NO_LSN : body.requiredScl;
   const requiredScl = Math.max(asked, body.lsn >= segment.vdl ? segment.tail : 0);
@@ -137,8 +137,8 @@ function checkFloor(segment: Segment, { volume, run, lsn }: AskedPoint): void {
 }
 
 /**
- * What a page reply may say of the SCL: it is sent without waiting for what is on its way to the disk, so
- * only what lies at or below the VDL, which a write quorum holds whatever happens here.
+ * Returns the SCL that a page reply may report. The reply does not wait for persists in flight, so it reports
+ * nothing above the VDL, up to which a write quorum holds the records anyway.
  */
 function tellableScl(segment: Segment): Lsn {
   return Math.min(segment.scl, segment.tail) as Lsn;

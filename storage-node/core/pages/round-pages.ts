@@ -1,6 +1,6 @@
 /**
- * The pages of one coalescing round: which of them are made, what is written of each, and what memory keeps
- * of them afterwards.
+ * The pages of one coalescing round: which are materialized, what is written for each, and what stays cached
+ * afterwards.
  */
 import type { KvOp } from '../../../src/env/env.ts';
 import { LEVELS } from '../../../src/level/levels.ts';
@@ -17,7 +17,7 @@ import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
 import { keepingNoPage, type PageReadEnv, readPages } from './page-read.ts';
 import { NO_HEAD } from './stored-heads.ts';
 
-/** Made in one go: about a millisecond's work, so that requests come in between. */
+/** One slice is about a millisecond of work, so that requests are handled in between. */
 const SLICE_PAGES = 32;
 const SLICE_RECORDS = 512;
 const NOTHING = new Uint8Array(0);
@@ -25,16 +25,16 @@ const NOTHING = new Uint8Array(0);
 export class RoundPages {
   readonly #env: CoalesceEnv;
   /**
-   * A page that is made because it left memory must not come back by that: it would put out another, which
-   * would be next.
+   * Reads without caching. Otherwise, materializing an evicted page would cache it again and evict another,
+   * which would then need materializing too.
    */
   readonly #readEnv: PageReadEnv;
   readonly #segment: Segment;
   readonly #pages: ReadonlyMap<PageNumber, PageStretch>;
   readonly #heads: ReadonlyMap<PageNumber, PageHead>;
-  /** The segment is one of a clone of clones. */
+  /** True if the segment belongs to a clone of a clone. */
   readonly #isDeep: boolean;
-  /** Pages to be made in this round. */
+  /** The pages to materialize in this round. */
   #due: ReadonlySet<PageNumber> = new Set();
   readonly #made = new Map<PageNumber, Uint8Array>();
   readonly #nextHeads = new Map<PageNumber, PageHead>();
@@ -55,15 +55,15 @@ export class RoundPages {
   }
 
   /**
-   * Makes the pages whose chain has become too long, and those that a clone of clones changes for the first
-   * time: whoever reads them is spared the levels below. A page that cannot be made keeps its records and its
-   * error is met by its readers.
+   * Materializes the pages whose chains are too long, and those that a nested clone changes for the first
+   * time, so that reads can skip the ancestors. A page that cannot be materialized keeps its records, and its
+   * readers get the error.
    */
   *makeImages(run: Run, endLsn: Lsn): Program<void> {
     const all = this.#pagesDue(run);
     this.#due = new Set(all);
-    // An image lies at the page's newest record: where that was rewound, there is none to be had before the
-    // next one.
+    // An image is stored at the page's newest record. If that record was rewound, no image can be written
+    // until the page changes again.
     const { manifest, volume } = this.#segment;
     const path = visiblePath(manifest?.value.runs ?? [], run.id, endLsn, volume);
     const due = all.filter((page) => isVisible(path, volume, this.#newestOf(page)));
@@ -71,7 +71,7 @@ export class RoundPages {
       if (at > 0) yield* pause();
       const pages = due.slice(at, at + SLICE_PAGES);
       if (yield* this.#make(run, endLsn, pages)) continue;
-      // One page that cannot be made must not keep the others from it.
+      // Retry one by one, so that a failing page does not block the others.
       for (const page of pages) yield* this.#make(run, endLsn, [page]);
     }
   }
@@ -93,9 +93,9 @@ export class RoundPages {
   }
 
   /**
-   * Whoever reads a page that is kept in memory puts on it only what came since: the store needs its image
-   * for the first read after a start, and to stand in for history. An image for every few records is most of
-   * what a round writes, and LevelDB then merges it again and again.
+   * Returns whether a cached page's image can be postponed. Reads start from the cached version, so the
+   * stored image is needed only for the first read after a restart and to replace collected history. Writing
+   * an image every few records would dominate a round's output, and LevelDB would merge it repeatedly.
    */
   #mayWait(run: Run, page: PageNumber, records: PageStretch): boolean {
     const { cache, limits } = this.#env;
@@ -132,8 +132,8 @@ export class RoundPages {
   }
 
   /**
-   * After the batch is written: heads for the next round, and no cached version that misses what was just
-   * coalesced.
+   * Runs after the batch is written. It records heads for the next round and ensures that no cached version
+   * lacks the records just coalesced.
    */
   remember(run: Run): void {
     const segment = this.#segment;
@@ -144,8 +144,8 @@ export class RoundPages {
       const head = this.#nextHeads.get(page);
       if (isHead && head !== undefined) segment.chains.heads.put(page, head);
       this.#renewCached(run, page, records);
-      // It was one too many for this round, or has left memory since that began. (One that could not be made
-      // waits for its next change.)
+      // The page exceeded this round's limit or was evicted during the round. (A page that failed to
+      // materialize waits for its next change.)
       if (!this.#due.has(page) && env.cache.peek(segment.name, page) === null)
         segment.chains.noteLeftMemory(page, head?.chainRecords ?? 0);
     }
@@ -164,7 +164,7 @@ export class RoundPages {
     else if (cached !== null) env.cache.renew(segment.name, page, run.id, records.recordsAfter(cached.lsn));
   }
 
-  /** Of all records of the page, this round's included. */
+  /** Returns the LSN of the page's newest record, including those of this round. */
   #newestOf(page: PageNumber): Lsn {
     return this.#pages.get(page)?.lastLsn || this.#heads.get(page)?.newestLsn || NO_LSN;
   }

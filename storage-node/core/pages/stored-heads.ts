@@ -1,6 +1,6 @@
 /**
- * What the store holds of each page when a round begins: its newest record, and how long the chain on its
- * newest image is. Remembered from the round before, known to be nothing, or looked up.
+ * Finds each page's stored head at the start of a round: its newest record and the length of the chain above
+ * its newest image. A head is cached from an earlier round, known to be empty, or read from the store.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
@@ -12,10 +12,10 @@ import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
 
-/** Pages looked up together: an image of each, and some more, comes back. */
+/** The most pages looked up in one range. The query returns an image and a few more entries for each. */
 const NEIGHBOURS = 64;
 const MIN_NEIGHBOURS = 4;
-/** From one to the next: those between are read for nothing. */
+/** The largest step between two pages of a group. The pages in between are read needlessly. */
 const MAX_STEP = 2;
 const ENTRIES_PER_NEIGHBOUR = 4;
 
@@ -26,7 +26,7 @@ export const NO_HEAD: PageHead = {
   thinnableImageLsn: null,
 };
 
-/** What the store holds of each page: remembered, known to be nothing, or looked up. */
+/** Returns the stored head of each page. */
 export function* findHeads(
   env: CoalesceEnv,
   segment: Segment,
@@ -52,7 +52,7 @@ export function* findHeads(
       heads.set(page, headFrom(env, segment, path, entries, isCutOff, upToLsn));
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      // What this round writes of the page is replaced by its repair, which copies all of it.
+      // The repair copies the page's whole history and replaces whatever this round writes for it.
       env.doubtPages(segment, page, page, error.message);
       heads.set(page, NO_HEAD);
     }
@@ -64,7 +64,7 @@ export function* findHeads(
     reverse: true,
     limit,
   }));
-  // In portions: an image each can come back.
+  // Query in batches, because each range can return a full image.
   for (let at = 0; at < ranges.length; at += limit) {
     const answers = yield* readRanges(ranges.slice(at, at + limit));
     for (const [index, entries] of answers.entries()) {
@@ -75,9 +75,9 @@ export function* findHeads(
 }
 
 /**
- * What an import or a new index changes lies side by side: one range over many pages costs about what one over
- * a single page does. Returns the pages that are to be looked up by themselves: they have no neighbours, or
- * what came back ended before theirs did.
+ * Looks up adjacent pages together, as an import or a new index produces them: one range over many pages
+ * costs about as much as one over a single page. Returns the pages that need their own lookup, because they
+ * have no neighbours or the result was truncated before their last entry.
  */
 function* findNeighbours(
   segment: Segment,
@@ -122,7 +122,7 @@ function neighboursAmong(pages: readonly PageNumber[]): readonly (readonly PageN
   return groups;
 }
 
-/** Entries newest first; `isCutOff`: there may be older ones. */
+/** Computes a head from `entries`, newest first. `isCutOff` means that older entries may exist. */
 function headFrom(
   env: CoalesceEnv,
   segment: Segment,
@@ -158,8 +158,8 @@ function headFrom(
     };
   }
   if (!isCutOff) return { newestLsn, chainRecords, sinceKeptBytes, thinnableImageLsn: null };
-  // How long the chain is, and since when history has no image, is not known: the page gets one, in memory or
-  // not. Counted anew each time, it might never get one.
+  // The chain length and the distance to the last kept image are unknown, so force an image, whether or not
+  // the page is cached. If the count restarted each time, the page might never get one.
   return {
     newestLsn,
     chainRecords: Number.POSITIVE_INFINITY,
