@@ -1,10 +1,11 @@
 /**
- * A node in doubt of itself: its journal was damaged, or its peers remember more of it than it knows (an old
- * disk image, an empty disk). It has lost an unknown part of what it had promised and acknowledged.
+ * Tracks a suspect node ("in doubt"): its journal was damaged, or its peers remember more about it than it
+ * knows (an old disk image or an empty disk). It has lost an unknown part of its promises and
+ * acknowledgements.
  *
- * Until that is made good, registers do not vote (register-repair.ts), every segment is in quarantine
- * `damaged` until it holds what three intact peers held, and segments that come up are not vouched for as
- * empty. The doubt is in the guard: a restart does not end it.
+ * Until it recovers, its registers do not vote (register-repair.ts), every segment stays in `damaged`
+ * quarantine until it holds what three intact peers held, and new segments are not assumed to be empty. The
+ * condition is in the hard state, so a restart does not clear it.
  */
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../seam/effects.ts';
@@ -28,7 +29,7 @@ export class Doubt {
     this.#registers = registers;
   }
 
-  /** At a start, with what the journal or the guard says; the segments are judged by the start itself. */
+  /** Marks the node as suspect at startup. Startup itself quarantines the segments. */
   beginAtStart(ctx: NodeContext, why: string): DurableOp[] {
     this.#isBegun = true;
     this.#registers.isTrusted = false;
@@ -36,23 +37,23 @@ export class Doubt {
     return [{ kind: 'guard', key: GUARD.doubt, value: encodeText(why) }];
   }
 
-  /** Everything here is called into question. */
+  /** Marks a running node and all its segments as suspect. */
   begin(ctx: NodeContext, why: string): DurableOp[] {
     const ops = this.beginAtStart(ctx, why);
     for (const segment of ctx.segments.all()) segment.doubt();
-    // Lease promises of the life that was forgotten may still run.
+    // Leases granted by the forgotten incarnation may still be valid.
     ctx.leases = new Leases(ctx.options.leaseTermMs, ctx.now.monotonicMs, false);
     return ops;
   }
 
-  /** No segment can be vouched for as new: this node may have had it. */
+  /** True while no segment can be assumed to be new, because this node may have had it before. */
   get coversSegments(): boolean {
     return !this.#registers.isTrusted;
   }
 
   /**
-   * What was lost is not made good yet. A segment in conflict with itself does not heal, and remembers that
-   * on its own.
+   * Returns whether lost state is still unrecovered. Segments in conflict do not count: they never heal, and
+   * they record that themselves.
    */
   isOpen(ctx: NodeContext): boolean {
     if (!this.#registers.isTrusted) return true;

@@ -1,18 +1,18 @@
 /**
- * The talk between nodes about what they remember of each other: tells every peer what has changed here,
- * remembers what they tell, asks them at a start what they remember of this node (recall.ts), and answers the
- * same question, in any state.
+ * The protocol by which nodes remember each other's state. A node reports its changes to every peer, stores
+ * what peers report, and at startup asks them what they remember about it (recall.ts). It responds to that
+ * question in any state.
  *
- * One call per peer is under way at a time, at most one in TELL_INTERVAL_MS, and none while there is nothing
- * to say. With the pause before what was heard is written, a peer's memory is at most a second old.
+ * Each peer has at most one call in flight and one per TELL_INTERVAL_MS, and none if there is nothing to
+ * report. Including the delay before it is written, a peer's memory is at most a second old.
  *
- * A node that waits says so in its replies as well: whoever reaches it brings the answer along. So six nodes
- * that start one after the other wait for the last of them, and not for a connection to be tried again.
+ * A waiting node also includes its question in its replies, so any peer that reaches it can respond. Six
+ * nodes that start in sequence therefore wait only for the last one, not for a connection retry.
  *
  * Invariants
- * 1. What is told of this node is durable here: the call rides on a persist.
- * 2. While it asks, the node tells nothing: an old image must not overwrite what is remembered of its later
- *    life.
+ * 1. A node reports only durable state: the call waits for a persist.
+ * 2. A node reports nothing while it is still asking, so that an old disk image cannot overwrite what peers
+ *    remember of a later incarnation.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { incarnationSeed } from '../../../src/log/incarnation.ts';
@@ -32,22 +32,24 @@ import type { Registers } from './registers.ts';
 import type { Segment } from '../segment/segment.ts';
 
 const TELL_INTERVAL_MS = 500;
-/** A peer that does not answer our question is asked again after so long. */
+/** The retry interval for a peer that has not responded to our question. */
 const ASK_INTERVAL_MS = 100;
-/** What was heard is written at most so often. */
+/** The minimum interval between writes of what peers reported. */
 const WRITE_INTERVAL_MS = 250;
-/** Calls in a row to one peer, as long as each brings something. */
+/** The most consecutive calls to one peer while each call makes progress. */
 const MAX_CALLS_IN_A_ROW = 64;
 const NODE_FORM = /^[0-9A-Za-z._-]{1,64}$/;
 
 interface Link {
   readonly nodeId: NodeId;
-  /** The peer's life that was told of this node, and up to which change. */
+  /**
+   * The peer's incarnation that received our reports, and the number of the last change reported (`told`).
+   */
   life: string | null;
   told: number;
-  /** Where our question to it goes on; null: answered. */
+  /** The cursor of our question to the peer, or null once it has responded in full. */
   asksAfter: string | null;
-  /** Where its question to us goes on, by its last reply. */
+  /** The cursor of the peer's question to us, from its last reply. */
   askedAfter: string | null;
   isCalling: boolean;
   nextAtMs: number;
@@ -67,13 +69,13 @@ export class MemoryExchange {
     this.#registers = registers;
   }
 
-  /** Called first thing at a start: the guard is known, the segments are not yet. */
+  /** Runs first at startup, when the hard state is loaded but the segments are not. */
   begin(ctx: NodeContext): void {
     this.#link(ctx);
     this.#callAllDue(ctx);
   }
 
-  /** The segments are known, and with them all peers. */
+  /** Runs once the segments are loaded, and all peers are therefore known. */
   onLoaded(ctx: NodeContext): void {
     this.#link(ctx);
     this.#callAllDue(ctx);
@@ -116,7 +118,7 @@ export class MemoryExchange {
     });
   }
 
-  /** The peer speaks: it is up, and perhaps another life than the one that was told of this node. */
+  /** Handles a message from the peer: it is up, possibly as a new incarnation that lacks our reports. */
   #hearFrom(ctx: NodeContext, link: Link, body: ExchangeMemoryRequest): void {
     if (body.recalls !== null) this.#hear(ctx, link, body.recalls);
     if (link.life !== incarnationSeed(body.incarnation)) {
@@ -190,7 +192,7 @@ export class MemoryExchange {
     }
   }
 
-  /** One call. Returns whether another should follow at once. */
+  /** Makes one call. Returns whether another should follow immediately. */
   *#call(ctx: NodeContext, link: Link): Program<boolean> {
     const { isSettled } = this.#recall;
     const base = { life: link.life, told: link.told };
@@ -227,17 +229,17 @@ export class MemoryExchange {
     return this.#own.since(link.told, isFor, MAX_ITEMS_PER_MESSAGE);
   }
 
-  /** Returns whether there is more to tell now. */
+  /** Records what the peer has received. Returns whether there is more to report now. */
   #noteTold(
     link: Link,
     base: { readonly life: string | null; readonly told: number },
     news: News,
     reply: ExchangeMemoryReply,
   ): boolean {
-    // It was heard from meanwhile, as another life.
+    // A new incarnation of the peer contacted us during the call.
     if (link.life !== base.life) return true;
     const life = incarnationSeed(reply.incarnation);
-    // A life that got everything is as well informed as one that was told all along.
+    // A new incarnation that received everything from the beginning is also up to date.
     link.told = base.life === life || base.told === 0 ? news.through : 0;
     link.life = life;
     return link.told < this.#own.newest;

@@ -1,10 +1,10 @@
 /**
- * What nodes tell and remember of each other, item by item: of a segment the highest SCL acknowledged, the
- * promise and the installed epoch; of a register the promise and what was accepted. Enough to see that
- * something was forgotten, not enough to restore a value from.
+ * The items that nodes report and remember about each other. A segment item holds the highest acknowledged
+ * SCL, the promise and the installed epoch. A register item holds the promise and the accepted ballot and
+ * version. That is enough to detect lost state, but not to restore a value.
  *
- * Everything here only grows, save one: a committed manifest may cut, and lower a watermark with it. So of
- * two watermarks under one manifest the higher is true, and under a newer manifest the newer.
+ * All fields only grow, except that a committed manifest may cut records and lower a watermark. So under one
+ * manifest the higher watermark wins, and otherwise the one under the newer manifest does.
  */
 import { FieldReader } from '../../../src/base/field-reader.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
@@ -18,12 +18,12 @@ export type MemoryItem =
 type SegmentItem = Extract<MemoryItem, { kind: 'segment' }>;
 type RegisterItem = Extract<MemoryItem, { kind: 'register' }>;
 
-/** Also its order in pages and its place in the guard. */
+/** Returns the item's name, which also determines its paging order and its hard-state key. */
 export function itemName(item: MemoryItem): string {
   return item.kind === 'segment' ? `segment/${item.volume}/${item.pg}` : `register/${item.key}`;
 }
 
-/** `remembered` holds something that `own` does not: whoever tells `own` of itself has forgotten it. */
+/** Returns whether `remembered` has something that `own` lacks, which means that the node has lost it. */
 export function exceeds(remembered: MemoryItem, own: MemoryItem): boolean {
   if (compareEpochs(remembered.promised, own.promised) > 0) return true;
   if (remembered.kind === 'segment' && own.kind === 'segment') {
@@ -32,14 +32,14 @@ export function exceeds(remembered: MemoryItem, own: MemoryItem): boolean {
   return remembered.kind === 'register' && own.kind === 'register' && compareAccepted(remembered, own) > 0;
 }
 
-/** As exceeds, for one who does not know the runs: a newer manifest may have cut what was remembered. */
+/** Like `exceeds`, for a caller that does not know the runs: a newer manifest may have cut the watermark. */
 export function contradicts(remembered: MemoryItem, told: MemoryItem): boolean {
   const isCut =
     remembered.kind === 'segment' && told.kind === 'segment' && compareInstalled(told, remembered) > 0;
   return exceeds(isCut ? { ...remembered, watermark: 0 as Lsn } : remembered, told);
 }
 
-/** What is to be remembered when `told` comes to what is. */
+/** Merges a newly reported item into the remembered one. */
 export function merged(known: MemoryItem | undefined, told: MemoryItem): MemoryItem {
   if (known === undefined) return told;
   const promised = later(known.promised, told.promised);
@@ -70,7 +70,7 @@ export function encodeItem(item: MemoryItem): Uint8Array {
   );
 }
 
-/** `blank` names the item. Throws CORRUPT. */
+/** Decodes the item that `blank` identifies. Throws CORRUPT if it is malformed. */
 export function decodeItem(
   blank: Pick<SegmentItem, 'kind' | 'volume' | 'pg'> | Pick<RegisterItem, 'kind' | 'key'>,
   bytes: Uint8Array,

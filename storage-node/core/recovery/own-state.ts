@@ -1,10 +1,10 @@
 /**
- * What this node has to tell the others of itself: every segment and register as it is, with the number of
- * its last change, so that each peer is told only what came after what it knows. Nothing is noted when
- * something changes: it is looked for when there is somebody to tell.
+ * The state that this node reports to its peers. Each segment and register carries the number of its last
+ * change, so that a peer receives only what it has not seen. Changes are not recorded as they happen; they
+ * are detected by comparison before reporting.
  *
- * A segment is told to its PG's other members, a register to the bootstrap nodes; both may be more than
- * remember it, never fewer.
+ * A segment is reported to the other members of its PG, and a register to the bootstrap nodes. The recipients
+ * may include more nodes than need to remember the item, never fewer.
  */
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import type { NodeContext } from '../segment/context.ts';
@@ -15,22 +15,22 @@ import type { Segment } from '../segment/segment.ts';
 interface Entry {
   item: MemoryItem;
   change: number;
-  /** null: the bootstrap nodes. */
+  /** The item's segment, or null for a register, which is reported to the bootstrap nodes. */
   segment: Segment | null;
-  /** Another configuration has other peers: those that came with it have not been told. */
+  /** A new configuration counts as a change, because its new peers have not received the item. */
   configVersion: number;
 }
 
 export interface News {
   readonly items: readonly MemoryItem[];
-  /** The peer knows all up to here once it has these. */
+  /** The change number up to which the peer is current once it has these items. */
   readonly through: number;
 }
 
 export function segmentItem(segment: Segment): Extract<MemoryItem, { kind: 'segment' }> {
   const { volume, pg, promised } = segment;
-  // Held but not acknowledged yet (the store kept what the journal lost): it is reported from now on, so it
-  // counts.
+  // The SCL can exceed the watermark if the store kept records that the journal lost. It is reported from now
+  // on, so it counts as acknowledged.
   const watermark = Math.max(segment.scl, segment.watermark) as Lsn;
   return { kind: 'segment', volume, pg, watermark, promised, installed: segment.installedEpoch };
 }
@@ -52,7 +52,7 @@ export class OwnState {
     for (const item of registers.items()) this.#note(item, null);
   }
 
-  /** At most `maxItems`, the oldest changes first. */
+  /** Returns at most `maxItems` items that changed after `change`, oldest first. */
   since(change: number, isFor: (segment: Segment | null) => boolean, maxItems: number): News {
     const later = [...this.#entries.values()].filter(
       (entry) => entry.change > change && isFor(entry.segment),
@@ -73,7 +73,7 @@ export class OwnState {
   }
 }
 
-/** Who is to remember this segment: the others that may take part in its quorums. */
+/** Returns the peers that must remember this segment: all others that may take part in its quorums. */
 export function rememberersOf(ctx: NodeContext, segment: Segment): readonly NodeId[] {
   const config = segment.manifest?.value.pgs.find(({ pg }) => pg === segment.pg);
   const nodes =

@@ -1,13 +1,12 @@
 /**
- * What this node remembers of the others, for the day one of them comes back from an old disk image or from
- * none: the highest incarnation it told, and per segment and register what it had promised and acknowledged
- * (memory-items.ts). Kept in the guard, one key per item, so that a change costs only itself; written
- * together, a moment later.
+ * What this node remembers about its peers, in case one returns with an old disk image or an empty disk: its
+ * highest incarnation, and its promises and acknowledgements per segment and register (memory-items.ts). Each
+ * item has its own hard-state key, so a change rewrites only that item. Changes are written in batches after
+ * a short delay.
  *
  * Invariants
- * 1. What is remembered of a node never shrinks by what an earlier life, or a life that forgot, tells of
- *    itself.
- * 2. Nothing else is derived from it: it is a witness for its subject, not a source of values.
+ * 1. A report from an earlier incarnation, or from one that lost state, never reduces what is remembered.
+ * 2. The memory serves only as evidence about the peer, never as a source of values.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { incarnationCounter } from '../../../src/log/incarnation.ts';
@@ -27,10 +26,10 @@ import {
 import { isRegisterKey } from './registers.ts';
 import { decodeText, encodeText } from '../seam/values.ts';
 
-/** Bounds what a peer can make this node keep: far above what a cluster has. */
+/** These limits bound what peers can make this node store. They are far above any real cluster's needs. */
 const MAX_PEERS = 1_000;
 const MAX_ITEMS_PER_PEER = 100_000;
-/** Of one message: about 70 bytes each. */
+/** An item takes about 70 bytes. */
 export const MAX_ITEMS_PER_MESSAGE = 4_000;
 
 interface Peer {
@@ -38,7 +37,7 @@ interface Peer {
   readonly items: Map<string, MemoryItem>;
 }
 
-/** The items of a message, under one roof. What is the name of no register is left out. */
+/** Returns a message's segment and register items as one list, skipping invalid register keys. */
 export function itemsOf(message: Pick<Recollection, 'segments' | 'registers'>): readonly MemoryItem[] {
   return [
     ...message.segments.map((segment): MemoryItem => ({ kind: 'segment', ...segment })),
@@ -57,10 +56,12 @@ export function splitItems(items: readonly MemoryItem[]): Pick<Recollection, 'se
 
 export class PeerMemory {
   readonly #peers = new Map<NodeId, Peer>();
-  /** Guard keys changed since the last write, with their values. */
+  /** The hard-state keys changed since the last write, with their values. */
   readonly #changed = new Map<string, Uint8Array>();
 
-  /** A value that cannot be read is left out: the other peers remember, too. */
+  /**
+   * Loads the memory from the hard state. Unreadable values are skipped, as other peers remember them too.
+   */
   load(guard: ReadonlyMap<string, Uint8Array>): void {
     for (const [key, value] of guard) {
       if (!key.startsWith(GUARD.peerPrefix)) continue;
@@ -72,7 +73,7 @@ export class PeerMemory {
     }
   }
 
-  /** `node` tells of itself. What it told less of than is remembered comes back; null: nothing. */
+  /** Records a report from `node`. Returns whatever is remembered beyond that report, or null if nothing. */
   take(node: NodeId, incarnation: string, items: readonly MemoryItem[]): Recollection | null {
     const peer = this.#peerOf(node);
     if (peer === null) return null;
@@ -96,7 +97,7 @@ export class PeerMemory {
     return { ...splitItems(more), incarnation: peer.incarnation, after: '', through: '', done: false };
   }
 
-  /** A page of what is remembered of `node`. */
+  /** Returns one page of the items remembered about `node`. */
   recall(node: NodeId, after: string): Recollection {
     const peer = this.#peers.get(node);
     const names = [...(peer?.items.keys() ?? [])].filter((name) => name > after).sort();
@@ -111,9 +112,7 @@ export class PeerMemory {
     };
   }
 
-  /**
-   * How many peers' state for this segment is remembered here: a newcomer takes that over before it counts.
-   */
+  /** Counts the peers whose state for this segment is remembered. A newcomer needs these before it counts. */
   countOf(segmentName: string): number {
     let count = 0;
     for (const { items } of this.#peers.values()) if (items.has(`segment/${segmentName}`)) count += 1;

@@ -1,18 +1,19 @@
 /**
- * What the peers remember of this node, held against what it knows itself: how a node that was put back to an
- * old disk image, or lost its disk, is found out before it votes or acknowledges anything.
+ * Compares what the peers remember about this node with its own state. This detects an old disk image or a
+ * lost disk before the node votes or acknowledges anything.
  *
- * At a start every peer is asked (memory-exchange.ts). Settled is the matter when all have answered, or after
- * ANSWERS_WITHIN_MS when three of the bootstrap nodes have; a segment then also needs three of its own peers.
- * Only then the node takes its incarnation, a counter above every one that it or a peer knows of; until then
- * it goes by 0. What a peer tells later is looked at all the same.
+ * At startup the node asks every peer (memory-exchange.ts). The check is *settled* when all have responded,
+ * or after ANSWERS_WITHIN_MS once three bootstrap nodes have; a segment then also needs three of its own
+ * peers. Only then does the node take its incarnation number, above any that it or a peer knows. Until then
+ * it uses 0. Late responses are still checked.
  *
  * Invariants
- * 1. Before it is settled the node tells nothing of itself and writes no counter: it may crash and ask again.
- * 2. Whatever a peer remembers of promises and watermarks is in force here, durably, before anything that was
- *    held up for it goes out.
- * 3. Anything remembered that is not here, however little, puts the whole node in doubt (doubt.ts): peers
- *    remember up to a second less than there was.
+ * 1. Until the check is settled, the node reports nothing about itself and writes no incarnation number, so
+ *    it can safely crash and ask again.
+ * 2. The promises and watermarks that peers remember are durable here before any reply that waited for them
+ *    is sent.
+ * 3. Any lost state, however small, makes the whole node suspect (doubt.ts), because the peers' memory can
+ *    lag by up to a second.
  */
 import { formatIncarnation, incarnationCounter, incarnationSeed } from '../../../src/log/incarnation.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
@@ -33,11 +34,11 @@ import type { Registers } from './registers.ts';
 import type { Segment } from '../segment/segment.ts';
 import { encodeText } from '../seam/values.ts';
 
-/** All five peers are waited for so long. */
+/** How long the node waits for all five peers. */
 const ANSWERS_WITHIN_MS = 2_000;
 /**
- * From then on so many suffice: any three of five include one that did not come back from an old image
- * together with this node.
+ * After that, this many responses suffice: any three of five include a peer that was not restored from an old
+ * image together with this node.
  */
 const ENOUGH_ANSWERS = 3;
 
@@ -46,14 +47,14 @@ export class Recall {
   readonly #registers: Registers;
   readonly #doubt: Doubt;
   readonly #answered = new Set<NodeId>();
-  /** All who are asked. */
+  /** The peers that have been asked. */
   readonly #asked = new Set<NodeId>();
-  /** What the peers remember, until it is settled. */
+  /** What the peers remember, collected until the check is settled. */
   #claims = new Map<string, MemoryItem>();
-  /** What of it was found to be forgotten in this life. */
+  /** The items that this incarnation has found to be lost. */
   readonly #found = new Map<string, MemoryItem>();
   #startedAtMs = 0;
-  /** As the guard has it. */
+  /** The incarnation number in the hard state. */
   #lastCounter = 0;
   #highestCounter = 0;
 
@@ -69,8 +70,8 @@ export class Recall {
   }
 
   /**
-   * One who is known only since the matter was settled is asked, too, but not waited for: no earlier life has
-   * dealt with it.
+   * Registers a peer to ask. A peer that becomes known after the check is settled is not waited for, because
+   * no earlier incarnation dealt with it.
    */
   ask(peer: NodeId): void {
     this.#asked.add(peer);
@@ -81,7 +82,7 @@ export class Recall {
     this.#answered.add(peer);
   }
 
-  /** A peer remembers this of us; in a page, or because it was told less. */
+  /** Records what a peer remembers about us, sent as a response or because we reported less than that. */
   hear(ctx: NodeContext, recollection: Recollection): void {
     this.#highestCounter = Math.max(this.#highestCounter, incarnationCounter(recollection.incarnation));
     for (const item of itemsOf(recollection)) {
@@ -91,7 +92,7 @@ export class Recall {
     if (this.isSettled) this.#judge(ctx);
   }
 
-  /** The node's own state is loaded, and the peers have answered as far as they must. */
+  /** Settles the check if enough peers have responded. The node's own state must be loaded by then. */
   settleIfAnswered(ctx: NodeContext): boolean {
     if (this.isSettled || !this.#isAnswered(ctx)) return false;
     this.#judge(ctx);
@@ -99,7 +100,7 @@ export class Recall {
     return true;
   }
 
-  /** Why the node may not promise or acknowledge anything (for this segment) yet; null: it may. */
+  /** Returns a refusal if the node may not yet promise or acknowledge anything (for this segment). */
   whyUnsure(ctx: NodeContext, segment: Segment | null): Refusal | null {
     if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);
     if (segment === null || this.#answered.size === this.#asked.size) return null;
@@ -134,8 +135,8 @@ export class Recall {
   }
 
   /**
-   * What was found to be forgotten is being made good; that the peers still say so until then is no reason to
-   * begin anew.
+   * Returns whether this loss is new. Peers keep reporting a loss while it is being repaired, and that must
+   * not restart the recovery.
    */
   #isNews(claim: MemoryItem): boolean {
     const name = itemName(claim);
@@ -157,19 +158,19 @@ function unsure(who: string): Refusal {
   return refusal('UNAVAILABLE', `${who} is asking its peers what it may have forgotten`);
 }
 
-/** What of a claim still stands: what a manifest has cut, or what left this node, was not forgotten. */
+/** Removes from a claim what a manifest has cut or what has left this node, since that was not lost. */
 function standing(ctx: NodeContext, claim: MemoryItem): MemoryItem {
   if (claim.kind === 'register') return claim;
   const { volume, pg } = claim;
   const segment = ctx.segments.known(volume, pg);
   if (segment === null) return claim;
-  // One that left, or came back and is not whole yet, vouches for nothing but its promise.
+  // A segment that has left, or has returned and is not yet hydrated, is bound only by its promise.
   if (!segment.isInForce || !segment.isHydrated) return { ...claim, watermark: NO_LSN, installed: null };
   const runs = segment.manifest?.value.runs;
   return runs === undefined ? claim : { ...claim, watermark: clampToRuns(runs, pg, claim.watermark) };
 }
 
-/** Remembered, and not known here. */
+/** Returns whether the claim includes state that this node lacks. */
 function isLapse(ctx: NodeContext, registers: Registers, claim: MemoryItem): boolean {
   if (claim.kind === 'register') return exceeds(claim, registers.itemOf(claim.key));
   const segment = ctx.segments.known(claim.volume, claim.pg);
@@ -180,9 +181,7 @@ function isLapse(ctx: NodeContext, registers: Registers, claim: MemoryItem): boo
   return exceeds(claim, own);
 }
 
-/**
- * Raises to what is remembered. Values and records come from the others, by the repair of what is in doubt.
- */
+/** Raises local state to what is remembered. The later repair fetches the values and records from peers. */
 function makeGood(ctx: NodeContext, registers: Registers, lapse: MemoryItem): DurableOp[] {
   if (lapse.kind === 'register') return registers.recall(lapse);
   const { volume, pg } = lapse;

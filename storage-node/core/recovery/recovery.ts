@@ -1,16 +1,17 @@
 /**
- * The start: from what the journal and the store still hold to segments that know what they may claim.
+ * Startup recovery rebuilds the segments from the journal and the store, and decides how far each can be
+ * trusted.
  *
- * The store is read first, then the journal's entries go through the same admission: what the store has lost
- * is stored again, what a manifest has cut or the pages already contain is left out. So the order in which
- * things were lost does not matter.
+ * The store is read first, and then the journal's entries pass the same admission checks. Records that the
+ * store lost are stored again; records that a manifest cut or that are already coalesced are skipped. The
+ * order in which data was lost therefore does not matter.
  *
- * What is held then is compared with what was acknowledged (the guard's watermark). Less means quarantine:
- * peers supply it, or a committed manifest cuts it. The store's own losses in the middle are found by the
- * chain of coalescing rounds (coalesce.ts).
+ * Each segment is then compared with what it acknowledged (the watermark in the hard state). If it holds
+ * less, it is quarantined until peers supply the records or a committed manifest cuts them. Losses in the
+ * middle of the store are detected through the chain of coalescing rounds (coalesce.ts).
  *
- * Assumed of the driver: what the store shows when it is opened is durable (LevelDB writes its recovered log
- * into synced tables on opening).
+ * The driver must guarantee that the store's contents are durable when it is opened. (LevelDB writes its
+ * recovered log into synced tables on opening.)
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
@@ -46,7 +47,7 @@ import { type Progress, type RoundMark, decodeEpoch, decodeLsns, decodeText } fr
 const ENTRIES_PER_QUERY = 256;
 const QUERY_BYTES = 4 * MIB;
 const NO_PAGE = 0 as PageNumber;
-/** Where none is left: pages of any number may be stored. */
+/** Replaces a lost progress value. It assumes that any page may be stored. */
 const LOST_PROGRESS: Progress = {
   vdl: NO_LSN,
   tail: NO_LSN,
@@ -59,7 +60,7 @@ const LOST_PROGRESS: Progress = {
 };
 const ALL_PAGES = { first: NO_PAGE, last: LAST_PAGE } as const;
 
-/** What the guard says of one segment. */
+/** The hard-state values of one segment. */
 interface SegmentGuards {
   promise?: Uint8Array;
   installed?: Uint8Array;
@@ -103,7 +104,9 @@ export function* start(
   }
 }
 
-/** Damage found now, or what was found at an earlier start and is not made good yet. */
+/**
+ * Returns why the node is suspect: new damage, or earlier damage not yet repaired. Otherwise returns null.
+ */
 function whyInDoubt({ damaged, findings, guard }: JournalRecovery, areRegistersRead: boolean): string | null {
   if (damaged) return `the journal was damaged: ${findings.join('; ').slice(0, 1_000)}`;
   if (!areRegistersRead) return 'the guard has a register that cannot be read';
@@ -148,7 +151,7 @@ function journalBySegment(ctx: NodeContext, recovery: JournalRecovery): Map<stri
   for (const entry of recovery.entries) {
     for (const { key, value } of entry) {
       const parsed = parseKey(key);
-      // Deletions need no replay: manifests cut, and collection only spares.
+      // Deletions need no replay: manifests repeat their cuts, and garbage collection only saves space.
       if (parsed === null || value === null) continue;
       const segment =
         ctx.segments.known(parsed.volume, parsed.pg) ?? addSegment(ctx, parsed.volume, parsed.pg);
@@ -163,8 +166,8 @@ function journalBySegment(ctx: NodeContext, recovery: JournalRecovery): Map<stri
 }
 
 /**
- * The newest manifest and retention value of each segment that either side has; stored again where the store
- * lacks it.
+ * Loads each segment's newest manifest and retention value from the store or the journal, and stores them
+ * again if the store lacks them.
  */
 function* loadManifests(ctx: NodeContext, journal: ReadonlyMap<string, JournaledSegment>): Program<void> {
   for (const kind of ['manifest', 'retention'] as const) {
@@ -207,7 +210,7 @@ function offerRetention(ctx: NodeContext, segment: Segment, bytes: Uint8Array): 
   }
 }
 
-/** Returns whether something of it could not be read. */
+/** Loads a segment's hard state. Returns whether any of it, or the installed manifest, was lost. */
 function loadGuards(segment: Segment, guards: SegmentGuards): boolean {
   let lost = false;
   const read = <T>(value: Uint8Array | undefined, decode: (bytes: Uint8Array) => T): T | null => {
@@ -229,18 +232,18 @@ function loadGuards(segment: Segment, guards: SegmentGuards): boolean {
     watermark: watermark ?? NO_LSN,
     left: configVersion === undefined ? null : leftOf(configVersion, flags),
   });
-  // A VDL of runs that are not known here would turn ghosts of earlier ones into durable records.
+  // A VDL from runs that are unknown here would make ghosts of earlier runs look durable.
   if (compareEpochs(installed, held) > 0) lost = true;
   else segment.learnVdl(vdl ?? NO_LSN, tail ?? NO_LSN);
   return lost;
 }
 
-/** Nothing is here, or nothing that counts: what is left of it is deleted. */
+/** Returns whether the segment is a tombstone. Any remaining data is ignored and will be deleted. */
 function isTombstone(segment: Segment): boolean {
   return segment.left !== null && !segment.left.isBase;
 }
 
-/** The guard says that it must be hydrated, the store how far that has come. */
+/** Resumes a hydration. The hard state records that it is needed, and the store records its progress. */
 function* loadHydration(ctx: NodeContext, segment: Segment, id: Uint8Array | undefined): Program<void> {
   if (id === undefined) return;
   const { hydration: key } = segment.keys;
@@ -255,9 +258,9 @@ function* loadHydration(ctx: NodeContext, segment: Segment, id: Uint8Array | und
 }
 
 /**
- * What the store may have lost of this segment in page form. Lost chunks need no word here: the SCL shows
- * them. Without the newest retention value nobody knows which history is whole, and without the newest
- * progress, which pages there are.
+ * Marks the pages that the store may have lost as suspect. Lost chunks need no mark, because the SCL reveals
+ * them. Without the newest retention value it is unknown which history is complete, and without the newest
+ * progress it is unknown which pages exist.
  */
 function loadDoubts(
   ctx: NodeContext,
@@ -281,7 +284,7 @@ function loadDoubts(
     if (keys.touches('progress', range)) segment.storedPages.reach(LAST_PAGE);
   }
   const mayLack = (kind: 'round' | 'progress') => ranges.some((range) => keys.touches(kind, range));
-  // Either shows that the newest rounds of the other are lost; without both nobody knows what they left over.
+  // The round marks and the progress each reveal lost rounds. If both are lost, the leftovers are unknown.
   if (mayLack('round') && mayLack('progress')) ops.push(...doubts.add(ALL_PAGES.first, ALL_PAGES.last));
   if (ops.length > 0) ctx.persist(ops, []);
   if (!doubts.isEmpty) {
@@ -289,7 +292,7 @@ function loadDoubts(
   }
 }
 
-/** How far the log is in page form: to the end of the unbroken chain of rounds. */
+/** Loads the coalesced LSN, which is the end of the unbroken chain of rounds. */
 function* loadProgress(ctx: NodeContext, segment: Segment, isManifestLost: boolean): Program<void> {
   const { keys } = segment;
   const [stored] = yield* readRange({ gte: keys.progress, lt: after(keys.progress), limit: 1 });
@@ -319,8 +322,8 @@ function* loadProgress(ctx: NodeContext, segment: Segment, isManifestLost: boole
       from: baseLsn,
       through: throughLsn,
     });
-    // With the marks goes what told how far the lost rounds had come: a start before the next round must know
-    // it, too.
+    // The marks being deleted show how far the lost rounds reached. Save that in the progress, in case of a
+    // restart before the next round.
     const known = { ...(progress ?? LOST_PROGRESS), roundsThrough: throughLsn };
     const value = ctx.values.encodeProgress(keys.progress, known);
     yield* writeStore([...broken, { type: 'put', key: keys.progress, value }]);
@@ -351,13 +354,11 @@ function readRound(ctx: NodeContext, segment: Segment, key: Uint8Array, value: U
   }
 }
 
-/**
- * The store's chunks above what is in page form. Cut records among them (the cut was lost) are deleted now.
- */
+/** Loads the chunks above the coalesced LSN, and deletes any cut records whose deletion was lost. */
 function* loadChunks(ctx: NodeContext, segment: Segment): Program<void> {
   if (segment.manifest === null) return;
   const ops: DurableOp[] = [];
-  // What the copied pages will contain is not needed in memory.
+  // Records that the copied pages will contain are not needed in memory.
   const afterLsn = Math.max(segment.coalesced, segment.hydration?.throughLsn ?? NO_LSN) as Lsn;
   yield* forEachEntry(segment.keys.chunksAfter(afterLsn), (key, value) => {
     const taken = admit(ctx, segment, value);
@@ -382,8 +383,8 @@ function replayChunks(ctx: NodeContext, segment: Segment, chunks: JournaledSegme
 }
 
 /**
- * What is in page form is not needed in memory, but in the log: by peers that are behind, and to do rounds
- * again. The part of the store with the log may have lost more than the one with the pages.
+ * Restores coalesced chunks from the journal to the stored log. They are not needed in memory, but lagging
+ * peers and redone rounds need them, and the log store may have lost more than the page store.
  */
 function* restoreLog(ctx: NodeContext, segment: Segment, chunks: JournaledSegment['chunks']): Program<void> {
   const { manifest, coalesced, keys, log } = segment;
@@ -393,7 +394,7 @@ function* restoreLog(ctx: NodeContext, segment: Segment, chunks: JournaledSegmen
   yield* forEachEntry({ ...keys.chunksAfter(NO_LSN, coalesced), isKeysOnly: true }, (key) => {
     stored.add(trailingLsn(key));
   });
-  // What comes before is collected.
+  // Chunks before the first stored one have been collected.
   const [first = log.neededFrom] = stored;
   const ops = inPageForm.flatMap(({ key, value }): KvOp[] => {
     const lsn = trailingLsn(key);
@@ -405,7 +406,7 @@ function* restoreLog(ctx: NodeContext, segment: Segment, chunks: JournaledSegmen
   }
 }
 
-/** Nothing of it was cut. */
+/** Returns whether the chunk is readable and none of its records was cut. */
 function isOfRuns(ctx: NodeContext, segment: Segment, bytes: Uint8Array): boolean {
   try {
     const { birthEpoch, records } = unpackBoxcar(bytes, ctx.crc32);
@@ -419,7 +420,7 @@ function isOfRuns(ctx: NodeContext, segment: Segment, bytes: Uint8Array): boolea
 
 interface Taken {
   readonly ops: readonly DurableOp[];
-  /** The chunk is exactly what came of it. */
+  /** True if the stored chunk needs no rewrite. */
   readonly isAsStored: boolean;
 }
 
@@ -437,7 +438,7 @@ function admit(ctx: NodeContext, segment: Segment, bytes: Uint8Array): Taken | n
         ctx.persist(segment.distrust(`stored record ${admission.lsn} contradicts another one`), []);
         return null;
       case 'admitted':
-        // Known records are no reason to rewrite a chunk; cut ones are.
+        // A chunk is rewritten if it has cut records, but not if it merely has duplicates.
         return {
           isAsStored: admission.cutCount === 0,
           ops: segment.take(admission, bytes, ctx.now.monotonicMs),
@@ -449,7 +450,7 @@ function admit(ctx: NodeContext, segment: Segment, bytes: Uint8Array): Taken | n
   }
 }
 
-/** What may be claimed now. */
+/** Decides whether the segment needs quarantine, and logs it if so. */
 function judge(
   ctx: NodeContext,
   segment: Segment,

@@ -1,20 +1,20 @@
 /**
- * Repair of the registers after damage to the journal: this acceptor may have forgotten promises it gave and
- * values it accepted.
+ * Repairs the registers after journal damage, when this acceptor may have lost promises and accepted values.
  *
- * It asks the other nodes what they hold, by peeks that disturb nobody, and adopts all of it: the highest
- * promise and the newest accepted value of every key. Three intact answers suffice. Quorums are four of six,
- * so any two share two nodes; one forgetful acceptor alone cannot break them, and what was decided with its
- * vote is held by three of the other five, of which any three that answer include one. Nodes that are under
- * repair themselves refuse and do not count, so that several forgetful ones cannot vouch for each other.
+ * The node reads its peers' state with peeks, which disturb no proposer, and adopts the highest promise and
+ * the newest accepted value of every key. Three intact responses suffice. Quorums are four of six, so any two
+ * share two nodes, and one acceptor that lost state cannot break them. A value decided with its vote is held
+ * by three of the other five, so any three responses include it. Nodes that are themselves under repair
+ * refuse and do not count, so they cannot vouch for each other.
  *
- * A peer that lost what it had accepted of one register (registers.ts) tells its promise alone. It counts as
- * answering: since it abstains itself until something newer comes, any four that vote still include a holder.
+ * A peer that lost one register's accepted value (registers.ts) reports only its promise. That counts as a
+ * response: the peer abstains until a newer value arrives, so any four voters still include one that has the
+ * value.
  *
- * The same nodes tell which segments this one has, which it may have forgotten too (discovery.ts): a segment
- * was installed on four, so any three of the other five include one that knows it. With more than six nodes
- * in the cluster all are asked, and enough is when no PG can have more than two of its five among those that
- * did not answer.
+ * The same peers report which segments this node should have, since it may have lost those too
+ * (discovery.ts). A segment was installed on four nodes, so any three of the other five include one that
+ * knows it. In a cluster of more than six nodes, all are asked, and the repair succeeds when no PG can have
+ * more than two of its other five nodes among those that did not respond.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { NO_EPOCH } from '../../../src/log/epoch.ts';
@@ -29,7 +29,7 @@ import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, tellNodes } from '
 const NEEDED_PEERS = 3;
 const MISSED_PEERS = 2;
 
-/** One attempt over all peers. Returns whether the registers can be trusted now. */
+/** Makes one attempt over all peers. Returns whether the registers can now be trusted. */
 export function* repairRegisters(ctx: NodeContext, registers: Registers): Program<boolean> {
   const ops: DurableOp[] = [];
   const peers = yield* findPeers(ctx, registers, ops);
@@ -66,8 +66,8 @@ export function* repairRegisters(ctx: NodeContext, registers: Registers): Progra
 }
 
 /**
- * Everybody who may hold a register or segment together with this node: the cluster register names them, and
- * may be asked by anybody. Which cluster the other questions are about, those tell who belong to one.
+ * Returns all nodes that may share a register or segment with this one. They are listed in the cluster
+ * register, which any node may read. The cluster id for the other requests comes from a peer that has joined.
  */
 function* findPeers(
   ctx: NodeContext,
@@ -88,7 +88,7 @@ function* findPeers(
   return [...bootstrap, ...others(cluster.nodes).filter(({ nodeId }) => !known.has(nodeId))];
 }
 
-/** Joins the cluster that a peer belongs to: an accepted value may be of one that came to nothing. */
+/** Joins the cluster that a peer belongs to. A merely accepted value may be from a failed bootstrap. */
 function* joinAs(ctx: NodeContext, peer: NodeId, ops: DurableOp[]): Program<void> {
   try {
     const answer = yield* callPeer(peer, { method: 'status', body: { clusterId: '' } });
@@ -99,7 +99,7 @@ function* joinAs(ctx: NodeContext, peer: NodeId, ops: DurableOp[]): Program<void
   }
 }
 
-/** How many of one PG's other five may be among these: two of an AZ, one of this node's own. */
+/** Returns how many of one PG's other five nodes can be missing: two per AZ, one in this node's own AZ. */
 function missedOfOnePg(ctx: NodeContext, missing: readonly ClusterNode[]): number {
   const byAz = new Map<string, number>();
   for (const { az } of missing) byAz.set(az, (byAz.get(az) ?? 0) + 1);

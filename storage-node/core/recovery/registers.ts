@@ -1,15 +1,15 @@
 /**
- * The node as an acceptor of the replicated registers (src/register/acceptor.ts): one state per key, in the
- * guard, durable before every reply, also before one that changed nothing (its state may still be on the
- * way).
+ * The node's acceptor for the replicated registers (src/register/acceptor.ts). It keeps one state per key in
+ * the hard state. Every reply waits until that state is durable, even if the request changed nothing, because
+ * an earlier change may still be in flight.
  *
- * The first value accepted for `cluster` tells the node its cluster. Until the node holds anything else of
- * that cluster another bootstrap may still win, so the value is followed; after that the cluster is fixed.
+ * The value accepted for `cluster` lists the cluster's nodes. It may still lose to another bootstrap, so the
+ * node's cluster id is fixed only by `joinCluster`.
  *
- * After damage to the journal, or when the peers remember more of it, the acceptor may have forgotten
- * promises and values. Then it votes only once three intact nodes have told what they hold, and everything
- * they hold is adopted (register-repair.ts says why that suffices). That also goes for registers it has no
- * state for: at a start its peers are asked about every register, not only about those it knows (recall.ts).
+ * After journal damage, or if peers remember more than it knows, the acceptor may have lost promises and
+ * values. It then votes only after it has adopted the state of three intact nodes (register-repair.ts
+ * explains why that suffices). This includes registers for which it has no state: at startup it asks its
+ * peers about every register, not only those that it knows (recall.ts).
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';
@@ -42,14 +42,14 @@ type RegisterItem = Extract<MemoryItem, { kind: 'register' }>;
 export class Registers {
   readonly #states = new Map<string, AcceptorState>();
   /**
-   * What was accepted here and is gone, by what the peers remember, until as much is accepted again. The
-   * value may be known to nobody else yet, and still be counted by its proposer: the acceptor tells nobody
-   * that it holds less.
+   * The values that peers remember this node accepting but that it has lost. An entry remains until a value
+   * at least as new is accepted. No other node may have the value, yet its proposer may still count this
+   * vote, so the acceptor never reports holding less.
    */
   readonly #lost = new Map<string, LostValue>();
   /** False after damage, until repaired. */
   isTrusted = true;
-  /** Why the last attempt to repair them has failed; null if none has. */
+  /** Why the last repair attempt failed, or null if none has failed. */
   whyUnrepaired: string | null = null;
 
   load(key: string, value: Uint8Array): void {
@@ -69,12 +69,12 @@ export class Registers {
     return [...this.#states.keys()].filter((key) => key.startsWith(prefix)).sort();
   }
 
-  /** What was accepted here and is gone; null: nothing. */
+  /** Returns the ballot and version of the register's lost value, or null if none was lost. */
   lostOf(key: string): LostValue | null {
     return this.#lost.get(key) ?? null;
   }
 
-  /** Everything that it answers for. */
+  /** Returns the state that the acceptor is bound by for this key, including a lost value. */
   itemOf(key: string): RegisterItem {
     const { promised, ...accepted } = this.get(key);
     const { acceptedBallot, acceptedVersion } = this.#lost.get(key) ?? accepted;
@@ -89,7 +89,7 @@ export class Registers {
     return this.#states.size;
   }
 
-  /** The new state as a durable change; nothing when it is the old one. */
+  /** Sets the state and returns the operations to persist, which are none if it is unchanged. */
   put(key: string, state: AcceptorState): DurableOp[] {
     if (this.#states.get(key) === state || (state === EMPTY_ACCEPTOR && !this.#states.has(key))) return [];
     this.#states.set(key, state);
@@ -103,10 +103,7 @@ export class Registers {
     return ops;
   }
 
-  /**
-   * What the peers remember of this acceptor, and it had forgotten: the promise is in force again, the value
-   * is missed.
-   */
+  /** Applies what peers remember of this acceptor: restores the promise and records the value as lost. */
   recall({ key, promised, acceptedBallot, acceptedVersion }: RegisterItem): DurableOp[] {
     const own = this.get(key);
     const ops = compareEpochs(promised, own.promised) > 0 ? this.put(key, { ...own, promised }) : [];
@@ -116,7 +113,7 @@ export class Registers {
     return [...ops, { kind: 'guard', key: `${GUARD.lostPrefix}${key}`, value }];
   }
 
-  /** Takes over what a peer holds, if it is more. */
+  /** Adopts a peer's promise and accepted value where they are newer. */
   merge(
     key: string,
     other: Pick<AcceptorState, 'acceptedBallot' | 'acceptedVersion' | 'value'> & {
@@ -232,7 +229,7 @@ export function onRegisterScan(
   ctx.persist([], [{ to, reply: { method: 'registerScan', body: { entries, done, refusal: null } } }]);
 }
 
-/** What the cluster register says of where the nodes are; it need not be committed to be worth a try. */
+/** Gives the driver the node addresses in the cluster register. They are worth trying even if uncommitted. */
 export function tellNodes(ctx: NodeContext, registers: Registers): void {
   const { acceptedBallot, value } = registers.get(CLUSTER_KEY);
   const cluster = acceptedBallot === null ? null : clusterOf(value);
@@ -240,8 +237,8 @@ export function tellNodes(ctx: NodeContext, registers: Registers): void {
 }
 
 /**
- * For good. Only on the word of somebody who knows that the cluster is committed: of two that are being made
- * at once, one comes to nothing.
+ * Joins a cluster permanently. The id must come from a sender that knows the cluster is committed, because
+ * only one of two concurrent bootstraps succeeds.
  */
 export function joinCluster(ctx: NodeContext, clusterId: string): DurableOp[] {
   if (clusterId === ctx.clusterId) return [];
@@ -272,13 +269,13 @@ function whyNoVote(ctx: NodeContext, registers: Registers): Refusal | null {
       );
 }
 
-/** Names the promise, which stands: others that repair theirs learn it so. */
+/** Builds the refusal for a lost value. It carries the promise, which peers under repair need to learn. */
 function lostValue(registers: Registers, key: string): Refusal {
   const message = `what was accepted here of register ${key} is lost; a newer value ends that`;
   return refusal('QUARANTINED', message, registers.get(key).promised);
 }
 
-/** null: not a cluster value, or none. */
+/** Returns the cluster id, or null if `value` is empty or not a cluster value. */
 export function clusterIdOf(value: Uint8Array): string | null {
   return clusterOf(value)?.clusterId ?? null;
 }
