@@ -1,9 +1,9 @@
 /**
- * The scrub's walk over the stored log below what is in page form. This node hardly needs it any more; peers
- * that are behind do, as far as runs are not sealed. A chunk that cannot be read, and records that are
- * missing between two chunks, are pulled from peers again, as long as one of them has them.
+ * Scrubs the stored log below the coalesced LSN. This node rarely needs that log, but lagging peers do until
+ * its runs are sealed. Unreadable chunks, and records missing between two chunks, are pulled again from any
+ * peer that has them.
  *
- * (Chunks above `coalesced` are in memory; what was lost of those is found at the start, by the SCL.)
+ * (Chunks above `coalesced` are in memory. Startup detects their loss through the SCL.)
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -18,14 +18,14 @@ import type { Segment } from '../segment/segment.ts';
 
 /** A chunk is a boxcar: 1 MiB at most. */
 const CHUNKS_PER_STEP = 8;
-/** Replies pulled for one hole: a longer one is not worth it. */
+/** The most replies pulled for one hole. A longer hole is not worth repairing. */
 const MAX_PULLS = 16;
 
 export class LogWalk {
   private readonly segment: Segment;
-  /** What was in page form as the walk was planned: it ends there, however fast the log grows. */
+  /** The coalesced LSN when the walk was planned. The walk ends there, however fast the log grows. */
   private readonly throughLsn: Lsn;
-  /** Where the last readable chunk ended; null: none yet, and what came before may have been collected. */
+  /** The end of the last readable chunk. It is null at first, as earlier chunks may have been collected. */
   private before: Lsn | null = null;
   private nextLsn: Lsn = NO_LSN;
 
@@ -34,7 +34,7 @@ export class LogWalk {
     this.throughLsn = segment.coalesced;
   }
 
-  /** Looks at some chunks and mends what is wrong with them. Returns what was found; null at the end. */
+  /** Checks and repairs the next few chunks. Returns the findings, or null at the end of the walk. */
   *step(ctx: NodeContext): Program<readonly string[] | null> {
     const { segment, throughLsn } = this;
     this.nextLsn = Math.max(this.nextLsn, segment.sealedTail) as Lsn;
@@ -53,7 +53,7 @@ export class LogWalk {
   private *look(ctx: NodeContext, { key, value }: Entries[number]): Program<readonly string[]> {
     const endLsn = trailingLsn(key);
     const boxcar = decoded(ctx, value);
-    // What has been collected or sealed since the last look is no loss.
+    // Chunks that were collected or sealed since the last step are not lost.
     const { log, sealedTail } = this.segment;
     const before = (this.before ?? NO_LSN) < Math.max(log.collected, sealedTail) ? null : this.before;
     if (boxcar === null) {
@@ -71,7 +71,7 @@ export class LogWalk {
     return [`the log of ${this.segment.name} lacks records up to ${prevLsn}${afterwards(isMended)}`];
   }
 
-  /** Pulls (afterLsn, throughLsn] from whoever has it. */
+  /** Pulls (afterLsn, throughLsn] from the first peer that has it. */
   private *pull(
     ctx: NodeContext,
     afterLsn: Lsn,
@@ -131,7 +131,7 @@ export class LogWalk {
     }
   }
 
-  /** A peer's boxcar, if it is of this segment, all of it exists and is in page form here. */
+  /** Decodes a peer's boxcar if it belongs to this segment and all its records exist and are coalesced. */
   private admitted(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
     const { volume, pg, manifest, coalesced } = this.segment;
     const boxcar = decoded(ctx, bytes);

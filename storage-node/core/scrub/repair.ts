@@ -1,17 +1,18 @@
 /**
- * Repair of pages in doubt: their whole stored history is replaced by a peer's (`pullPages`), as far as this
- * segment has coalesced.
+ * Repairs suspect pages by replacing their whole stored history with a peer's (`pullPages`), up to this
+ * segment's coalesced LSN.
  *
- * In *sittings*: a few replies of one peer, up to the end of a page, durable before the pages are out of
- * doubt. During a sitting no round and no collection of the segment runs, so that `coalesced` stands still
- * and what is replaced is not added to; between sittings they do. What rounds write of pages in doubt is
- * replaced with the rest.
+ * A repair runs in *passes*. Each pass copies a few replies from one peer, up to the end of a page, and
+ * flushes them before it clears the suspicion. The segment neither coalesces nor collects during a pass, so
+ * `coalesced` and the replaced entries do not change. Both run between passes, and what rounds write for
+ * suspect pages is replaced with the rest.
  *
  * Invariants
- * 1. Pages leave doubt only when every entry of theirs is a peer's, checked (page-batch.ts), and durable.
- * 2. The copy ends exactly at `coalesced`: what comes above is in memory here.
- * 3. The retention value that the peer collects by is adopted with the copy: history that it lacks lies below
- *    a floor that is known here then.
+ * 1. A page stops being suspect only when all its entries come from a peer, are verified (page-batch.ts) and
+ *    are durable.
+ * 2. The copy ends exactly at `coalesced`. Later records are in memory here.
+ * 3. The peer's retention value is adopted with the copy, so any history that the peer lacks lies below a GC
+ *    horizon that is known here.
  */
 import { TidemarkError, isTidemarkError } from '../../../src/base/errors.ts';
 import { NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
@@ -23,7 +24,7 @@ import type { PageInterval } from '../segment/page-doubts.ts';
 import { type Program, callPeer, writeStore, writeStoreDurably } from '../seam/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** Replies of one sitting, if it ends at a page's end by then. */
+/** A pass ends after this many replies, once it has completed at least one page. */
 const REPLIES_PER_SITTING = 4;
 const RETRY_PAUSE_MS = 200;
 
@@ -32,7 +33,7 @@ export function isRepairDue(segment: Segment, nowMs: number): boolean {
   return !segment.isAtWork && segment.repairs.isDue(nowMs);
 }
 
-/** One sitting with the next peer. */
+/** Runs one repair pass against the next peer. */
 export function* repairPages(ctx: NodeContext, segment: Segment): Program<void> {
   const interval = wantedOf(segment);
   const peer = segment.repairs.next(sourcesOf(ctx, segment));
@@ -42,7 +43,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Program<void> 
     yield* writeStoreDurably([]);
     ctx.persist([segment.doubts.settle(copied.first, copied.last)], []);
     ctx.cache.clear();
-    // What rounds thought of them meanwhile was put together from nothing.
+    // Heads that rounds computed while the pages were suspect assumed an empty history.
     segment.chains.heads.dropBetween(copied.first, copied.last);
     ctx.log('info', 'copied pages in doubt from a peer', { segment: segment.name, peer, ...copied });
   } catch (error) {
@@ -57,7 +58,7 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Program<void> 
   }
 }
 
-/** The lowest pages in doubt, of those that the PG has; what lies outside it is out of doubt at once. */
+/** Returns the lowest interval of suspect pages, after discarding those outside the PG. */
 function wantedOf(segment: Segment): PageInterval | null {
   const { manifest, pg } = segment;
   if (manifest === null) return null;
@@ -66,7 +67,7 @@ function wantedOf(segment: Segment): PageInterval | null {
   return segment.doubts.lowest;
 }
 
-/** Returns which pages are whole then. */
+/** Copies pages from the peer and returns the interval that is now complete. */
 function* copyFrom(
   ctx: NodeContext,
   segment: Segment,
@@ -76,7 +77,7 @@ function* copyFrom(
   const scope = { first, last, throughLsn: segment.coalesced };
   let cursor: PageCursor | null = null;
   for (let replies = 1; ; replies += 1) {
-    // Without rounds there is nothing to copy, and what is here is left over from somewhere.
+    // If nothing is coalesced, there is nothing to copy, and any local entries are leftovers.
     const reply: PullPagesReply =
       scope.throughLsn === NO_LSN ? NOTHING : yield* pull(ctx, segment, peer, scope, cursor);
     learnFromSource(ctx, segment, peer, reply);
@@ -85,7 +86,7 @@ function* copyFrom(
     const batch = new PageBatch(ctx.values, segment, manifest, scope, cursor);
     for (const entry of reply.entries) batch.take(entry);
     batch.end(reply.cursor);
-    // A put after the deletion of its key renews it.
+    // Deletions come first, so that a put of the same key wins.
     yield* writeStore([...(yield* batch.replaced()), ...batch.ops]);
     if (reply.cursor === null) return { first, last };
     cursor = reply.cursor;
