@@ -1,6 +1,6 @@
 /**
- * Background work of a node: on every tick each segment gets its share, in bounded pieces, so that requests
- * come in between. When something is due is decided in the files that do it; here is what runs beside what.
+ * Schedules a node's background work. On every tick each segment gets a bounded share, so that requests are
+ * handled in between. Each task's own file decides when it is due; this file decides what runs concurrently.
  */
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { KvRange } from '../../src/env/env.ts';
@@ -18,7 +18,7 @@ import type { NodeContext } from './segment/context.ts';
 import type { Segment } from './segment/segment.ts';
 import { learnStoredPages } from './segment/stored-pages.ts';
 
-/** Pause after background work met damage. */
+/** The delay before background work resumes after it hit damage. */
 const RETRY_PAUSE_MS = 1_000;
 
 export class Background {
@@ -29,7 +29,7 @@ export class Background {
     this.#ctx = ctx;
   }
 
-  /** `isSettled`: what this node may have forgotten has been told. */
+  /** `isSettled` is true once the peers have reported what this node may have lost. */
   onTick(isSettled: boolean): void {
     const ctx = this.#ctx;
     const segments = [...ctx.segments.all()];
@@ -75,7 +75,7 @@ export class Background {
     this.#ctx.run(this.#guarded(segment, work, program));
   }
 
-  /** Damage that it meets is reported, and the segment's background work pauses. */
+  /** Runs a task. If it hits damage, logs the error and pauses the segment's background work. */
   *#guarded(segment: Segment, work: Work, program: Program<unknown>): Program<void> {
     const ctx = this.#ctx;
     try {
@@ -89,10 +89,7 @@ export class Background {
     }
   }
 
-  /**
-   * Round after round while the backlog is worth one: each waits for the store, so that the foreground comes
-   * in between.
-   */
+  /** Runs rounds while the backlog fills one. Each waits for the store, which lets foreground work run. */
   *#coalescing(segment: Segment): Program<void> {
     const ctx = this.#ctx;
     do {

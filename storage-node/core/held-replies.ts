@@ -1,6 +1,6 @@
 /**
- * Replies that are held until the lease promises to others have run out: an acknowledgement to a new writer
- * must not go out while an old one may still answer strong reads.
+ * Holds replies until leases granted to other epochs expire. A new writer must not be acknowledged while an
+ * old one may still serve strong reads.
  */
 import { compareEpochs } from '../../src/log/epoch.ts';
 import type { ReplyTo } from './seam/effects.ts';
@@ -18,12 +18,12 @@ export class HeldReplies {
     this.#held.push({ reply, hold });
   }
 
-  /** Who asked has gone. */
+  /** Discards the reply to a requester that has disconnected. */
   abandon(to: ReplyTo): void {
     this.#held = this.#held.filter(({ reply }) => reply.to !== to);
   }
 
-  /** Sends what is not to be held any longer, and refuses what is held for an epoch that is over. */
+  /** Sends the replies whose wait is over, and refuses those held for a superseded epoch. */
   release(ctx: NodeContext): void {
     if (this.#held.length === 0) return;
     const held = this.#held;

@@ -1,17 +1,17 @@
 /**
- * Which requests are served when, while a node starts: those that come too early wait here, and are refused
- * once there are too many.
+ * Decides which requests are served in each startup phase. Early requests wait in a queue, and are refused
+ * once it is full.
  */
 import { assertNever } from '../../src/base/assert.ts';
 import type { NodeRequest, ReplyTo } from './seam/effects.ts';
 
 /**
- * `loaded`: the store is read and replayed, and the peers' answers are waited for a moment before requests
- * are served.
+ * In phase `loaded`, the store is read and the journal replayed. The node then waits briefly for its peers'
+ * responses before it serves all requests.
  */
 export type Phase = 'new' | 'starting' | 'loaded' | 'ready';
 
-/** These promise nothing and acknowledge nothing. */
+/** These methods promise and acknowledge nothing, so they need not wait for the peers' responses. */
 const NEED_NO_ANSWERS: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
 
 export interface Visit {
@@ -36,7 +36,7 @@ export class Reception {
     return this.#phase;
   }
 
-  /** Who has waited for this is served. */
+  /** Enters `phase` and serves the queued requests that it allows. */
   enter(phase: Phase): void {
     this.#phase = phase;
     const visits = this.#waiting;
@@ -50,7 +50,7 @@ export class Reception {
     else this.#refuse(visit);
   }
 
-  /** Who asked has gone. */
+  /** Discards the queued request of a requester that has disconnected. */
   abandon(to: ReplyTo): void {
     this.#waiting = this.#waiting.filter((visit) => visit.to !== to);
   }

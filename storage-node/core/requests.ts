@@ -1,4 +1,4 @@
-/** Which file answers which request, and whether a request is meant for this node's cluster at all. */
+/** Checks that a request is meant for this node's cluster and dispatches it to its handler. */
 import { assertNever } from '../../src/base/assert.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { onAppend } from './members/append.ts';
@@ -28,7 +28,7 @@ import { refusal, refuse } from './seam/refusals.ts';
 import type { NodeContext } from './segment/context.ts';
 import { statusOf } from './status.ts';
 
-/** What of the node answers requests, beside its segments. */
+/** The parts of the node that handle requests, apart from its segments. */
 export interface Answering {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
@@ -120,9 +120,9 @@ export function serve(
 }
 
 /**
- * Whether the request speaks of another cluster. Who does not know the cluster yet may only look at, or found
- * it. A node that belongs to none joins the one that first asks something lasting of it: whoever names a
- * cluster knows that it is committed, and this node stands in its configuration.
+ * Refuses a request for another cluster. A sender without a cluster id may only inspect the node or bootstrap
+ * the cluster. A node without a cluster joins the first one that requests a durable change: a sender that
+ * names a cluster knows that it is committed and includes this node.
  */
 function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
   const { clusterId } = request.body;
