@@ -1,7 +1,7 @@
 /**
- * A storage node out of its parts: journal, store's writer, core and driver, joined over whatever disks,
- * network, clock and timers it is given. The process gives it real ones (start.ts), the simulator others:
- * what lies between them is the same code.
+ * Assembles a storage node from its journal, store writer, core and driver, on the given disks, network,
+ * clock and timers. The process passes real ones (start.ts) and the simulator passes simulated ones, so both
+ * run the same code.
  */
 import type { Sealer } from '../../src/adapters/encryption/vault.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -17,38 +17,38 @@ import { readMarker, writeMarker } from './journal-marker.ts';
 import { StoreWriter } from './store-writer.ts';
 
 export interface FlushableStore extends KvStore {
-  /** All that was written so far is durable when this returns, whatever becomes of the store's own log. */
+  /** Makes all writes so far durable, independently of the store's own write-ahead log. */
   flush(): Promise<void>;
-  /** Gives the space of what was deleted in the range back. */
+  /** Reclaims the disk space of the deleted entries in the range. */
   reclaim(range: Pick<KvRange, 'gte' | 'lt'>): Promise<void>;
 }
 
-/** The store with what the journal needs of it before it reuses ring space. */
+/** A store that also has the flush that the journal needs before it reuses ring space. */
 export interface NodeStore extends FlushableStore {
-  /** As `flush`, for all that persists wrote. */
+  /** Like `flush`, but covers only what persists wrote. */
   flushLog(): Promise<void>;
 }
 
 export interface NodeParts {
   readonly node: NodeOptions;
   readonly store: NodeStore;
-  /** Absent: the store has no files. */
+  /** The checks of the store's tables. It is absent if the store has no files. */
   readonly tables?: TableChecks;
-  /** What was found when the store's files were checked, before it was opened; absent: nothing was. */
+  /** The faults found in the store's files before it was opened. It is absent if there were none. */
   readonly storeFaults?: StoreFaults;
   readonly journalDisk: JournalDisk;
-  /** Of what the journal holds; absent: it is not encrypted. */
+  /** Encrypts the journal's contents. It is absent if they are not encrypted. */
   readonly sealer?: Sealer | null;
   readonly gauges: DriverOptions['gauges'];
   readonly peer: DriverOptions['peer'];
-  /** Absent where every node of the cluster can be reached by its id alone. */
+  /** Receives node addresses. It is absent where every node can be reached by its id alone. */
   readonly learnNodes?: DriverOptions['learnNodes'];
   readonly crc32: Crc32;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly logger: Logger;
   readonly onFatal: (error: Error) => void;
-  /** The store cannot be read: it must be mended before it is opened again. Without it: as `onFatal`. */
+  /** Called when the store is unreadable and must be repaired before reopening. Defaults to `onFatal`. */
   readonly onStoreFault?: (error: Error) => void;
 }
 
@@ -57,7 +57,7 @@ export interface AssembledNode {
   readonly driver: StorageNodeDriver;
   readonly journal: Journal;
   readonly storeWriter: StoreWriter;
-  /** For the driver's start. */
+  /** The recovered state to pass to the driver's `start`. */
   readonly recovery: NodeRecovery;
 }
 
@@ -75,13 +75,13 @@ export interface OpenedJournal {
   readonly journal: Journal;
   readonly storeWriter: StoreWriter;
   readonly recovery: JournalRecovery;
-  /** All that was given to the store's writer so far is durable in the store when this returns. */
+  /** Makes everything queued in the store writer so far durable in the store. */
   readonly flushStore: () => Promise<void>;
 }
 
 /**
- * The journal beside its store: what the one is to forget, the other has on the disk by then; what the one
- * has lost, the other knows of.
+ * Opens the journal and connects it to the store. The store is flushed before the journal discards entries,
+ * and it keeps a marker that reveals entries that the journal has lost.
  */
 export async function openJournal({
   store,
@@ -116,7 +116,7 @@ export async function openJournal({
   return { journal, storeWriter, recovery, flushStore };
 }
 
-/** Reads what the disks hold. Nothing runs until the driver is started with what was recovered. */
+/** Reads the disks and builds the node. Nothing runs until the driver is started with the recovered state. */
 export async function assembleNode(parts: NodeParts): Promise<AssembledNode> {
   const { store, clock, timers, logger, onFatal, storeFaults = NO_FAULTS } = parts;
   const { journal, storeWriter, recovery, flushStore } = await openJournal({

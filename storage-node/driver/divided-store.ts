@@ -1,18 +1,19 @@
 /**
- * A node's store in two parts, a LevelDB each. The *log's* part has what journal entries carry: chunks,
- * manifests, retention values; and the journal's marker. The *pages'* part has what was made of that. In one LevelDB, where log and
- * pages are written side by side, each table overlaps all others, and all are merged again and again.
+ * A node's store, divided into two LevelDB instances. The *log store* holds what journal entries carry
+ * (chunks, manifests and retention values) and the journal's marker. The *page store* holds everything
+ * derived from that. If log and pages share one LevelDB, every table overlaps all others and is merged
+ * repeatedly.
  *
- * A crash takes the newest batches of each part by itself. Three rules of the core keep them together: pages
- * are made only of what the journal has (pages/coalesce.ts); what the log's part has lost of that, the start
- * takes from the journal (recovery/recovery.ts); and the log goes only once the pages made of it are in
- * tables (pages/collect.ts).
+ * In a crash, each store loses its newest batches independently. Three rules in the core keep them
+ * consistent: pages are built only from journaled records (pages/coalesce.ts), startup restores the log
+ * store's losses from the journal (recovery/recovery.ts), and log is deleted only once the pages built from
+ * it are in tables (pages/collect.ts).
  *
  * Invariants
- * 1. What must be written as one is of one part.
- * 2. Ring space is reused once the log's part is flushed: what the pages' part may lose is made again.
- * 3. A store is divided while nobody writes to it. Until DIVIDED is in a table, nothing but copies is in the
- *    log's part, and each start divides the store anew.
+ * 1. An atomic write touches only one of the two stores.
+ * 2. Ring space is reused once the log store is flushed. What the page store loses is rebuilt.
+ * 3. No writes run while a store is being divided. Until DIVIDED is in a table, the log store holds only
+ *    copies, and each start repeats the division.
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
@@ -20,37 +21,37 @@ import { LOG_KINDS, after, allOfKind, compareKeys, isOfLog } from '../core/seam/
 import type { FlushableStore, NodeStore } from './assemble.ts';
 import { MARKER_KEY } from './journal-marker.ts';
 
-/** In the pages' part, outside the core's keys: all of the log is in its own. */
+/** This key in the page store, outside the core's keys, records that the whole log is in the log store. */
 const DIVIDED = Uint8Array.of(0xff, 0x6b);
 /**
- * The journal's marker is written with each of its entries, and its key lies behind all others: among pages
- * that come in their order it would make every table reach over the next, and all be merged.
+ * The journal's marker also goes to the log store. It is written with every entry and sorts after all other
+ * keys, so among sequentially written pages it would make all tables overlap and force them to be merged.
  */
 const isWithLog = (key: Uint8Array): boolean => isOfLog(key) || compareKeys(key, MARKER_KEY) === 0;
 const COPIED_AT_A_TIME = { limit: 1_000, enoughBytes: 1 * MIB };
 
-/** Whether the log's part has anything that the other has not. */
+/** Returns whether the store is divided, so that the log store has data that the page store lacks. */
 export async function isDivided(pages: Pick<KvStore, 'get'>): Promise<boolean> {
   return (await pages.get(DIVIDED)) !== undefined;
 }
 
 export class DividedStore implements NodeStore {
   readonly #pages: FlushableStore;
-  /** null: not divided. */
+  /** The log store, or null while the store is undivided. */
   #log: FlushableStore | null = null;
 
   constructor(pages: FlushableStore) {
     this.#pages = pages;
   }
 
-  /** From now on the log is in `log`. Nobody may write meanwhile; reads find all that is there. */
+  /** Moves the log into `log`. No writes may run meanwhile; reads still find all data. */
   async divide(log: FlushableStore): Promise<void> {
     if (await isDivided(this.#pages)) {
       this.#log = log;
       return;
     }
     await this.#forEachPortionOfLog(async (entries) => {
-      // Damage may have taken DIVIDED away and brought deleted values back: what is there is newer.
+      // Damage may have removed DIVIDED and brought back deleted values. The log store's are newer.
       const known = await log.getMany(entries.map(({ key }) => key));
       const missing = entries.filter((_, i) => known[i] === undefined);
       const ops = missing.map(({ key, value }): KvOp => ({ type: 'put', key, value }));
@@ -70,7 +71,7 @@ export class DividedStore implements NodeStore {
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     const value = await this.#partOf(key).get(key);
-    // Where a release before this one has left it.
+    // An earlier release kept the marker in the page store.
     return value ?? (compareKeys(key, MARKER_KEY) === 0 ? this.#pages.get(key) : undefined);
   }
 
@@ -82,7 +83,7 @@ export class DividedStore implements NodeStore {
     return Promise.all(keys.map((key) => this.get(key)));
   }
 
-  /** Of one part: kinds of keys are ranges. */
+  /** Reads a range from one of the two stores. Each key kind is one range, so no query spans both. */
   range(query: KvRange): Promise<KvEntry[]> {
     return this.#partOf(query.gte).range(query);
   }

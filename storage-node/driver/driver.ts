@@ -1,18 +1,16 @@
 /**
- * Runs a storage node's core against the real world: events in, effects out (seam/effects.ts), nothing
- * decided here that is about the protocol.
+ * Runs a storage node's core against real I/O: it delivers events and carries out effects (seam/effects.ts).
+ * It makes no protocol decisions.
  *
  * Invariants
- * 1. The core runs one step at a time; effects of a step are carried out in order before the next event.
- * 2. A persist's home ops go to the journal with its next entry, and to the store's writer at once;
- *    `whenDurable` follows when the entry is synced. So effects that ride on persists leave in the order of
- *    the persists.
- * 3. A query reads what every persist and write before it wrote: it waits for the store's writer
- *    (store-writer.ts), unless it asks only for what is known to be written.
- * 4. A failed assertion, disk or store ends the node: nothing is sent any more, `onFatal` or `onStoreFault`
- *    is called once. After a failed write or sync there is no second try.
- * 5. What was found in the store's files is remembered beside them until the core says that all is intact
- *    again.
+ * 1. The core runs one step at a time, and a step's effects are carried out in order before the next event.
+ * 2. A persist's `home` operations go to the store writer immediately and to the journal with its next entry.
+ *    `whenDurable` runs when that entry is synced, so effects attached to persists leave in persist order.
+ * 3. A query sees every earlier persist and write. It waits for the store writer (store-writer.ts) unless it
+ *    asks only for data known to be written.
+ * 4. A failed assertion, disk or store stops the node: nothing more is sent, and `onFatal` or `onStoreFault`
+ *    is called once. A failed write or sync is never retried.
+ * 5. Faults found in the store's files stay recorded next to them until the core reports that it is intact.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { OutgoingReply, RequestId, ServerHandlers } from '../../src/adapters/grpc/server.ts';
@@ -44,31 +42,29 @@ import type { Gauges } from './gauges.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { type StoreWriter, sizeOf } from './store-writer.ts';
 
-/** The core as the driver sees it: StorageNodeCore, or a script of a test. */
+/** The core as the driver sees it: a StorageNodeCore, or a scripted one in tests. */
 export interface Core {
   step(event: CoreEvent, now: Now): readonly CoreEffect[];
-  /** All of the journal's entries have been admitted again, as far as they were missing. */
+  /** True once the journal's entries have been replayed. */
   readonly isReady: boolean;
-  /**
-   * Its peers have answered what it may have forgotten, and nothing that was lost is still being made good.
-   */
+  /** True if the peers have reported what the node may have lost, and all lost state is recovered. */
   readonly isIntact: boolean;
   readonly incarnation: string;
 }
 
-/** The way requests came: where replies go. */
+/** The transport on which requests arrive and replies leave. */
 export interface ReplyPort {
-  /** Who speaks to this node and knows less than it does; absent: nobody. */
+  /** The processes of older releases that talk to this node. It is absent if there are none. */
   readonly olderProcesses?: readonly OlderProcess[];
   reply(id: RequestId, reply: OutgoingReply): void;
   pauseAppends(): void;
   resumeAppends(): void;
 }
 
-/** What was found when the store's files were checked at the start. */
+/** The faults found in the store's files at startup. */
 export interface StoreFaults {
   readonly findings: readonly string[];
-  /** Remembered, and found again at the next start, until `settle`. */
+  /** The suspect key ranges. They are recorded and reported at every start until `settle` is called. */
   readonly doubts: readonly KeyRange[];
   settle(): void;
 }
@@ -88,9 +84,9 @@ export interface DriverOptions {
   readonly journal: Journal;
   readonly store: KvStore;
   readonly storeWriter: StoreWriter;
-  /** All that was given to the store's writer so far is durable in the store when this returns. */
+  /** Makes everything queued in the store writer so far durable in the store. */
   readonly flushStore: () => Promise<void>;
-  /** Gives the space of what was deleted in the range back. */
+  /** Reclaims the disk space of the deleted entries in the range. */
   readonly reclaim: (range: KvRange) => Promise<void>;
   readonly gauges: Pick<
     Gauges,
@@ -98,7 +94,7 @@ export interface DriverOptions {
   > &
     Partial<Pick<Gauges, 'masterKey' | 'isKeyUnused'>>;
   readonly peer: (nodeId: NodeId) => StorageNodeClient | null;
-  /** Where the nodes of the cluster are, as its register says. */
+  /** Receives the node addresses from the cluster register. */
   readonly learnNodes: (nodes: readonly ClusterNode[]) => void;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -106,19 +102,19 @@ export interface DriverOptions {
   readonly storeFaults: StoreFaults;
   readonly tables: TableChecks;
   readonly onFatal: (error: Error) => void;
-  /** As `onFatal`, when it is the store that cannot be read: checked and mended, it can be opened again. */
+  /** Like `onFatal`, for an unreadable store, which can be reopened after it is checked and repaired. */
   readonly onStoreFault: (error: Error) => void;
 }
 
 const TICK_MS = 100;
-/** A peer answers this in any state, or not at all. Waits in the core are longer. */
+/** A live peer responds within this time in any state. The core's own waits are longer. */
 const PEER_CALL_TIMEOUT_MS = 2_000;
-/** Bytes on their way to the disk at which appends are no longer read, and at which they are again. */
+/** Reading of appends pauses above the first number of queued bytes and resumes below the second. */
 const PAUSE_APPENDS_BYTES = 16 * MIB;
 const RESUME_APPENDS_BYTES = 4 * MIB;
 /**
- * How long the end of a background write is kept from the core while foreground writes wait: background work
- * is paced by it.
+ * While foreground writes are queued, the completion of a background write is reported to the core this much
+ * later. That paces background work.
  */
 const BACKGROUND_PAUSE_MS = 5;
 
@@ -149,15 +145,15 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#ticker = this.#options.timers.every(TICK_MS, () => this.#onTick());
   }
 
-  /** Requests may come from now on. */
+  /** Sets the transport for replies. Requests may arrive from now on. */
   serve(replies: ReplyPort): void {
     this.#replies = replies;
   }
 
   onRequest = (id: RequestId, request: NodeRequest): void => {
     const isRoomShort = this.#options.gauges.diskRoom !== 'enough';
-    // A take-over's own records come in still: they are few, and without them nobody could even read once the
-    // writer is gone.
+    // A take-over's own appends are still accepted. They are few, and without them the volume could not even
+    // be read once its writer is gone.
     if (request.method === 'append' && isRoomShort && !request.body.recovery) {
       this.#reply(id, this.#refuseForSpace(request.body));
       return;
@@ -170,12 +166,12 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#post({ kind: 'abandoned', replyTo: id });
   };
 
-  /** What the node may write and send from now on. */
+  /** Sets the level at which the node may write and send from now on. */
   onLevel(level: number): void {
     this.#post({ kind: 'level', level });
   }
 
-  /** No step is made any more; what is on its way to the disk still arrives. */
+  /** Stops running the core. Writes already in flight still reach the disk. */
   stop(): void {
     this.#isStopped = true;
     this.#events.length = 0;
@@ -349,7 +345,7 @@ export class StorageNodeDriver implements ServerHandlers {
   async #call({ peer, token, request }: Extract<CoreEffect, { kind: 'call' }>): Promise<void> {
     const client = this.#options.peer(peer);
     if (client === null) {
-      // In a later turn: an event must not come from within the step that caused it.
+      // Defer the event, because it must not be delivered within the step that caused it.
       queueMicrotask(() =>
         this.#post({
           kind: 'peer-failed',
@@ -439,7 +435,7 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 }
 
-/** What of a persist goes to the store. */
+/** Returns the operations of a persist that go to the store. */
 export function homeOps(ops: readonly DurableOp[]): readonly KvOp[] {
   return ops
     .filter((op) => op.kind === 'home')

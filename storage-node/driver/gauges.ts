@@ -1,14 +1,14 @@
 /**
- * What a storage node's process knows of its machine: memory, disk used, disk left. Read now and then, in the
- * background.
+ * Samples memory use, disk use and free disk space periodically in the background.
  *
- * What is left must never run out under LevelDB: a write that fails is fatal. So what was written since the
- * last reading counts against it, times what the store makes of a byte in the end, and there are two marks:
- * below the first nothing new is taken in, below the second the store grows no more by itself either. What
- * lies below them is for what gives space back: deletions, and the compactions that make them count.
+ * LevelDB must never run out of space, because a failed write is fatal. Bytes written since the last sample
+ * are therefore subtracted from the free space, multiplied by the store's write amplification. There are two
+ * thresholds: below the first the node accepts no new data, and below the second the store's background work
+ * stops growing it too. The remaining space is reserved for deletions and the compactions that free their
+ * space.
  *
- * Writers hear of a shortage before that, above both marks: what they have begun still fits, and nobody is
- * left without the outcome of a commit.
+ * Writers are notified of a shortage earlier, above both thresholds, so that transactions in progress still
+ * fit and every commit gets an outcome.
  */
 import type { FreeSpace, ReadFreeSpace } from '../../src/adapters/free-space.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
@@ -19,39 +19,38 @@ import type { JournalWrites } from '../adapters/journal-disk.ts';
 import type { DiskRoom } from '../core/seam/effects.ts';
 
 /**
- * Free space below which room is short: what was taken in by then, 64 MiB at most, is yet to be brought into
- * page form ...
+ * Space is `short` below this much. The records accepted by then, at most 64 MiB, still have to be coalesced.
  */
 const SHORT_BYTES = 256 * MIB;
 /**
- * ... and of it, what must be left for that to go on: LevelDB's largest compaction writes some 70 MiB before
- * it deletes, and flushes meanwhile.
+ * Coalescing needs this fraction of that threshold. LevelDB's largest compaction writes about 70 MiB before
+ * it deletes anything, and flushes continue meanwhile.
  */
 const GONE_SHARE = 0.5;
-/** On a small disk no more than this share of it: such a one is for trying things out. */
+/** On a small disk, as used for trials, the threshold is at most this fraction of the disk. */
 const SHORT_SHARE = 0.5;
-/** Free space for new transactions to begin, and on a small disk its share. */
+/** The free space that new transactions need, and its cap as a fraction of a small disk. */
 const NEEDED_BYTES = 384 * MIB;
 const NEEDED_SHARE = 0.6;
-/** The store's own log, a table, and a compaction or two. */
+/** The write amplification: the store's own log, a table, and one or two compactions. */
 const WRITTEN_PER_BYTE = 4;
 const INTERVAL_MS = 2_000;
-/** What is left is read every time; what is used, which looks at every file, every so many times. */
+/** Free space is read in every sample. Used space takes a look at every file, so it is read every Nth. */
 const USED_EVERY = 5;
 
 export interface GaugesOptions {
   readonly directory: string;
-  /** Of its disk. */
+  /** Reads the free space of the directory's disk. */
   readonly readSpace: ReadFreeSpace;
   readonly usedBytes: () => Promise<number>;
   readonly journal: { readonly writes: JournalWrites };
-  /** Storage nodes that share the process. */
+  /** The number of storage nodes that share the process. */
   readonly processNodes: number;
   readonly timers: Timers;
-  /** Of the directory, as StatusReply tells it. */
+  /** Returns the directory's master key id, as StatusReply reports it. */
   readonly masterKey?: () => string;
   readonly isKeyUnused?: () => boolean;
-  /** After the first reading, each that finds too little, and the first that finds enough again. */
+  /** Called for the first sample, for each that finds a shortage, and for the first one after a shortage. */
   readonly onShortage?: (shortage: DiskSpace | null) => void;
 }
 
@@ -106,7 +105,7 @@ export class Gauges {
     return leftBytes >= shortBytes * GONE_SHARE ? 'short' : 'gone';
   }
 
-  /** As it was read last; null: the file system does not say. */
+  /** The last sample of disk space, or null if the file system does not report it. */
   get disk(): DiskSpace | null {
     if (this.#space === null || !Number.isFinite(this.#space.totalBytes)) return null;
     const { freeBytes, totalBytes } = this.#space;
@@ -121,14 +120,14 @@ export class Gauges {
     this.#wasShort = shortage !== null;
   }
 
-  /** So much is on its way to the disk. */
+  /** Accounts for bytes queued for the disk. */
   noteWritten(sizeBytes: number): void {
     this.#writtenBytes += sizeBytes;
   }
 
-  /** A reading that fails keeps the last one: a disk that is really gone is noticed by writes. */
+  /** Takes a sample. On failure the last one is kept; writes will detect a disk that is really gone. */
   async refresh(): Promise<void> {
-    // What the reading may not have seen yet stays counted until the next one.
+    // Bytes written during this sample stay counted until the next one.
     const beforeBytes = this.#writtenBytes;
     try {
       this.#space = await this.#options.readSpace();

@@ -1,7 +1,7 @@
 /**
- * The store's memory of the journal: the number of the newest entry whose home ops it was given. Should the
- * journal's last entries be missing at a start, this tells damage from a torn tail (journal-recovery.ts). Its
- * key lies outside the core's.
+ * The store's marker holds the sequence number of the newest journal entry whose `home` operations it has
+ * received. If the journal's last entries are missing at startup, the marker distinguishes damage from a torn
+ * tail (journal-recovery.ts). Its key lies outside the core's keys.
  */
 import type { KvStore } from '../../src/env/env.ts';
 import type { StoreWriter } from './store-writer.ts';
@@ -14,7 +14,7 @@ export function writeMarker(storeWriter: StoreWriter, sequence: number): void {
   storeWriter.put([{ type: 'put', key: MARKER_KEY, value }]);
 }
 
-/** 0: none yet. A damaged one counts as none: it is a witness, not a source. */
+/** Returns the marker, or 0 if it is missing or damaged. It is only evidence, so no data is lost with it. */
 export async function readMarker(store: KvStore): Promise<number> {
   const value = await store.get(MARKER_KEY);
   if (value?.length !== 8) return 0;

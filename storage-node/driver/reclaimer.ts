@@ -1,26 +1,26 @@
 /**
- * Gives the space of deleted data back to the disk while nothing else is written. As more is written, LevelDB
- * merges the deleted away by itself; when no more comes, it has to be asked. But asked to rewrite a range it
- * does not end while more is written there, and does nothing else meanwhile: its first levels grow until it
- * takes no writes for many seconds (seen during a large import).
+ * Reclaims the disk space of deleted data while the node is idle. Under a write load, LevelDB's own
+ * compactions remove deleted data; without writes, it has to be asked. But a manual compaction does not
+ * finish while writes continue in its range, and it blocks other compactions. LevelDB's first levels then
+ * grow until it stalls writes for many seconds (seen during a large import).
  *
- * So: one range at a time, each a few MiB, and only after a quiet moment. Writes that come just then wait for
- * the end of the range (StoreWriter.whileIdle).
+ * The reclaimer therefore compacts one range of a few MiB at a time, and only after an idle period. Writes
+ * that arrive meanwhile wait for that range to finish (StoreWriter.whileIdle).
  */
 import { KIB } from '../../src/base/limits.ts';
 import type { KvRange } from '../../src/env/env.ts';
 import type { StoreWriter } from './store-writer.ts';
 
-/** It is quiet when less than this was written in so long. */
+/** The node is idle if it wrote less than QUIET_BYTES within QUIET_MS. */
 const QUIET_BYTES = 256 * KIB;
 const QUIET_MS = 2_000;
-/** Enough for 256 GiB of pages. Under load for so long the oldest have been merged away anyway. */
+/** This covers 256 GiB of pages. After a load that long, LevelDB has compacted the oldest ranges anyway. */
 const MAX_RANGES = 65_536;
 
 export class Reclaimer {
   readonly #reclaim: (range: KvRange) => Promise<void>;
   readonly #storeWriter: Pick<StoreWriter, 'whileIdle'>;
-  /** By their keys, oldest first: a range that is added again is compacted once. */
+  /** The pending ranges by their keys, oldest first. A range that is added twice is compacted once. */
   readonly #ranges = new Map<string, KvRange>();
   #isRunning = false;
   #isQuiet = false;
@@ -45,7 +45,7 @@ export class Reclaimer {
     if (this.#writtenBytes >= QUIET_BYTES) this.#isQuiet = false;
   }
 
-  /** Rejects when the store fails. */
+  /** Compacts the next range if the node is idle. Rejects if the store fails. */
   async onTick(nowMs: number): Promise<void> {
     if (nowMs - this.#countedSinceMs >= QUIET_MS) {
       this.#isQuiet = this.#writtenBytes < QUIET_BYTES;

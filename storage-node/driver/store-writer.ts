@@ -1,34 +1,33 @@
 /**
- * One writer in front of the store: batches go in the order they were given, one at a time, and what waits
- * goes out together.
+ * The single writer in front of the store. It writes batches in order, one at a time, and combines queued
+ * ones.
  *
- * What nobody waits for is written a moment later: it is durable by the journal, and each batch is a thread's
- * wake-up of its own, which would compete with the journal's for the processor just before an
- * acknowledgement. A crash in that moment leaves no more to replay than one just before it would have.
+ * A write that nothing waits for is delayed briefly. The journal already makes it durable, and each batch
+ * wakes a thread that would compete for CPU with the journal's just before an acknowledgement. A crash during
+ * the delay leaves no more to replay than a crash just before it.
  *
  * Invariants
- * 1. The store sees all operations in the order of `put`, whether they came with a persist or from background
- *    work.
- * 2. `whenWritten` callbacks run after everything given before them is in the store: a query behind them
- *    reads all the core has written.
- * 3. Nothing stays here longer than PAUSE_MS, a write and what `whileIdle` runs.
- * 4. After a failure nothing more is written or called.
+ * 1. The store sees all operations in the order of `put`, whether they come from persists or background work.
+ * 2. A `whenWritten` callback runs after everything queued before it is in the store, so a query issued from
+ *    it sees all that the core has written.
+ * 3. Nothing stays queued longer than PAUSE_MS plus one write and the work that `whileIdle` runs.
+ * 4. After a failure, nothing more is written and no callback runs.
  */
 import type { KvOp, KvStore, Timer, Timers } from '../../src/env/env.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 
-/** One batch to the store: larger ones would hold up those behind them. */
+/** The size limit of one store batch. Larger ones would delay the writes behind them. */
 const MAX_BATCH_BYTES = 1 * MIB;
-/** So that many appends share a batch; what a crash leaves to replay is as little as they are. */
+/** This delay lets many appends share a batch, and a crash leaves only those to replay. */
 const PAUSE_MS = 100;
-/** So much is written without a pause. */
+/** A queue of this size is written without the delay. */
 const URGENT_BYTES = 256 * KIB;
 
 interface Waiting {
   readonly ops: readonly KvOp[];
   readonly sizeBytes: number;
   readonly whenWritten: (() => void) | null;
-  /** Instead of ops. */
+  /** A task to run in place of `ops`. */
   readonly work: (() => Promise<void>) | null;
 }
 
@@ -39,9 +38,9 @@ export class StoreWriter {
   #queue: Waiting[] = [];
   #queuedBytes = 0;
   #isWriting = false;
-  /** By `whileIdle`. */
+  /** True while `whileIdle` holds back writes. */
   #isHeld = false;
-  /** Somebody waits for the queue, or it is long: it is written to its end at once. */
+  /** True if a caller waits for the queue or the queue is long. It is then drained without delay. */
   #isUrgent = false;
   #timer: Timer | null = null;
   #hasFailed = false;
@@ -61,27 +60,24 @@ export class StoreWriter {
       this.#add({ ops, sizeBytes: sizeOf(ops), whenWritten, work: null });
   }
 
-  /** Runs `work` between what was given before and what comes after it. It fails as a write does. */
+  /** Runs `work` after all earlier writes and before all later ones. Its failure counts as a write's. */
   between(work: () => Promise<void>): void {
     this.#add({ ops: [], sizeBytes: 0, whenWritten: () => undefined, work });
   }
 
-  /** Calls back, at once if nothing is on its way, when all given so far is in the store. */
+  /** Calls back when everything queued so far is in the store, or immediately if nothing is pending. */
   whenWritten(callback: () => void): void {
     if (this.#hasFailed) return;
     if (this.#queue.length === 0 && !this.#isWriting) callback();
     else this.put([], callback);
   }
 
-  /** Never resolves after a failure. */
+  /** The promise form of `whenWritten`. It never resolves after a failure. */
   written(): Promise<void> {
     return new Promise((resolve) => this.whenWritten(resolve));
   }
 
-  /**
-   * Runs `work`; what is given meanwhile is written when it has ended. Not while something is on its way
-   * already: says whether it ran.
-   */
+  /** Runs `work` if no write is pending, and holds back new writes until it ends. Returns whether it ran. */
   async whileIdle(work: () => Promise<void>): Promise<boolean> {
     if (this.#isHeld || this.#isWriting || this.#queue.length > 0 || this.#hasFailed) return false;
     this.#isHeld = true;

@@ -1,13 +1,14 @@
 /**
- * Checks the store's tables while the store is open: they never change once written, so that they can be read
- * beside it. One after the other, at a pace, from time to time; and soon when something was read that the
- * store cannot have been given.
+ * Checks the store's tables while the store is open; tables are immutable, so they can be read alongside
+ * LevelDB. It checks one table at a time at a limited rate, periodically and whenever a read has returned
+ * data that cannot have been written.
  *
- * A table that fails is looked at again a little later, and counts as damaged only if it is still there and
- * still fails: it may have been in the making, or on its way out. The node is then started anew in place,
- * which mends the store (start.ts): LevelDB must not go on with it.
+ * A failing table is rechecked a little later, because LevelDB may have been writing or deleting it. It
+ * counts as damaged only if it still exists and still fails. LevelDB must not keep using it, so the node
+ * restarts in place, which repairs the store (start.ts).
  *
- * What is in the page cache is read from there: damage on the disk beneath it is found once it has left.
+ * Reads go through the operating system's page cache, so damage under a cached page is found only after that
+ * page is evicted.
  */
 import type { Logger } from '../../src/adapters/logger.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -17,7 +18,7 @@ import type { TableFiles } from '../adapters/leveldb-files/live-tables.ts';
 import type { TableChecks } from './driver.ts';
 
 const INTERVAL_MS = 24 * 3_600_000;
-/** Foreground first: about the disk's idle speed divided by ten. */
+/** The rate limit is about a tenth of an idle disk's speed, so that foreground work comes first. */
 const BYTES_PER_SECOND = 32 * MIB;
 const SECOND_LOOK_MS = 3_000;
 
