@@ -1,4 +1,4 @@
-/** Reads LevelDB's little-endian and variable-length numbers. Whatever does not fit throws CORRUPT. */
+/** Reads LevelDB's little-endian and variable-length numbers. Throws CORRUPT on out-of-range input. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 
 const TWO_32 = 2 ** 32;
@@ -34,13 +34,13 @@ export class ByteReader {
     return this.#view.getUint32(this.#at - 4, true);
   }
 
-  /** Below 2^53. */
+  /** Reads a 64-bit number, which must be below 2^53. */
   fixed64(): number {
     const low = this.fixed32();
     return checked(this.fixed32() * TWO_32 + low);
   }
 
-  /** Below 2^53. */
+  /** Reads a variable-length number, which must be below 2^53. */
   varint(): number {
     let value = 0;
     for (let factor = 1; factor <= 2 ** 56; factor *= 128) {
@@ -51,14 +51,14 @@ export class ByteReader {
     throw formatFault('a number is too long');
   }
 
-  /** A view of the bytes, not a copy. */
+  /** Returns a view of the next bytes, not a copy. */
   take(lengthBytes: number): Uint8Array {
     this.#need(lengthBytes);
     this.#at += lengthBytes;
     return this.#bytes.subarray(this.#at - lengthBytes, this.#at);
   }
 
-  /** Bytes with their length before them. */
+  /** Reads a length-prefixed byte string. */
   string(): Uint8Array {
     return this.take(this.varint());
   }

@@ -1,7 +1,4 @@
-/**
- * The check of the store before every opening, with its log lines: how much was read, how fast, what was
- * found.
- */
+/** Checks the store before every opening, and logs the amount read, the speed and the findings. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Clock } from '../../../src/env/env.ts';
@@ -9,13 +6,13 @@ import type { KeyRange } from '../../core/seam/effects.ts';
 import { StoreDoubts } from './store-doubts.ts';
 import { mendStore } from './store-mending.ts';
 
-/** Between two lines of the log. */
+/** Progress is logged each time this much more has been checked. */
 const REPORT_EVERY_BYTES = 256 * MIB;
 
 export interface CheckedStore {
   readonly findings: readonly string[];
   readonly doubts: readonly KeyRange[];
-  /** The doubts are settled: the next start need not know of them. */
+  /** Deletes the record of suspect key ranges once they are repaired, so the next start ignores them. */
   settle(): void;
 }
 
@@ -26,7 +23,7 @@ interface Options {
   readonly onProgress: (checkedBytes: number, totalBytes: number) => void;
 }
 
-/** `directory` may be opened then. */
+/** Checks and repairs the store in `directory`. It is safe to open afterwards. */
 export async function checkedStore(
   directory: string,
   { isExpected, logger, clock, onProgress }: Options,
@@ -60,7 +57,7 @@ export async function checkedStore(
     findings,
     doubts,
     settle: () => {
-      // Found again at the next start, should this fail.
+      // If this fails, the next start merely finds the suspect ranges again.
       StoreDoubts.beside(directory)
         .clear()
         .catch((error: Error) => logger.log('warn', 'the settled doubts could not be removed', { error }));

@@ -1,6 +1,6 @@
 /**
- * CRC-32C (Castagnoli), which LevelDB puts on every block and log record. Node has none; eight tables at a
- * time do 1.2 GiB/s here, more than the disk.
+ * CRC-32C (Castagnoli), which LevelDB puts on every block and log record. Node has no implementation. This
+ * slicing-by-8 version was measured at 1.2 GiB/s, faster than the disk.
  */
 const POLYNOMIAL = 0x82f63b78;
 const MASK_DELTA = 0xa282_ead8;
@@ -28,9 +28,9 @@ const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as unknown as readonly [
   Int32Array,
 ];
 
-/** Of bytes[start, end). */
+/** Returns the checksum of bytes[start, end). */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  // Written for the compiler: no call and no allocation in the loop.
+  // The loop has no calls or allocations, so that the compiler optimizes it well.
   const b = bytes;
   let crc = -1;
   let i = start;
@@ -54,7 +54,7 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length): number
   return ~crc >>> 0;
 }
 
-/** As LevelDB stores it: a checksum of bytes that hold checksums would be weak. */
+/** Returns the checksum masked as LevelDB stores it: a plain CRC of data that contains CRCs is weak. */
 export function maskedCrc32c(bytes: Uint8Array, start: number, end: number): number {
   const crc = crc32c(bytes, start, end);
   return (((crc >>> 15) | (crc << 17)) + MASK_DELTA) >>> 0;

@@ -1,21 +1,21 @@
-/** The tables of stores that are open: read beside LevelDB, which never changes one. */
+/** Reads the tables of open stores alongside LevelDB, which never modifies a table. */
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inspectTable } from './table-format.ts';
 
 const TABLE_NAME = /^\d+\.(?:ldb|sst)$/;
 
-/** The tables as an adapter shows them, each by its path. */
+/** Access to a store's table files, each identified by its path. */
 export interface TableFiles {
   list(): Promise<readonly { readonly name: string; readonly sizeBytes: number }[]>;
-  /** What is wrong with it; null: nothing, or it is gone. Rejects when it cannot be read. */
+  /** Returns the table's fault, or null if it is intact or deleted. Rejects if it cannot be read. */
   faultOf(name: string): Promise<string | null>;
 }
 
 export class LiveTables implements TableFiles {
   readonly #directories: readonly string[];
 
-  /** Some may not be there yet. */
+  /** Some of the directories may not exist yet. */
   constructor(directories: readonly string[]) {
     this.#directories = directories;
   }

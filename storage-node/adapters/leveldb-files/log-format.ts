@@ -1,19 +1,19 @@
 /**
- * LevelDB's log format, in which its write-ahead log and its MANIFEST are written (google/leveldb,
- * doc/log_format.md): blocks of 32 KiB; in them fragments of records, each with checksum (4 bytes), length
- * (2), type (1). A block's last bytes too few for a header are zeros.
+ * LevelDB's log format, used for its write-ahead log and its MANIFEST (google/leveldb, doc/log_format.md). A
+ * file consists of 32 KiB blocks of record fragments, each with a checksum (4 bytes), length (2) and type
+ * (1). If the end of a block is too short for a header, it holds zeros.
  *
- * LevelDB itself drops what fails and goes on with the next block. Here reading ends at the first fault: what
- * came before it is a state that the store really had.
+ * LevelDB itself drops a bad fragment and continues with the next block. This reader stops at the first
+ * fault, so that the result is a state that the store really had.
  *
- * A power cut leaves of what was not synced some pages, in any order, and zeros where the others should be.
- * Anything else is damage.
+ * A power failure keeps an arbitrary subset of the unsynced pages and leaves zeros in place of the others.
+ * Any other fault is damage.
  */
 import { maskedCrc32c } from './crc32c.ts';
 
 const BLOCK_BYTES = 32 * 1024;
 const HEADER_BYTES = 7;
-/** What a disk writes whole, or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
 const FULL = 1;
 const FIRST = 2;
@@ -28,15 +28,15 @@ export interface LoggedRecord {
 
 export interface LogContent {
   readonly records: readonly LoggedRecord[];
-  /** Where the last record ends, when something follows that is none; null: nothing does. */
+  /** The end of the last valid record if invalid bytes follow it, or null if nothing follows. */
   readonly keepBytes: number | null;
-  /** What is wrong behind the last record, unless a power cut explains it. */
+  /** The fault after the last record, or null if there is none or a power failure explains it. */
   readonly damage: string | null;
 }
 
 type Fragment =
   | { readonly kind: 'fragment'; readonly type: number; readonly data: Uint8Array; readonly endsAt: number }
-  /** Of the file, or of what of it was written. */
+  /** The end of the file, or of the part of it that was written. */
   | { readonly kind: 'end' }
   | { readonly kind: 'damage'; readonly why: string };
 
@@ -93,9 +93,7 @@ function readFragment(bytes: Uint8Array, from: number): Fragment {
   return { kind: 'fragment', type, data: bytes.subarray(dataAt, endsAt), endsAt };
 }
 
-/**
- * Whether a sector was never written: from `from` on, or from where it begins, there are zeros to its end.
- */
+/** Returns whether a sector in the range was never written: it is all zeros from its start or `from`. */
 function isPartMissing(bytes: Uint8Array, from: number, through: number): boolean {
   for (let at = from; at < through; ) {
     const next = at - (at % SECTOR_BYTES) + SECTOR_BYTES;

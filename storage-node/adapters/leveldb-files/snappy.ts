@@ -1,14 +1,14 @@
 /**
- * Snappy's raw format (google/snappy, format_description.txt), reading only: LevelDB's blocks are compressed
- * with it.
+ * A decoder for Snappy's raw format (google/snappy, format_description.txt), which LevelDB uses to compress
+ * its blocks.
  */
 import { ByteReader, formatFault } from './byte-reader.ts';
 
-/** Throws CORRUPT. */
+/** Decompresses a block. Throws CORRUPT if it is malformed. */
 export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
   const header = new ByteReader(bytes);
   const sizeBytes = header.varint();
-  // A byte of input makes at most 64 bytes of output, save a few at the start.
+  // One input byte yields at most 64 output bytes, apart from a few at the start.
   if (sizeBytes > bytes.length * 64 + 64) throw formatFault('an impossible uncompressed size');
   const out = new Uint8Array(sizeBytes);
   let from = header.at;
@@ -61,7 +61,7 @@ export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
       out.copyWithin(to, to - offset, to - offset + length);
       to += length;
     } else {
-      // It may overlap what it makes.
+      // The source overlaps the output, so copy byte by byte.
       for (const end = to + length; to < end; to += 1) out[to] = out[to - offset] as number;
     }
   }

@@ -1,6 +1,7 @@
 /**
- * Which keys of the store may have lost their newest value, as found by earlier starts and not made good yet:
- * one small file beside the store, replaced whole. When it cannot be read, all keys are in doubt.
+ * Records the suspect key ranges that earlier starts found and that are not yet repaired: their newest values
+ * may be lost. They are kept in one small file next to the store, which is replaced whole. If that file is
+ * unreadable, all keys are suspect.
  *
  *     {"format": 1, "crc32": …, "ranges": [["<first key, hex>", "<end, hex>"], …]}
  */
@@ -34,7 +35,7 @@ export class StoreDoubts {
     return decode(text) ?? [EVERYTHING];
   }
 
-  /** Durable on return. */
+  /** Replaces the file and resolves once it is durable. */
   async write(ranges: readonly KeyRange[]): Promise<void> {
     const hex = ranges.map(({ gte, lt }) => [
       Buffer.from(gte).toString('hex'),

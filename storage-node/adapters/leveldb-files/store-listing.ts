@@ -1,10 +1,7 @@
-/**
- * What is in a LevelDB store's directory, by the names that LevelDB gives its files (google/leveldb,
- * db/filename.cc).
- */
+/** Lists the files in a LevelDB directory by LevelDB's naming scheme (google/leveldb, db/filename.cc). */
 import { readdir } from 'node:fs/promises';
 
-/** File names by their numbers, which grow with every file that a store makes. */
+/** File names by their numbers, which increase with every file that a store creates. */
 export type NumberedFiles = ReadonlyMap<number, string>;
 
 export interface StoreListing {
@@ -13,7 +10,7 @@ export interface StoreListing {
   /** Write-ahead logs. */
   readonly logs: NumberedFiles;
   readonly manifests: NumberedFiles;
-  /** What is to become CURRENT, by the number of the MANIFEST that it names. */
+  /** The temporary files that are to become CURRENT, by the number of the MANIFEST that they name. */
   readonly temporaries: NumberedFiles;
 }
 

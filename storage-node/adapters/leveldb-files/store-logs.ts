@@ -1,11 +1,10 @@
 /**
- * A store's write-ahead logs. Batches are numbered without a gap, over all of them. So everything up to the
- * first gap or fault is a state that the store really had, and what follows may go like what a crash takes:
- * the journal has all of it that was acknowledged.
+ * Checks a store's write-ahead logs. Batches are numbered consecutively across all logs, so everything before
+ * the first gap or fault is a state that the store really had. The rest can be discarded as if lost in a
+ * crash, because the journal has whatever of it was acknowledged.
  *
- * LevelDB syncs no log when it goes on to the next one. A power cut may leave the end of the next one and not
- * that of the first, and pages in the middle of either may be missing: LevelDB would show what is left, as if
- * nothing had been in between.
+ * LevelDB does not sync a log when it moves on to the next. A power failure may keep the end of the newer log
+ * but not of the older, or lose pages in the middle of either. LevelDB would silently skip such gaps.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,16 +17,14 @@ import { type WriteBatch, decodeWriteBatch } from './write-batch.ts';
 export interface SurveyedLog {
   readonly path: string;
   readonly batches: readonly WriteBatch[];
-  /**
-   * Bytes that are a state the store really had, when what follows must go; null: the log is as it should be.
-   */
+  /** The length to truncate the log to, so that it is a state the store really had, or null if it is fine. */
   readonly keepBytes: number | null;
 }
 
-/** No batch has it: none may follow. */
+/** No batch has this sequence, so expecting it rejects every following batch. */
 const NO_SEQUENCE = 0;
 
-/** By age. */
+/** Checks the live write-ahead logs and returns them, oldest first. */
 export async function surveyLogs(
   { directory, logs }: StoreListing,
   version: StoreVersion | null,
@@ -43,13 +40,13 @@ export async function surveyLogs(
     const { fault, ...log } = await readBatches(join(directory, name), next);
     if (fault !== null) findings.push(`write-ahead log ${name}: ${fault}; cut there`);
     surveyed.push(log);
-    // Without a MANIFEST old logs may be among them, whose numbers do not follow.
+    // Without a MANIFEST, the list may include obsolete logs whose sequences are not consecutive.
     if (version !== null) next = sequenceAfter(log.batches) ?? next ?? NO_SEQUENCE;
   }
   return surveyed;
 }
 
-/** `expected`: the sequence of its first batch; null: any. */
+/** Reads a log's batches. `expected` is the sequence of its first batch, or null to accept any. */
 async function readBatches(
   path: string,
   expected: number | null,
@@ -63,7 +60,7 @@ async function readBatches(
       const batch = decodeWriteBatch(data);
       const next = sequenceAfter(batches) ?? expected ?? batch.sequence;
       if (batch.sequence !== next) {
-        // Where a log begins, the one before it has lost its end.
+        // A gap at the start of a log means that the previous log has lost its end.
         const isBeginning = batches.length === 0;
         return cut(isBeginning ? null : `batch ${batch.sequence} follows where ${next} should`);
       }
@@ -81,7 +78,7 @@ function sequenceAfter(batches: readonly WriteBatch[]): number | null {
   return last === undefined ? null : last.sequence + last.entries.length;
 }
 
-/** There are no batches, and no log that could have held any before it was damaged. */
+/** Returns whether the logs have no batches and no damage that could hide any. */
 export async function areLogsEmpty(listing: StoreListing): Promise<boolean> {
   const findings: string[] = [];
   const logs = await surveyLogs(listing, null, findings);

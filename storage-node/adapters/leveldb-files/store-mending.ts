@@ -1,17 +1,17 @@
 /**
- * Makes a store safe to open: surveys it, and mends what is damaged so that LevelDB never sees it.
+ * Makes a store safe to open: surveys it and repairs any damage before LevelDB can see it.
  *
- * - Write-ahead log: cut at the first fault. The store is then what it was a moment earlier; the journal
- *   supplies what was acknowledged since.
- * - CURRENT: written again. MANIFEST: a change that a power cut left half-written goes.
- * - Tables, MANIFEST: every intact entry is copied into a new store, which takes the old one's place. Which
- *   keys may have lost their newest value is written down first (store-doubts.ts), and stays until the core
- *   says that its peers have made good for it.
+ * - A write-ahead log is truncated at its first fault. That returns the store to a slightly earlier state,
+ *   and the journal supplies what was acknowledged since.
+ * - CURRENT is rewritten. A MANIFEST edit that a power failure left half-written is removed.
+ * - If a table or the MANIFEST is damaged, every intact entry is copied into a new store that replaces the
+ *   old one. The keys that may have lost their newest value are recorded first (store-doubts.ts), until the
+ *   core reports that it has recovered them from its peers.
  *
- * Crashes: `store.new` becomes `store` by two renames, after it is whole and synced:
- *   store + store.new            not finished: store.new goes
- *   store.damaged + store.new    between the renames: the second one is made
- *   store.damaged + store        finished: store.damaged goes
+ * Once it is complete and synced, `store.new` becomes `store` through two renames. After a crash:
+ *   store + store.new            the copy is unfinished: delete store.new
+ *   store.damaged + store.new    the crash came between the renames: do the second
+ *   store.damaged + store        the swap is finished: delete store.damaged
  */
 import { access, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -28,19 +28,19 @@ const BATCH_BYTES = MIB;
 
 export interface MendedStore {
   readonly findings: readonly string[];
-  /** Of this start and earlier ones, until they are settled. */
+  /** The suspect key ranges from this start and earlier ones that are not yet repaired. */
   readonly doubts: readonly KeyRange[];
   readonly checkedBytes: number;
   readonly isSalvaged: boolean;
 }
 
 export interface MendOptions {
-  /** There was a store once: an empty directory has lost it. */
+  /** True if a store existed before, so that an empty directory means that it was lost. */
   readonly isExpected: boolean;
   readonly onProgress?: Progress;
 }
 
-/** To be called while no LevelDB has `directory` open, here or elsewhere (store-lock.ts). */
+/** Checks and repairs a store. No process may have `directory` open in LevelDB (store-lock.ts). */
 export async function mendStore(directory: string, options: MendOptions): Promise<MendedStore> {
   await finishSwap(directory);
   const survey = await surveyStore(directory, options.onProgress);
@@ -99,8 +99,8 @@ async function finishSwap(directory: string): Promise<void> {
   const isSwapping = (await exists(damaged)) && !(await exists(directory));
   if (isSwapping) {
     await sync(dirname(directory));
-    // The new one may have been lost with the power when its name was not synced: the old one is salvaged
-    // again.
+    // A power failure may have lost the new store before its name was synced. In that case, restore the old
+    // one and salvage it again.
     await rename((await exists(fresh)) ? fresh : damaged, directory);
     await sync(dirname(directory));
   }

@@ -1,6 +1,6 @@
 /**
- * Every key of a surveyed store with its newest intact value, in key order: what salvage copies. Deleted keys
- * are left out.
+ * Yields every key of a surveyed store with its newest intact value, in key order, for salvage to copy.
+ * Deleted keys are skipped.
  */
 import { readFile } from 'node:fs/promises';
 import { compareKeys } from '../../core/seam/keys.ts';
@@ -9,7 +9,7 @@ import type { StoreSurvey, SurveyedTable } from './store-survey.ts';
 import { tableEntries } from './table-format.ts';
 import type { StoredEntry } from './write-batch.ts';
 
-/** Entries by key, newest first within one. */
+/** A stream of entries in key order, newest first within a key. */
 interface Source {
   readonly entries: Iterator<StoredEntry>;
   head: StoredEntry;
@@ -30,7 +30,7 @@ export async function* newestEntries(survey: StoreSurvey): AsyncGenerator<KvEntr
   const unopened = await bySmallestKey(survey);
   for (;;) {
     let source = smallestOf(sources);
-    // A table joins in when the merge reaches its first key: few are open at a time.
+    // A table is opened only when the merge reaches its first key, so few are open at a time.
     for (let next = unopened[0]; next !== undefined; next = unopened[0]) {
       if (source !== null && compareKeys(next.smallest, source.head.key) > 0) break;
       unopened.shift();

@@ -1,7 +1,7 @@
 /**
- * Looks at a LevelDB directory from outside, before LevelDB may open it: every block of every table, the
- * MANIFEST and the write-ahead logs by their checksums. LevelDB itself would open over most damage and answer
- * as if what it lost had never been written; some damage makes it abort the process. Nothing is changed here.
+ * Verifies a LevelDB directory before LevelDB opens it, using the checksums of every table block, the
+ * MANIFEST and the write-ahead logs. LevelDB itself ignores most damage and behaves as if the lost data had
+ * never been written, and some damage makes it abort the process. The survey changes nothing.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,13 +12,13 @@ import { findVersion } from './store-version.ts';
 import { type TableVerdict, inspectTable } from './table-format.ts';
 import type { StoreVersion, TableRef } from './version-edits.ts';
 
-/** Every key there can be. */
+/** The range of all possible keys. */
 export const EVERYTHING: KeyRange = { gte: new Uint8Array(0), lt: new Uint8Array(16).fill(0xff) };
 
 export interface SurveyedTable {
   readonly path: string;
   readonly sizeBytes: number;
-  /** Known only of a table that the MANIFEST names. */
+  /** The table's entry in the MANIFEST, or null if no MANIFEST names it. */
   readonly ref: TableRef | null;
   readonly verdict: TableVerdict;
 }
@@ -29,22 +29,19 @@ export interface FileCut {
 }
 
 export interface StoreSurvey {
-  /**
-   * There is nothing, save perhaps what a first opening left that was cut short: LevelDB is to make a new
-   * store.
-   */
+  /** True if LevelDB must create a new store: there are no files but those of an interrupted first open. */
   readonly isEmpty: boolean;
-  /** The MANIFEST that CURRENT is to name from now on. */
+  /** The MANIFEST that CURRENT must be rewritten to name, if any. */
   readonly currentToWrite: string | null;
-  /** Files whose ends must go, in this order. */
+  /** The files to truncate, in this order. */
   readonly cuts: readonly FileCut[];
-  /** The MANIFEST cannot tell which tables count: all that are there do. */
+  /** True if no MANIFEST identifies the live tables, so that all existing tables are used. */
   readonly isManifestLost: boolean;
   readonly tables: readonly SurveyedTable[];
-  /** By age. */
+  /** The write-ahead logs, oldest first. */
   readonly logs: readonly SurveyedLog[];
   readonly findings: readonly string[];
-  /** Keys whose newest value may be lost, or that are back although they were deleted. */
+  /** The key ranges in which a newest value may be lost or a deleted key may have reappeared. */
   readonly doubts: readonly KeyRange[];
   readonly checkedBytes: number;
 }
@@ -71,7 +68,7 @@ export async function surveyStore(
   return {
     isEmpty: false,
     currentToWrite: found?.isCurrentWrong === true ? found.name : null,
-    // The newest log first, so that a crash in between leaves the fault where it is found again.
+    // Truncate the newest log first, so that after a crash in between the fault is found again.
     cuts: [...logs.toReversed(), ...(found === null ? [] : [found])].flatMap(({ path, keepBytes }) =>
       keepBytes === null ? [] : [{ path, keepBytes }],
     ),
@@ -122,7 +119,7 @@ async function surveyTables(
   return surveyed;
 }
 
-/** null: it cannot be read. */
+/** Returns the table's bytes, or null if it is missing or unreadable. */
 async function readTable(directory: string, name: string | undefined): Promise<Uint8Array | null> {
   if (name === undefined) return null;
   return readFile(join(directory, name)).catch(() => null);

@@ -1,13 +1,13 @@
 /**
- * Which MANIFEST tells what a store is made of. CURRENT decides, as in LevelDB's own recovery.
+ * Finds the MANIFEST that describes a store. CURRENT decides, as in LevelDB's own recovery.
  *
- * At each opening LevelDB writes a new MANIFEST, syncs it, renames a .dbtmp file to CURRENT, which names it,
- * and deletes what only the old one needed. So a power cut leaves a newer MANIFEST beside the one that
- * counts: empty, cut short, or whole.
+ * On each open, LevelDB writes and syncs a new MANIFEST, renames a .dbtmp file that names it to CURRENT, and
+ * deletes the files that only the old MANIFEST needed. A power failure can therefore leave a newer MANIFEST,
+ * empty, truncated or complete, next to the valid one.
  *
- * LevelDB syncs the renaming only with the next change of the MANIFEST. A file system that kept the deletions
- * and not the renaming has the .dbtmp file still, and what CURRENT names is not all there: the newer MANIFEST
- * counts then.
+ * LevelDB syncs the rename only with the next MANIFEST edit. If the file system kept the deletions but not
+ * the rename, the .dbtmp file still exists and files of the old MANIFEST are missing. The newer one is then
+ * valid.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,18 +21,18 @@ interface Manifest {
   readonly name: string;
   readonly path: string;
   readonly version: StoreVersion;
-  /** So much of it is whole, and followed by a change that was cut short; null: all of it is. */
+  /** The length of the valid part if a truncated edit follows it, or null if the whole file is valid. */
   readonly keepBytes: number | null;
 }
 
 export interface FoundVersion extends Manifest {
-  /** CURRENT is to name this MANIFEST. */
+  /** True if CURRENT must be rewritten to name this MANIFEST. */
   readonly isCurrentWrong: boolean;
 }
 
 /**
- * null: nobody can tell. `unused`: LevelDB never came to the end of the store's first opening, and there is
- * nothing in it.
+ * Returns the valid MANIFEST, or null if none can be trusted. Returns `unused` if LevelDB never finished
+ * opening the store for the first time and it is empty.
  */
 export async function findVersion(
   listing: StoreListing,
@@ -59,7 +59,7 @@ export async function findVersion(
   return successor && { ...successor, isCurrentWrong: true };
 }
 
-/** `names`: the number of the MANIFEST; null when there is none like that. */
+/** Reads CURRENT. `names` is the number of the MANIFEST that it names, or null if there is no such file. */
 async function readCurrent({
   directory,
   manifests,
@@ -69,7 +69,7 @@ async function readCurrent({
   return { text, names: named?.[0] ?? null };
 }
 
-/** null: it cannot be trusted, and `faults` says why. */
+/** Reads a MANIFEST. If it cannot be trusted, returns null and adds the reason to `faults`. */
 async function readManifest(
   { directory, manifests, logs }: StoreListing,
   number: number,
@@ -81,9 +81,9 @@ async function readManifest(
     const { records, keepBytes, damage } = readLog(await readFile(path));
     if (damage !== null) throw formatFault(damage);
     const version = replayVersionEdits(records.map(({ data }) => data));
-    // A version's log is made before the version, and deleted after the next one: without it, the newest
-    // versions are missing here. Unless an older log is there still: then a power cut took the version's own,
-    // before anything could be in it.
+    // A version's log is created before the version and deleted after the next one. If it is missing, this
+    // MANIFEST has lost its newest versions. The exception is when an older log still exists: a power failure
+    // then lost the version's own log while it was still empty.
     if (version.firstLog !== 0 && Math.min(...logs.keys()) > version.firstLog)
       throw formatFault(`the write-ahead log ${version.firstLog} is missing`);
     return { name, path, version, keepBytes };

@@ -3,12 +3,12 @@
  *
  *     data block … data block | filter block | metaindex block | index block | footer (48 bytes)
  *
- * Each block is followed by its compression (1 byte) and a checksum of both (4 bytes). The index names every
- * data block with a key at or above its last one. LevelDB checks none of these checksums when it reads; a
- * damaged filter alone hides the newest version of a key.
+ * Each block is followed by its compression type (1 byte) and a checksum of both (4 bytes). The index lists
+ * every data block under a key at or above the block's last key. LevelDB verifies none of these checksums
+ * when it reads, and a damaged filter alone can hide the newest version of a key.
  *
- * The blocks lie without a gap from byte 0 to the footer. That is checked too, so that no flipped bit in an
- * index or the footer can point elsewhere unseen.
+ * The blocks are contiguous from byte 0 to the footer. That is checked too, so that a flipped bit in an index
+ * or the footer cannot point elsewhere unnoticed.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { ByteReader, formatFault } from './byte-reader.ts';
@@ -31,7 +31,7 @@ interface BlockHandle {
   readonly sizeBytes: number;
 }
 
-/** User keys above `afterKey` (null: from the table's first) up to `throughKey`, both included to be safe. */
+/** The user keys from `fromKey` (null for the table's first) to `throughKey`, both included to be safe. */
 export interface LostKeys {
   readonly fromKey: Uint8Array | null;
   readonly throughKey: Uint8Array;
@@ -39,7 +39,7 @@ export interface LostKeys {
 
 export type TableVerdict =
   | { readonly kind: 'intact'; readonly index: readonly IndexEntry[] }
-  /** `lost` is empty when only what helps to find keys is damaged. */
+  /** `lost` is empty if only the lookup structures are damaged. */
   | {
       readonly kind: 'damaged';
       readonly why: string;
@@ -50,7 +50,7 @@ export type TableVerdict =
 
 export interface IndexEntry {
   readonly handle: BlockHandle;
-  /** At or above the block's last key. */
+  /** A key at or above the block's last key. */
   readonly upToKey: Uint8Array;
   readonly isIntact: boolean;
 }
@@ -86,7 +86,7 @@ function inspect(bytes: Uint8Array): TableVerdict {
   return { kind: 'intact', index: entries };
 }
 
-/** Filter and metaindex: needed to find keys, not to know them. */
+/** Checks the filter and metaindex blocks, which are needed to look up keys but not to recover them. */
 function whyHelpersDamaged(
   bytes: Uint8Array,
   dataEndsAt: number,
@@ -150,8 +150,8 @@ function blockOf(bytes: Uint8Array, { offset, sizeBytes }: BlockHandle): Uint8Ar
 }
 
 /**
- * Keys share prefixes with those before them; restart points at the end of the block help to find one, and
- * are passed over.
+ * Yields a block's entries. Each key shares a prefix with the previous one. The restart points at the end of
+ * the block serve only for lookups and are skipped.
  */
 function* blockEntries(
   block: Uint8Array,
@@ -186,7 +186,7 @@ function splitKey(internal: Uint8Array): {
   const end = internal.length - KEY_TRAILER_BYTES;
   if (end < 0) throw formatFault('a key without a sequence');
   const view = new DataView(internal.buffer, internal.byteOffset, internal.byteLength);
-  // 56 bits of sequence over 8 of type: 2^53 are more than will ever be written.
+  // The trailer has 56 bits of sequence above 8 bits of type. A sequence will never reach 2^53.
   const sequence = view.getUint32(end + 4, true) * 2 ** 24 + (view.getUint32(end, true) >>> 8);
   return { key: internal.subarray(0, end), sequence, type: internal[end] as number };
 }

@@ -1,6 +1,6 @@
 /**
- * LevelDB's MANIFEST: a log of version edits (google/leveldb, db/version_edit.cc). Replayed they say which
- * tables and which write-ahead logs make up the store.
+ * LevelDB's MANIFEST is a log of version edits (google/leveldb, db/version_edit.cc). Replaying them yields
+ * the tables and write-ahead logs that make up the store.
  */
 import { ByteReader, formatFault } from './byte-reader.ts';
 
@@ -8,7 +8,7 @@ export interface TableRef {
   readonly number: number;
   readonly level: number;
   readonly sizeBytes: number;
-  /** User keys. */
+  /** The table's smallest and largest user keys. */
   readonly smallest: Uint8Array;
   readonly largest: Uint8Array;
 }
@@ -31,7 +31,7 @@ const PREVIOUS_LOG = 9;
 /** An internal key's sequence and type. */
 export const KEY_TRAILER_BYTES = 8;
 
-/** Throws CORRUPT. */
+/** Replays the edits and returns the resulting version. Throws CORRUPT if they are malformed. */
 export function replayVersionEdits(edits: readonly Uint8Array[]): StoreVersion {
   const tables = new Map<number, TableRef>();
   let firstLog: number | null = null;

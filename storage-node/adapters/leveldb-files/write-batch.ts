@@ -1,14 +1,14 @@
 /**
- * One record of LevelDB's write-ahead log: a batch. Its operations have sequence numbers from `sequence` on,
- * dense over all batches of a store.
+ * A batch is one record of LevelDB's write-ahead log. Its operations are numbered from `sequence` on,
+ * consecutively across all batches of a store.
  */
 import { ByteReader, formatFault } from './byte-reader.ts';
 
 export interface StoredEntry {
   readonly key: Uint8Array;
-  /** Of two entries with one key the one with the greater sequence counts. */
+  /** The entry's sequence number. Among entries with the same key, the greatest wins. */
   readonly sequence: number;
-  /** null: the key was deleted. */
+  /** The value, or null if the key was deleted. */
   readonly value: Uint8Array | null;
 }
 
@@ -20,7 +20,7 @@ export interface WriteBatch {
 const DELETION = 0;
 const VALUE = 1;
 
-/** Throws CORRUPT. */
+/** Decodes a batch. Throws CORRUPT if it is malformed. */
 export function decodeWriteBatch(data: Uint8Array): WriteBatch {
   const reader = new ByteReader(data);
   const sequence = reader.fixed64();
