@@ -1,18 +1,20 @@
 /**
  * The data directory of one storage node:
  *
- *     tidemark.json, tidemark.copy.json   whose directory this is: {"format": 1, "nodeId": "az1-a", "crc32": …}
- *     encryption.json, encryption.copy.json   of an encrypted one: its key (directory-keys.ts)
- *     journal/ring    preallocated ring of journal entries (journal-entry.ts)
- *     journal/guard-a, journal/guard-b   the guard (journal-guard.ts)
- *     store/          LevelDB (level-store.ts); while it is mended, store.new and store.damaged too (leveldb-files/store-mending.ts)
- *     store.doubts    keys of the store that may have lost their newest value (leveldb-files/store-doubts.ts)
- *     log-store/, log-store.doubts   the same for the log, from format 3 on (driver/divided-store.ts)
- *     lock/           keeps a second process out (store-lock.ts)
+ *     tidemark.json, tidemark.copy.json      the owner: {"format": 1, "nodeId": "az1-a", "crc32": …}
+ *     encryption.json, encryption.copy.json  the key of an encrypted directory (directory-keys.ts)
+ *     journal/ring                           the preallocated ring of journal entries (journal-entry.ts)
+ *     journal/guard-a, journal/guard-b       the hard state (journal-guard.ts)
+ *     store/                                 LevelDB (level-store.ts)
+ *     store.new, store.damaged               present during a repair (leveldb-files/store-mending.ts)
+ *     store.doubts                           keys that may have lost their newest value
+ *                                            (leveldb-files/store-doubts.ts)
+ *     log-store/, log-store.doubts           the same for the log, from format 3 on (driver/divided-store.ts)
+ *     lock/                                  keeps a second process out (store-lock.ts)
  *
- * `format` is the level that the node acts at (src/level/levels.ts): a build that knows less refuses the
- * directory. An encrypted one says 1000 more, so that builds that know nothing of encryption refuse it.
- * The cluster it belongs to is in the guard: the core decides about that.
+ * `format` is the level at which the node operates (src/level/levels.ts); a build that does not know it
+ * refuses the directory. An encrypted directory adds 1000, so that builds without encryption refuse it. The
+ * cluster id is in the hard state, because the core decides it.
  */
 import { readFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -26,14 +28,14 @@ import type { NodeId } from '../../src/log/lsn.ts';
 import { KEY_FILES, openVault, writeKey } from './directory-keys.ts';
 import { makeDirectory, replaceFile } from '../../src/adapters/durable-files.ts';
 
-/** Older builds look at the first, and at the other when the first is damaged. */
+/** Older builds read the first file, and the second only if the first is damaged. */
 const IDENTITY_FILES = ['tidemark.json', 'tidemark.copy.json'] as const;
 
-/** Added to the format of an encrypted directory. */
+/** This offset is added to the format of an encrypted directory. */
 const ENCRYPTED = 1_000;
 
 interface Identity {
-  /** As the files say it. */
+  /** The format as stored in the files, including the offset for encryption. */
   readonly format: number;
   readonly nodeId: string;
 }
@@ -41,9 +43,9 @@ interface Identity {
 export interface DataDirectory {
   readonly path: string;
   readonly nodeId: NodeId;
-  /** The level, as it was when the directory was opened. */
+  /** The level at the time the directory was opened. */
   readonly format: number;
-  /** What encrypts all that is stored in it; null: it is not encrypted. */
+  /** Encrypts everything stored in the directory. It is null if the directory is not encrypted. */
   readonly vault: Vault | null;
   readonly journalPath: string;
   readonly storePath: string;
@@ -52,15 +54,16 @@ export interface DataDirectory {
 }
 
 export interface DirectoryOptions {
-  /** The highest format known; default: this build's. */
+  /** The highest accepted format. It defaults to this build's. */
   readonly highest?: number;
-  /** With them a new directory is encrypted; one that is there stays what it is. */
+  /** With master keys, a new directory is encrypted. An existing one keeps its mode. */
   readonly keys?: MasterKeys | null;
 }
 
 /**
- * Makes it or checks it. Rejects WRONG_FORMAT (above `highest`), WRONG_CLUSTER (another node's), NOT_EMPTY
- * (somebody else's files), WRONG_KEY or IO_ERROR. Nothing is written to a directory that is refused.
+ * Creates or validates the data directory. Rejects with WRONG_FORMAT (above `highest`), WRONG_CLUSTER (it
+ * belongs to another node), NOT_EMPTY (it has unrelated files), WRONG_KEY or IO_ERROR. Nothing is written to
+ * a directory that is refused.
  */
 export async function openDataDirectory(
   path: string,
@@ -98,13 +101,13 @@ export async function openDataDirectory(
 }
 
 /**
- * To be called, and waited for, before the first byte goes into the directory that a build of a lower format
- * could not read. When it resolves, both copies say `format`, synced, and such builds refuse the directory:
- * what they do not know they would take for damage, and mend it away.
+ * Raises the directory's format. The caller must await this before it writes anything that a build of a lower
+ * format could not read. Both copies then hold the new format and are synced, so such builds refuse the
+ * directory. Otherwise they would mistake the unknown data for damage and remove it.
  *
- * Cut short, by a loss of power or a failing disk, it leaves one copy raised, both or none. Nothing of the
- * new format is there then, so nothing is lost whichever build comes next: an older one refuses the directory
- * or opens it as it was, this one ends what was begun before it does anything else.
+ * A power or disk failure may leave one copy raised, both or neither. No data of the new format exists at
+ * that point, so nothing is lost whichever build starts next. An older build refuses the directory or opens
+ * it as it was, and this build finishes the change first.
  */
 export async function raiseFormat(
   { path, nodeId, vault }: Pick<DataDirectory, 'path' | 'nodeId' | 'vault'>,
@@ -118,11 +121,11 @@ export async function raiseFormat(
 
 interface IdentityCopies {
   readonly identity: Identity;
-  /** Damaged, missing, or of a lower format, where raising it was cut short. */
+  /** The copies that are damaged, missing, or left at a lower format by an interrupted `raiseFormat`. */
   readonly toMend: readonly string[];
 }
 
-/** Two copies, each with its checksum; the higher format counts. null: there is none. */
+/** Reads both checksummed copies; the higher format wins. Returns null if neither exists. */
 async function readIdentity(path: string): Promise<IdentityCopies | null> {
   const copies = await Promise.all(IDENTITY_FILES.map((name) => readCopy(join(path, name))));
   const [newest] = copies
@@ -162,9 +165,9 @@ async function readCopy(path: string): Promise<Identity | 'damaged' | null> {
   }
 }
 
-/** The key lasts, and older builds refuse the directory, before anything is encrypted with it. */
+/** Claims an empty directory. Its key and format are durable before anything is encrypted with the key. */
 async function claim(path: string, nodeId: NodeId, keys: MasterKeys | null): Promise<Vault | null> {
-  // A claim that was cut short leaves these, and nothing that they are needed for.
+  // An interrupted claim leaves these files, and no data that depends on them.
   const own = [...KEY_FILES, ...[...IDENTITY_FILES, ...KEY_FILES].map((name) => `${name}.new`)];
   const foreign = (await readdir(path)).filter((name) => !own.includes(name) && name !== 'lost+found');
   if (foreign.length > 0) {
@@ -200,8 +203,8 @@ function checkIdentity(
 }
 
 /**
- * The same for every format: a build must tell a format that it does not know from damage, for which it would
- * say to empty the directory.
+ * This encoding is the same in every format. A build must be able to distinguish an unknown format from
+ * damage, for which it would advise emptying the directory.
  */
 function encodeIdentity(identity: Identity): Uint8Array {
   return Buffer.from(`${JSON.stringify({ ...identity, crc32: checksumOf(identity) })}\n`);

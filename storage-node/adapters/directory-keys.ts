@@ -1,7 +1,7 @@
 /**
- * The key of an encrypted data directory: `encryption.json` and `encryption.copy.json`, each
- * {"version": 1, "key": wrapped by a master key, in base64, "crc32": …}. It is what tells a wrong master key from
- * damage: where it does not open, nothing else of the directory is looked at, let alone mended.
+ * The key of an encrypted data directory is stored in `encryption.json` and `encryption.copy.json`, each as
+ * {"version": 1, "key": wrapped by a master key, in base64, "crc32": …}. These files distinguish a wrong
+ * master key from damage: if the key cannot be unwrapped, nothing else in the directory is read or repaired.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,14 +14,14 @@ import { replaceFile } from '../../src/adapters/durable-files.ts';
 export const KEY_FILES = ['encryption.json', 'encryption.copy.json'] as const;
 const VERSION = 1;
 
-/** Both copies are on the disk when it resolves. */
+/** Writes the key, wrapped by the newest master key. Both copies are durable when this resolves. */
 export async function writeKey(path: string, vault: Vault, { newest }: MasterKeys): Promise<void> {
   const key = Buffer.from(vault.wrapped(newest)).toString('base64');
   const text = `${JSON.stringify({ version: VERSION, key, crc32: checksumOf(key) })}\n`;
   for (const name of KEY_FILES) await replaceFile(join(path, name), Buffer.from(text));
 }
 
-/** Writes nothing. Throws WRONG_KEY, CORRUPT, WRONG_FORMAT. */
+/** Unwraps the directory's key without writing anything. Throws WRONG_KEY, CORRUPT or WRONG_FORMAT. */
 export async function openVault(path: string, keys: MasterKeys | null): Promise<Vault> {
   const wrapped = await readKeys(path);
   if (keys === null) {
@@ -30,7 +30,7 @@ export async function openVault(path: string, keys: MasterKeys | null): Promise<
     });
   }
   let failure: unknown;
-  // While the key is wrapped anew, the copies need different master keys.
+  // During a key rotation, the two copies need different master keys.
   for (const copy of wrapped) {
     try {
       return Vault.unwrap(copy, keys);
@@ -45,7 +45,7 @@ export async function openVault(path: string, keys: MasterKeys | null): Promise<
   });
 }
 
-/** Both copies are there, and need this master key. */
+/** Returns whether both copies exist and are wrapped by this master key. */
 export async function isWrappedBy(path: string, masterKeyId: string): Promise<boolean> {
   const copies = await readCopies(path);
   return copies.every((copy) => copy !== null && wrapperOf(copy) === masterKeyId);
@@ -65,7 +65,7 @@ async function readKeys(path: string): Promise<readonly [Uint8Array, ...Uint8Arr
   });
 }
 
-/** null: it is damaged, or not there. */
+/** Returns the wrapped key, or null if the file is damaged or missing. */
 async function readCopy(path: string): Promise<Uint8Array | null> {
   let text: string;
   try {

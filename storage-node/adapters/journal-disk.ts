@@ -1,12 +1,12 @@
 /**
- * The disk as the journal sees it: one preallocated ring file written in place, and two guard files that are
- * replaced whole. A port, so that tests can cut, tear and flip what is on it at any moment
- * (test/support/memory-journal-disk.ts).
+ * The journal's view of the disk: one preallocated ring file that is written in place, and two hard-state
+ * files that are replaced whole. It is an interface so that tests can truncate, tear and corrupt the contents
+ * at any time (test/support/memory-journal-disk.ts).
  *
- * Any rejection is final: after a failed write or sync nothing is known about what the disk holds (the kernel
- * may have dropped the dirty pages and reports the error once), so the journal never tries again and the
- * process ends. What is read after that, by the next process, too, may be in the kernel's memory only;
- * syncing would not bring it to the disk, only writing does.
+ * Every rejection is final. After a failed write or sync the disk's contents are unknown, because the kernel
+ * may have dropped the dirty pages and reports the error only once. The journal therefore never retries, and
+ * the process exits. Data read afterwards, even by the next process, may exist only in the kernel's memory. A
+ * sync would not bring it to the disk; only writing it again does.
  */
 import { constants, fdatasync, write, writeSync } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
@@ -20,8 +20,8 @@ import { WriteTimes } from './journal-write-times.ts';
 import { IS_SYNCED_BY_WRITE } from './system-syncs.ts';
 
 /**
- * Entries start at multiples of it. A physical sector of today's disks and a page of the page cache: no two
- * entries ever share one, so that a torn write damages nothing but itself.
+ * Entries start at multiples of this size, which is both a physical sector of current disks and a page of the
+ * page cache. No two entries share a sector, so a torn write damages only its own entry.
  */
 export const SECTOR_BYTES = 4096;
 
@@ -29,25 +29,25 @@ export type GuardCopy = 'guard-a' | 'guard-b';
 export const GUARD_COPIES: readonly GuardCopy[] = ['guard-a', 'guard-b'];
 
 export interface JournalDisk {
-  /** A multiple of SECTOR_BYTES. */
+  /** The size of the ring, which is a multiple of SECTOR_BYTES. */
   readonly ringBytes: number;
-  /** Nothing was ever written to it. */
+  /** True if nothing was ever written to the journal. */
   readonly isNew: boolean;
-  /** Rejects when the bytes cannot be read. `scratch`: memory that the answer may lie in. */
+  /** Reads from the ring, or rejects if the bytes are unreadable. The result may be a view of `scratch`. */
   readRing(offset: number, lengthBytes: number, scratch?: Uint8Array): Promise<Uint8Array>;
-  /** Durable on return. `bytes` is not touched by the caller until then. */
+  /** Writes to the ring and resolves once durable. The caller must not modify `bytes` until then. */
   writeRing(offset: number, bytes: Uint8Array): Promise<void>;
-  /** null: there is none. */
+  /** Returns a hard-state file, or null if it does not exist. */
   readGuard(copy: GuardCopy): Promise<Uint8Array | null>;
-  /** Atomic and durable on return: at every moment the old content or the new. */
+  /** Replaces a hard-state file atomically, and resolves once it is durable. */
   replaceGuard(copy: GuardCopy, bytes: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 
-/** To the ring, synced. */
+/** Counters of synced writes to the ring. */
 export interface JournalWrites {
   readonly count: number;
-  /** From the call until this process hears that it is done, of all together. */
+  /** The total time of all writes, from the call until this process sees the completion. */
   readonly micros: number;
 }
 
@@ -59,8 +59,8 @@ export class FileJournalDisk implements JournalDisk {
   readonly #directory: string;
   readonly #ring: FileHandle;
   /**
-   * Writes that have begun: closing waits for them, or one could end up in another file, or over what the
-   * next start writes.
+   * The writes in flight. `close` waits for them; otherwise one could land in another file, or over data that
+   * the next start writes.
    */
   readonly #underWay = new Set<Promise<void>>();
   readonly #times = new WriteTimes();
@@ -76,8 +76,7 @@ export class FileJournalDisk implements JournalDisk {
   }
 
   /**
-   * Opens the journal in `directory`, or makes it. The size of a ring that exists is kept, whatever
-   * `ringBytes` says.
+   * Opens or creates the journal in `directory`. An existing ring keeps its size, whatever `ringBytes` is.
    */
   static async open(directory: string, ringBytes: number): Promise<FileJournalDisk> {
     try {
@@ -110,7 +109,7 @@ export class FileJournalDisk implements JournalDisk {
     return bytes;
   }
 
-  /** Since it was opened. */
+  /** The write counters since the journal was opened. */
   get writes(): JournalWrites {
     return { count: this.#writes, micros: Math.round(this.#writesMs * 1_000) };
   }
@@ -177,19 +176,19 @@ export class FileJournalDisk implements JournalDisk {
 }
 
 /**
- * Real blocks, written and synced, so that later writes in place change no metadata of the file; under its
- * name only once whole.
+ * Creates the ring with real blocks, written and synced, so that later in-place writes change no file
+ * metadata. The file gets its final name only when it is complete.
  *
- * Sector by sector: Linux keeps what one call wrote as one unit of its page cache, and each synced write
- * later pays for the whole unit it falls into (measured on ext4, 4 KiB at a time into 1 MiB units: 0.15 ms
- * and 39 µs of the kernel's time, against 0.03 ms and 11 µs).
+ * It writes sector by sector, because Linux keeps the data of one call as one unit of its page cache, and
+ * each later synced write pays for the whole unit that it touches. (Measured on ext4, a 4 KiB write into 1
+ * MiB units takes 0.15 ms and 39 µs of kernel time, against 0.03 ms and 11 µs.)
  */
 async function preallocate(path: string, sizeBytes: number): Promise<void> {
   const temporary = `${path}.new`;
   try {
     await fill(temporary, sizeBytes);
   } catch (cause) {
-    // On a full disk it would take what is left.
+    // On a full disk, the partial file would use up the remaining space.
     await rm(temporary, { force: true });
     throw fileError(`cannot make a journal of ${sizeBytes / MIB} MiB`, dirname(path), cause);
   }
@@ -202,7 +201,7 @@ async function fill(path: string, sizeBytes: number): Promise<void> {
   try {
     const zeros = Buffer.alloc(SECTOR_BYTES);
     for (let at = 0; at < sizeBytes; at += SECTOR_BYTES) {
-      // Others have their turn now and then; a call of its own for each would take seconds.
+      // Yield to the event loop now and then. An asynchronous call per sector would take seconds.
       if (at % MIB === 0) await yieldTurn();
       writeSync(file.fd, zeros, 0, SECTOR_BYTES, at);
     }
@@ -217,7 +216,7 @@ async function hasGuard(directory: string): Promise<boolean> {
   return GUARD_COPIES.some((copy) => names.includes(copy));
 }
 
-/** What cannot be read is not. */
+/** Returns whether the file is all zeros. An unreadable file is not blank. */
 async function isBlank(file: FileHandle, sizeBytes: number): Promise<boolean> {
   const zeros = Buffer.alloc(MIB);
   const piece = Buffer.alloc(MIB);

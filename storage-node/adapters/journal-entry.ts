@@ -1,20 +1,20 @@
 /**
- * The bytes of one journal entry, format 1. All numbers little-endian.
+ * The layout of one journal entry, format 1. All numbers are little-endian.
  *
  *      0  u32  magic "TMJ1"
  *      4  u16  format
  *      6  u16  0
- *      8  u64  sequence number: 1 for the first entry ever, then dense
- *     16  u64  offset in the ring at which this entry belongs (an entry found elsewhere is none)
- *     24  u64  greatest sequence known synced when this was written
- *     32  u64  greatest sequence whose home ops are in the store's tables
+ *      8  u64  sequence number: 1 for the first entry ever, then consecutive
+ *     16  u64  offset of this entry in the ring (an entry found elsewhere is invalid)
+ *     24  u64  greatest sequence known to be synced when this entry was written
+ *     32  u64  greatest sequence whose `home` operations are in the store's tables
  *     40  u32  length of the payload
- *     44  u32  checksum of the entry before (the chain), 0 when there was none
+ *     44  u32  checksum of the previous entry (the chain), or 0 if there was none
  *     48  u32  0
- *     52  u32  CRC-32 over all of header (this field taken as 0) and payload
+ *     52  u32  CRC-32 of the header (with this field as 0) and the payload
  *     56       payload: msgpack of [[kind, key, value | nil], …], kind 0 home, 1 guard
  *
- * The payload is followed by zeros up to the next sector.
+ * Zeros pad the payload to the next sector.
  */
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { assert } from '../../src/base/assert.ts';
@@ -41,7 +41,7 @@ export interface EntryHeader {
 const packr = new Packr({ useRecords: false });
 const unpackr = new Unpackr({ useRecords: false });
 
-/** Valid until anything else is packed: msgpackr's own buffer. */
+/** Encodes a payload. The result is msgpackr's own buffer and is valid only until it next packs a value. */
 export function encodeOps(ops: readonly DurableOp[]): Uint8Array {
   if (ops.length === 0) return new Uint8Array(0);
   return packr.pack(
@@ -50,7 +50,7 @@ export function encodeOps(ops: readonly DurableOp[]): Uint8Array {
   );
 }
 
-/** Throws CORRUPT: the checksum held, so this is another writer's format or a bug, not a torn write. */
+/** Decodes a payload, or throws CORRUPT. The checksum passed, so the cause is a foreign format or a bug. */
 export function decodeOps(payload: Uint8Array): readonly DurableOp[] {
   if (payload.length === 0) return [];
   let packed: unknown;
@@ -83,7 +83,7 @@ export function putPayload(payload: Uint8Array, target: Uint8Array): void {
   target.fill(0, ENTRY_HEADER_BYTES + payload.length);
 }
 
-/** Completes an entry whose payload is in `target`; returns its checksum. */
+/** Writes the header of an entry whose payload is already in `target`, and returns its checksum. */
 export function putHeader(header: Omit<EntryHeader, 'checksum'>, target: Uint8Array, crc32: Crc32): number {
   const usedBytes = ENTRY_HEADER_BYTES + header.payloadBytes;
   const view = new DataView(target.buffer, target.byteOffset, target.length);
@@ -103,14 +103,14 @@ export function putHeader(header: Omit<EntryHeader, 'checksum'>, target: Uint8Ar
   return checksum;
 }
 
-/** Quick: whether a header may begin there. */
+/** Quickly checks whether a header may begin at `at`. */
 export function mayBeginEntry(view: DataView, at: number): boolean {
   return view.getUint32(at, true) === MAGIC;
 }
 
 /**
- * The header at the start of `sector` if it looks like one that belongs at `offset`; whether it is true only
- * `entryIsIntact` says.
+ * Parses the header at the start of `sector`, or returns null if it is not plausible for `offset`. Only
+ * `entryIsIntact` can confirm it.
  */
 export function readHeader(sector: Uint8Array, offset: number, ringBytes: number): EntryHeader | null {
   const view = new DataView(sector.buffer, sector.byteOffset, sector.length);
@@ -130,8 +130,8 @@ export function readHeader(sector: Uint8Array, offset: number, ringBytes: number
 }
 
 /**
- * `entry`: header and payload, without padding. Throws WRONG_FORMAT for an intact entry of a format this
- * build does not know.
+ * Verifies the checksum of `entry`, which is the header and payload without padding. Throws WRONG_FORMAT for
+ * an intact entry of an unknown format.
  */
 export function entryIsIntact(entry: Uint8Array, header: EntryHeader, crc32: Crc32): boolean {
   const zero = new Uint8Array(4);
@@ -156,7 +156,7 @@ function setNumber(view: DataView, at: number, value: number): void {
   view.setBigUint64(at, BigInt(value), true);
 }
 
-/** Numbers past 2^53 come from garbage only; they fail the checks that follow. */
+/** Only garbage yields numbers above 2^53, and it fails the later checks. */
 function getNumber(view: DataView, at: number): number {
   return Number(view.getBigUint64(at, true));
 }

@@ -1,19 +1,19 @@
 /**
- * The guard: small state that must never be forgotten (incarnation, promises, register values, floor, drops,
- * watermarks), newest value per key. It lives in the entries of the ring and, so that ring space can be
- * reused, as a whole in two files.
+ * The hard state ("guard") is the small state that must never be lost: incarnation, promises, register
+ * values, GC horizon, drops and watermarks. The newest value per key wins. It is stored in the ring's entries
+ * and, so that ring space can be reused, as a full checkpoint in two files.
  *
- * Why two files replaced one after the other suffice: a checkpoint writes generation g+1 to `guard-a`, syncs
- * it, then to `guard-b`. It counts, and ring space is released by it, only after both. So at every moment one
- * of these holds:
- *   - both files hold generation g: each key is there twice, and a damaged record in one is read from the other;
- *   - one file holds g+1, the other g: ring space was released up to g only, so g and the ring say everything again.
- * Each file is replaced by rename, so neither is ever half-written.
+ * A checkpoint writes generation g+1 to `guard-a`, syncs it, and then does the same for `guard-b`. It takes
+ * effect and releases ring space only after both. Two files suffice, because one of these always holds:
+ *   - Both files hold generation g. Every key is stored twice, so a damaged record is read from the other.
+ *   - One file holds g+1 and the other g. Ring space was released only up to g, so g and the ring together
+ *     are a second full copy.
+ * Each file is replaced by a rename, so neither is ever half-written.
  *
  * File format 1, little-endian: "TMG1", u16 format, u16 0, u64 generation, u64 through (sequence of the last
  * entry included), u64 storeFlushed, u32 number of records, u32 CRC-32 of the header; then per record u16 key
  * length, u32 value length, u32 CRC-32 of lengths and key, u32 CRC-32 of lengths, key and value, key, value.
- * A damaged value costs that key only.
+ * A damaged value loses only its own key.
  */
 import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -25,7 +25,7 @@ const RECORD_HEADER_BYTES = 14;
 
 export interface GuardGeneration {
   readonly generation: number;
-  /** The values are those after this journal entry. */
+  /** The sequence of the last journal entry that the values include. */
   readonly through: number;
   readonly storeFlushed: number;
   readonly values: ReadonlyMap<string, Uint8Array>;
@@ -34,7 +34,7 @@ export interface GuardGeneration {
 export interface GuardFile extends GuardGeneration {
   /** Keys whose value was damaged. */
   readonly damagedKeys: readonly string[];
-  /** Records lost with their names, because a record's head was damaged. */
+  /** The number of records lost along with their keys, because a record header was damaged. */
   readonly lostRecords: number;
 }
 
@@ -69,8 +69,8 @@ export function encodeGuard(guard: GuardGeneration, crc32: Crc32): Uint8Array {
 }
 
 /**
- * null: the header is damaged, nothing of the file can be used. Throws WRONG_FORMAT for an intact one of a
- * newer format.
+ * Decodes a hard-state file. Returns null if its header is damaged, which makes the whole file unusable.
+ * Throws WRONG_FORMAT for an intact file of a newer format.
  */
 export function decodeGuard(bytes: Uint8Array, crc32: Crc32): GuardFile | null {
   if (bytes.length < HEADER_BYTES) return null;

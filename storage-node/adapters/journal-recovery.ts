@@ -1,15 +1,17 @@
 /**
- * What the journal's files say after a start: which entries are there, what of them is still needed, and
- * whether something is missing that had been durable (damage) or not (a torn tail).
+ * Reads the journal's files at startup. It determines which entries exist, which are still needed, and
+ * whether a missing entry had been durable (damage) or not (a torn tail).
  *
- * One write is in flight at a time, so an entry proves that all before it were synced. Hence, with M the
+ * Only one write is in flight at a time, so an entry proves that all earlier ones were synced. With M as the
  * newest intact entry:
- *   - M + 1 may be torn or absent: it was never known durable, so nobody was told. That is the torn tail.
- *   - any entry missing below M, or below what another witness (guard file, store) knows synced, is damage,
- *     if it is still needed: entries whose home ops are in the store's tables and whose guard ops are in both guard files are not.
- *   - an entry that does not continue the chain of checksums is damage too (a lost write that left an older, intact entry).
- *   - M itself may be what the last process was writing when it ended, or when its disk refused: read from the kernel's memory, and not on the disk.
- *     Nobody may rely on it before it has been written again.
+ *   - M + 1 may be torn or absent. It was never known to be durable, so it was never acknowledged. That is
+ *     the torn tail.
+ *   - A missing entry is damage if it is still needed and lies below M, or below what a hard-state file or
+ *     the store knows to be synced. An entry is no longer needed once its `home` operations are in the
+ *     store's tables and its `guard` operations are in both hard-state files.
+ *   - An entry that breaks the checksum chain is also damage: a lost write left an older, intact entry.
+ *   - M itself may have been in flight when the last process ended or its disk failed, and so may exist only
+ *     in the kernel's memory. It must be written again before anything relies on it.
  */
 import type { Sealer } from '../../src/adapters/encryption/vault.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
@@ -33,16 +35,16 @@ type GuardOp = Extract<DurableOp, { kind: 'guard' }>;
 
 export interface JournalState {
   readonly recovery: JournalRecovery;
-  /** The guard's present values of the keys that the newest entry wrote: its successor repeats them. */
+  /** The current values of the hard-state keys that the newest entry wrote. The next entry repeats them. */
   readonly lastGuardOps: readonly GuardOp[];
   readonly lastSequence: number;
   readonly lastChecksum: number;
   readonly storeFlushed: number;
   readonly guardThrough: number;
   readonly guardGeneration: number;
-  /** A guard file is missing, damaged or older than the other: to be written again soon. */
+  /** True if a hard-state file is missing, damaged or older than the other, and must be rewritten soon. */
   readonly guardNeedsRepair: boolean;
-  /** The newest entry, where nothing proves that it was synced. */
+  /** The newest entry, unless something proves that it was synced. */
   readonly unproven: EntryHeader | null;
   readonly live: readonly LiveEntry[];
   readonly headSector: number;
@@ -54,7 +56,7 @@ export interface JournalFiles {
   readonly sealer: Sealer | null;
 }
 
-/** `rememberedSequence`: the newest entry the store has seen ops of, 0 when none. */
+/** Recovers the journal. `rememberedSequence` is the newest entry that the store has seen, or 0. */
 export async function recoverJournal(files: JournalFiles, rememberedSequence: number): Promise<JournalState> {
   const { disk, crc32 } = files;
   const findings: string[] = [];
@@ -120,8 +122,8 @@ const SCAN_BYTES = 1024 * 1024;
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Every intact entry, by sequence; of two with one sequence (never written so) the first counts and the other
- * is a finding.
+ * Returns every intact entry in sequence order. If two share a sequence, which the journal never writes, the
+ * first is used and the second is reported as a finding.
  */
 async function scanRing(
   disk: JournalDisk,
@@ -151,8 +153,8 @@ async function scanRing(
 }
 
 /**
- * Reads ahead in large pieces, into the same memory: what it gives out holds until the next call. What cannot
- * be read counts as damaged.
+ * Reads the ring ahead in large pieces into one reused buffer, so a result is valid only until the next call.
+ * Unreadable data counts as damaged.
  */
 class RingReader {
   readonly #scratch = Buffer.allocUnsafeSlow(SCAN_BYTES);
@@ -170,7 +172,7 @@ class RingReader {
   async read(offset: number, lengthBytes: number): Promise<Uint8Array | null> {
     if (!this.#covers(offset, lengthBytes)) {
       const wanted = Math.min(Math.max(lengthBytes, SCAN_BYTES), this.#disk.ringBytes - offset);
-      // A read that fails may have overwritten some of it.
+      // A failed read may have overwritten part of the buffer.
       this.#window = NO_BYTES;
       const window = (await this.#tryRead(offset, wanted)) ?? (await this.#tryRead(offset, lengthBytes));
       if (window === null) {
@@ -185,7 +187,7 @@ class RingReader {
     return this.#window.subarray(at, at + lengthBytes);
   }
 
-  /** The next sector that may begin an entry, or that has not been read ahead. */
+  /** Returns the offset of the next sector that may begin an entry or has not been read yet. */
   skipEmpty(from: number): number {
     let offset = from;
     while (this.#covers(offset, SECTOR_BYTES) && !mayBeginEntry(this.#view, offset - this.#start)) {
@@ -237,7 +239,7 @@ async function readGuardFiles(
 }
 
 interface GuardBase {
-  /** Ring entries above it are needed to know the guard. */
+  /** The ring entries above this sequence are needed to rebuild the hard state. */
   readonly through: number;
 }
 
@@ -250,7 +252,7 @@ function guardBase(files: readonly GuardFile[]): GuardBase {
 
 interface MergedGuard {
   readonly values: ReadonlyMap<string, Uint8Array>;
-  /** Keys whose newest value may be lost; empty when the guard is complete. */
+  /** Findings about keys whose newest value may be lost. It is empty if the hard state is complete. */
   readonly findings: readonly string[];
 }
 
@@ -300,7 +302,8 @@ function applyGuard(values: Map<string, Uint8Array>, written: Set<string>, op: D
 }
 
 /**
- * Not the entry's own values: what was too large for the ring came after it, and is in the guard files alone.
+ * Returns the current values of the keys in `ops`, not the entry's own. A later change that was too large for
+ * the ring is only in the hard-state files.
  */
 function presentOf(values: ReadonlyMap<string, Uint8Array>, ops: readonly DurableOp[]): readonly GuardOp[] {
   const keys = new Set(ops.flatMap((op) => (op.kind === 'guard' ? [op.key] : [])));
@@ -311,7 +314,7 @@ function copyInto(target: Map<string, Uint8Array>, source: ReadonlyMap<string, U
   for (const [key, value] of source) target.set(key, value);
 }
 
-/** Missing entries and broken links among those needed, as sentences. */
+/** Describes the missing entries and broken chain links among the needed entries. */
 function findGaps(needed: readonly EntryHeader[], first: number, last: number): readonly string[] {
   const gaps: string[] = [];
   const missing = (from: number, to: number): void => {

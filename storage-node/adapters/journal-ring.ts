@@ -1,10 +1,10 @@
 /**
- * Space in the ring: where the next entry goes, and which entries may not be overwritten yet. Pure
- * arithmetic.
+ * Allocates space in the ring: it tracks where the next entry goes and which entries may not be overwritten
+ * yet. It does no I/O.
  *
  * Invariants
  * 1. Live entries never overlap, and nothing is placed over one.
- * 2. An entry is contiguous: what is left at the end of the file, when too short, is skipped.
+ * 2. An entry is contiguous. If the space at the end of the file is too short, it is skipped.
  */
 import { assert } from '../../src/base/assert.ts';
 
@@ -16,7 +16,7 @@ export interface LiveEntry {
 
 export class RingSpace {
   readonly sectors: number;
-  /** Oldest first; dead ones are skipped by #first. */
+  /** The entries, oldest first. Those before index #first are released. */
   #live: LiveEntry[] = [];
   #first = 0;
   #head = 0;
@@ -26,7 +26,7 @@ export class RingSpace {
     this.sectors = sectors;
   }
 
-  /** After a start: what recovery found, oldest first, and the sector behind the newest entry. */
+  /** Restores the entries that recovery found, oldest first. `head` is the sector after the newest one. */
   restore(live: readonly LiveEntry[], head: number): void {
     this.#live = [...live];
     this.#first = 0;
@@ -42,7 +42,7 @@ export class RingSpace {
     return this.#live[this.#first]?.sequence ?? null;
   }
 
-  /** Takes room for an entry and makes it live; null when a live entry is in the way. */
+  /** Allocates a live entry and returns its first sector, or null if a live entry is in the way. */
   place(sequence: number, sectors: number): number | null {
     assert(
       sectors > 0 && sectors <= this.sectors,

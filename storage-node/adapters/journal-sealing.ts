@@ -1,6 +1,6 @@
 /**
- * What the journal's files hold in an encrypted directory: the payload of an entry as one sealed value, each of
- * the guard's values as one of its own, under its key, so that damage costs that key alone there, too.
+ * Encrypts the journal's contents in an encrypted directory. An entry's payload is encrypted as one value.
+ * Each hard-state value is encrypted separately and bound to its key, so damage still loses only that key.
  */
 import type { Sealer } from '../../src/adapters/encryption/vault.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -10,7 +10,7 @@ export function sealPayload(payload: Uint8Array, sealer: Sealer | null): Uint8Ar
   return sealer === null || payload.length === 0 ? payload : sealer.seal(payload);
 }
 
-/** Throws CORRUPT: the entry's checksum held, so this is no torn write. */
+/** Decrypts a payload, or throws CORRUPT. The entry's checksum passed, so this is not a torn write. */
 export function openPayload(payload: Uint8Array, sealer: Sealer | null): Uint8Array {
   if (sealer === null || payload.length === 0) return payload;
   const opened = sealer.open(payload);

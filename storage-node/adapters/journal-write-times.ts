@@ -1,18 +1,18 @@
 /**
- * Whether the journal's next write may hold up the event loop. Giving it to a thread and hearing of its end
- * costs two wake-ups, which on a busy machine take longer than a quick disk does
- * (docs/internals/performance.md); a slow disk, however, must not keep page reads waiting.
+ * Decides whether the journal's next write may block the event loop. Handing a write to a thread costs two
+ * wake-ups, which on a busy machine take longer than a fast disk does (docs/internals/performance.md). A slow
+ * disk, however, must not keep page reads waiting.
  *
- * Only writes that did hold up the loop are looked at: the others' times have the thread's in them. The
- * quickest of the last few tells what the disk can do, whatever else the machine is busy with. While it is
- * slow, one write in PROBE_EVERY tries again.
+ * Only blocking writes are measured, because the others' times include the thread's overhead. The fastest of
+ * the last few shows what the disk can do, regardless of other load. While the disk is slow, one write in
+ * PROBE_EVERY probes it again.
  */
 import { KIB } from '../../src/base/limits.ts';
 
 const QUICK_MS = 1;
 const REMEMBERED = 16;
 const PROBE_EVERY = 64;
-/** A larger write takes its time on any disk. */
+/** A larger write is slow on any disk. */
 const MAX_BYTES = 64 * KIB;
 
 export class WriteTimes {
@@ -28,7 +28,7 @@ export class WriteTimes {
     return true;
   }
 
-  /** Of a write that held up the event loop. */
+  /** Records the duration of a write that blocked the event loop. */
   note(elapsedMs: number): void {
     this.#recentMs.push(elapsedMs);
     if (this.#recentMs.length > REMEMBERED) this.#recentMs.shift();

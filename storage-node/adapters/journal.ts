@@ -1,26 +1,26 @@
 /**
- * The journal: what a storage node was told is durable, and acknowledged, when its entry here is synced. A
- * ring of checksummed, chained entries beside the store, because the store's own write-ahead log cannot be
- * trusted with acknowledged data.
+ * The journal makes a storage node's changes durable: a change is acknowledged once its entry here is synced.
+ * It is a ring of checksummed, chained entries next to the store, because the store's own write-ahead log
+ * cannot be trusted with acknowledged data.
  *
- * It owns the ring and the guard files (journal-disk.ts). The store is the home of the log: `flushStore` is
- * how the journal has what it is about to forget put into the store's tables first.
+ * It owns the ring and the hard-state files (journal-disk.ts). The store is the log's permanent home, so the
+ * journal calls `flushStore` to get data into the store's tables before it discards its own copy.
  *
  * Invariants
- * 1. One write is in flight at a time; all that is queued meanwhile goes out as one entry in one synced write
+ * 1. One write is in flight at a time. Everything queued meanwhile becomes one entry in one synced write
  *    (group commit).
- * 2. `whenDurable` is called after the entry of its ops is synced, in the order of `append`; never after a
- *    failure.
- * 3. Sequences: storeFlushed ≤ synced, guardThrough ≤ synced ≤ written. Ring space of an entry is reused only
- *    when its home ops are in the store's tables (sequence ≤ storeFlushed) and its guard ops in both guard
- *    files (≤ guardThrough).
- * 4. An entry repeats the guard ops of the one before it: they are on disk twice, synced one after the other,
- *    before long; an empty entry follows when nothing else does, and so the last real entry is known synced
- *    too.
- * 5. The first failure of the disk is the last: nothing is retried, nobody is told anything more.
- * 6. Until `replayed`, recovered entries stay in the ring. What finds no room beside them, and what is too
- *    large for any entry, is made durable without the ring: home ops by a flush of the store, guard ops in
- *    both guard files. Slow, never stuck.
+ * 2. `whenDurable` is called after the entry with its operations is synced, in the order of `append`, and
+ *    never after a failure.
+ * 3. Sequences: storeFlushed ≤ synced, guardThrough ≤ synced ≤ written. An entry's ring space is reused only
+ *    when its `home` operations are in the store's tables (sequence ≤ storeFlushed) and its `guard`
+ *    operations are in both hard-state files (≤ guardThrough).
+ * 4. Each entry repeats the previous entry's `guard` operations, so they are soon on disk twice, from
+ *    separate syncs. If no entry follows, an empty one is written, which also proves that the last real one
+ *    was synced.
+ * 5. The first disk failure is final: nothing is retried and nothing more is acknowledged.
+ * 6. Recovered entries stay in the ring until `replayed`. Operations that do not fit beside them, or are too
+ *    large for any entry, bypass the ring: `home` operations become durable through a store flush, and
+ *    `guard` operations in both hard-state files. That is slow, but it never gets stuck.
  */
 import { assert } from '../../src/base/assert.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
@@ -42,39 +42,39 @@ import { sealGuard, sealPayload } from './journal-sealing.ts';
 import { type JournalState, recoverJournal } from './journal-recovery.ts';
 import { RingSpace } from './journal-ring.ts';
 
-/** Room for many flushes of the store's write buffer: 64 MiB against 4. */
+/** At 64 MiB, the ring spans many flushes of the store's 4 MiB write buffer. */
 export const DEFAULT_JOURNAL_BYTES = 64 * MIB;
 /**
- * An entry takes at most this share of the ring, so that writing never has to wait for the very last one
- * before it.
+ * An entry takes at most this fraction of the ring, so that a write never has to wait for the previous entry
+ * to be released.
  */
 const MAX_ENTRY_SHARE = 1 / 4;
-/** ... nor more than this: one write must not hold up the acknowledgements behind it for long. */
+/** An entry is also at most this large, so that one write cannot delay later acknowledgements for long. */
 const MAX_ENTRY_BYTES = 4 * MIB;
-/** Guard ops past this share of an entry are not repeated in the next one but checkpointed at once. */
+/** Hard-state operations beyond this fraction of an entry are checkpointed at once instead of repeated. */
 const MAX_REPEATED_SHARE = 1 / 4;
-/** Live part of the ring from which on a checkpoint runs behind the writes. */
+/** A background checkpoint starts when this fraction of the ring is live. */
 const CHECKPOINT_SHARE = 1 / 2;
-/** Quiet time after which an empty entry follows the last real one. */
+/** The idle time after which an empty entry follows the last real one. */
 const DEFAULT_IDLE_MS = 20;
-/** msgpack's and the array's own bytes around one op. */
+/** The msgpack and array overhead of one operation. */
 const OP_OVERHEAD_BYTES = 16;
 const PAYLOAD_OVERHEAD_BYTES = 16;
 
 export interface JournalOptions {
   readonly disk: JournalDisk;
   readonly crc32: Crc32;
-  /** Of payloads and the guard's values; absent: they are stored as they are. */
+  /** Encrypts payloads and hard-state values. If it is absent, they are stored unencrypted. */
   readonly sealer?: Sealer | null;
   readonly timers: Timers;
-  /** Puts into the store's tables, synced, all home ops of every `append` so far. */
+  /** Flushes the `home` operations of every `append` so far into the store's synced tables. */
   readonly flushStore: () => Promise<void>;
   /**
-   * An entry with this sequence is about to be written; its home ops, and all before, were given to the store
-   * already.
+   * Called before the entry with this sequence is written. The store has already received its `home`
+   * operations and all earlier ones.
    */
   readonly onEntry?: (sequence: number) => void;
-  /** Newest sequence the store was told through `onEntry`, 0 when none: tells damage from a torn tail. */
+  /** The newest sequence that the store got from `onEntry`, or 0. It separates damage from a torn tail. */
   readonly rememberedSequence?: number;
   readonly onFatal: (error: Error) => void;
   readonly idleMs?: number;
@@ -134,7 +134,7 @@ export class Journal {
     this.#toRepeat = state.lastGuardOps;
   }
 
-  /** Reads what is there. Until `replayed` is called the ring keeps all that `recovery` names. */
+  /** Opens and recovers the journal. The ring keeps all recovered entries until `replayed` is called. */
   static async open(
     options: JournalOptions,
   ): Promise<{ readonly journal: Journal; readonly recovery: JournalRecovery }> {
@@ -142,21 +142,18 @@ export class Journal {
     const state = await recoverJournal({ disk, crc32, sealer }, rememberedSequence);
     const journal = new Journal(options, state);
     if (state.unproven !== null) await journal.#writeAgain(state.unproven);
-    // A damaged journal is left as it is until its space is needed: the damage must be found again should we
-    // crash now.
+    // A damaged journal is left unchanged until its space is needed, so that the damage is found again after
+    // another crash.
     if (state.guardNeedsRepair && !state.recovery.damaged) await journal.#writeGuard();
     return { journal, recovery: state.recovery };
   }
 
-  /** What waits for the disk: the measure for holding writers back. */
+  /** The bytes waiting for the disk, which drive backpressure on writers. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /**
-   * Everything recovered has been given to the store again as far as it was missing: its ring space may be
-   * reused.
-   */
+  /** Reports that the store has received all recovered data that it lacked, so ring space may be reused. */
   replayed(): void {
     if (this.#mayRelease) return;
     this.#mayRelease = true;
@@ -172,16 +169,14 @@ export class Journal {
     this.#schedule();
   }
 
-  /** Resolves when all appended so far is durable. */
+  /** Resolves when everything appended so far is durable, or the journal has failed. */
   drain(): Promise<void> {
     if (this.#hasFailed) return Promise.resolve();
     if (this.#queue.length === 0 && !this.#isWriting) return Promise.resolve();
     return new Promise((resolve) => this.#drained.push(resolve));
   }
 
-  /**
-   * Everything durable, the store flushed, the guard in both files: the next start needs nothing of the ring.
-   */
+  /** Drains the queue and checkpoints, so that the next start needs nothing from the ring. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     await this.drain();
@@ -193,7 +188,7 @@ export class Journal {
     await this.#disk.close();
   }
 
-  /** Stops at once, as a crash would: for a process that is about to end because of a failure elsewhere. */
+  /** Stops immediately, as a crash would. It is for a process that is exiting after a failure elsewhere. */
   abandon(): void {
     this.#hasFailed = true;
     this.#isClosed = true;
@@ -201,7 +196,7 @@ export class Journal {
     this.#queue = [];
   }
 
-  /** After the current turn of the event loop, so that all it brings shares the entry; at once afterwards. */
+  /** Starts a write right after the current event-loop turn, so that all its appends share one entry. */
   #schedule(): void {
     if (this.#isScheduled || this.#isWriting) return;
     this.#isScheduled = true;
@@ -227,13 +222,13 @@ export class Journal {
     this.#armIdle();
   }
 
-  /** In its place, byte for byte: a power cut in the middle leaves what is there or the same. */
+  /** Rewrites an entry in place, byte for byte, so a power failure during the write changes nothing. */
   async #writeAgain({ offset, payloadBytes }: EntryHeader): Promise<void> {
     const sizeBytes = entrySectors(payloadBytes) * SECTOR_BYTES;
     await this.#disk.writeRing(offset, await this.#disk.readRing(offset, sizeBytes));
   }
 
-  /** As much of the queue as fits into one entry; at least one append, however large. */
+  /** Dequeues as many appends as fit into one entry, and at least one, however large. */
   #takeGroup(): readonly Waiting[] {
     let count = 0;
     let sizeBytes = 0;
@@ -303,8 +298,8 @@ export class Journal {
   }
 
   /**
-   * The sector for the next entry, waiting for checkpoints while live entries are in the way; null when
-   * waiting would not help.
+   * Returns the sector for the next entry, waiting for checkpoints while live entries are in the way. Returns
+   * null if waiting would not help.
    */
   async #place(sequence: number, sectors: number): Promise<number | null> {
     for (;;) {
@@ -319,7 +314,7 @@ export class Journal {
     if (this.#hasFailed) return;
     await this.#options.flushStore();
     this.#applyGuard(ops);
-    // The next entry must not bring back what these ops have replaced.
+    // The next entry must not bring back values that these operations have replaced.
     this.#toRepeat = [];
     await this.#writeGuard();
   }
@@ -368,7 +363,7 @@ export class Journal {
   }
 
   /**
-   * The guard as it stands now, which is that after the newest synced entry. One copy after the other: see
+   * Writes the current hard state, as of the newest synced entry, to one copy and then the other. See
    * journal-guard.ts.
    */
   #writeGuard(): Promise<void> {

@@ -1,9 +1,10 @@
 /**
- * The store: LevelDB (classic-level, through `level`) behind the KvStore port. The home of the log and of
- * page versions; what is acknowledged lives in the journal until the store has it in its tables (`flush`).
+ * The store: LevelDB (classic-level, through `level`) behind the KvStore interface. It is the permanent home
+ * of the log and of page versions. Acknowledged data stays in the journal until `flush` has put it into
+ * tables.
  *
- * Bounds keep a storage node small: LevelDB maps its table files into memory, and what of them was read
- * counts as resident.
+ * The limits here keep a node's memory small. LevelDB maps its table files into memory, and the parts that
+ * were read count as resident.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,23 +17,23 @@ import { makeDirectory, sync } from '../../src/adapters/durable-files.ts';
 import { finishSyncs } from './system-syncs.ts';
 
 export interface LevelStoreOptions {
-  /** Uncompressed blocks kept in memory. */
+  /** The size of the cache of uncompressed blocks. */
   readonly cacheBytes?: number;
-  /** Memory table; twice that while one is being flushed. */
+  /** The size of the memtable. Twice as much memory is used during a flush. */
   readonly writeBufferBytes?: number;
-  /** Blocks of tables are, where that makes them smaller. */
+  /** True to compress table blocks where that makes them smaller. */
   readonly isCompressed?: boolean;
 }
 
 const DEFAULTS = { cacheBytes: 4 * MIB, writeBufferBytes: 4 * MIB, isCompressed: true };
-/** The fewest that LevelDB takes: it keeps ten for itself, and 64 tables open and mapped, of 2 MiB each. */
+/** This is LevelDB's minimum: ten files for itself and 64 open, mapped tables of 2 MiB each. */
 const MAX_OPEN_FILES = 74;
 /** How much a range query fetches from LevelDB at a time. */
 const RANGE_CHUNK_BYTES = 256 * KIB;
 const ENTRIES_PER_FETCH = 1_000;
-/** On average in a batch. */
+/** A batch has large values if they average more than this. */
 const LARGE_VALUE_BYTES = 1 * KIB;
-/** A key no other key is near: compacting just it flushes the memory table and rewrites nothing. */
+/** No other key is near this one, so compacting it flushes the memtable and rewrites nothing. */
 const NOWHERE = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
 
 type Db = Level<Uint8Array, Uint8Array>;
@@ -42,7 +43,7 @@ const NO_VALUE = new Uint8Array(0);
 export class LevelStore implements KvStore {
   readonly #directory: string;
   readonly #db: Db;
-  /** Of those written last. */
+  /** The last key of the most recent batch. */
   #lastKey: Uint8Array = new Uint8Array(0);
 
   private constructor(directory: string, db: Db) {
@@ -51,12 +52,12 @@ export class LevelStore implements KvStore {
   }
 
   /**
-   * Rejects IN_USE, CORRUPT or IO_ERROR. What it shows then is durable: LevelDB writes the log it recovers
-   * into a synced table.
+   * Opens the store, or rejects with IN_USE, CORRUPT or IO_ERROR. Its contents are then durable, because
+   * LevelDB writes the log that it recovers into a synced table.
    */
   static async open(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
     const { cacheBytes, writeBufferBytes, isCompressed } = { ...DEFAULTS, ...options };
-    // First: LevelDB begins to open by itself as soon as its object is made.
+    // Create the directory first, because LevelDB starts opening as soon as its object is constructed.
     await makeDirectory(directory).catch((error: unknown) => {
       throw openError(directory, error);
     });
@@ -70,7 +71,7 @@ export class LevelStore implements KvStore {
     });
     try {
       await db.open();
-      // Which MANIFEST counts says CURRENT, and LevelDB leaves its renaming unsynced.
+      // CURRENT names the valid MANIFEST, and LevelDB does not sync its rename.
       await sync(directory);
     } catch (error) {
       await db.close().catch(() => undefined);
@@ -123,9 +124,9 @@ export class LevelStore implements KvStore {
   batch(ops: readonly KvOp[], { sync }: { readonly sync: boolean }): Promise<void> {
     this.#lastKey = ops.at(-1)?.key ?? this.#lastKey;
     return this.#run('writing', () => {
-      // A chained batch keeps its bytes until it is collected, and V8 does not know of them.
+      // A chained batch holds its bytes until it is garbage collected, and V8 does not account for them.
       if (hasLargeValues(ops)) return this.#db.batch([...ops], { sync });
-      // The array form clones every operation and is read property by property (5.5 µs for each against 0.8).
+      // The array form clones each operation and reads it property by property (5.5 µs each against 0.8).
       const batch = this.#db.batch();
       for (const op of ops) {
         if (op.type === 'put') batch.put(op.key, op.value);
@@ -135,15 +136,12 @@ export class LevelStore implements KvStore {
     });
   }
 
-  /**
-   * All that was written so far is in tables, synced, when this returns; the write-ahead log is not needed
-   * for it any more.
-   */
+  /** Moves all writes so far into synced tables, so that they no longer depend on the write-ahead log. */
   flush(): Promise<void> {
     return this.#run('flushing', async () => {
       await compact(this.#db, NOWHERE, NOWHERE);
-      // A failed flush is reported by the next write only. It is one beside the last: LevelDB merges tables
-      // that reach over each other, and one key far off would make all of them do so.
+      // Only the next write reports a failed flush. Probe with a key next to the last one: LevelDB merges
+      // overlapping tables, and a distant key would make all of them overlap.
       const probe = new Uint8Array(this.#lastKey.length + 1);
       probe.set(this.#lastKey);
       await this.#db.batch([{ type: 'del', key: probe }], { sync: true });
@@ -151,7 +149,7 @@ export class LevelStore implements KvStore {
     });
   }
 
-  /** Gives the space of what was deleted in the range back to the disk. */
+  /** Reclaims the disk space of the deleted entries in the range. */
   reclaim({ gte, lt }: Pick<KvRange, 'gte' | 'lt'>): Promise<void> {
     return this.#run('compacting', () => compact(this.#db, gte, lt));
   }

@@ -1,7 +1,7 @@
 /**
- * The clients through which a storage node reaches the others: those of its own configuration at once, those
- * that joined the cluster later as soon as the cluster register names them. What the configuration says of a
- * node stands: it is newer than what the register said when this process last ran.
+ * The clients through which a storage node reaches its peers. Configured peers are available immediately, and
+ * peers that joined later as soon as the cluster register names them. A configured address takes precedence,
+ * because it is newer than what the register held when this process last ran.
  */
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import type { ProcessLevel } from '../../src/level/process-level.ts';

@@ -1,8 +1,9 @@
 /**
- * A store whose values are encrypted before it sees them. Its keys (kinds, volume ids, page numbers, LSNs) stay
- * as they are: ranges need their order. Each value is bound to its key.
+ * A store that encrypts its values. Keys (kinds, volume ids, page numbers, LSNs) stay in plain text, because
+ * range queries need their order. Each value is bound to its key.
  *
- * What does not open comes back empty, which no value of ours is: it is damaged, and is treated as such.
+ * A value that cannot be decrypted is returned empty. No valid value is empty, so readers treat it as
+ * damaged.
  */
 import type { Sealer } from '../../src/adapters/encryption/vault.ts';
 import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';

@@ -1,9 +1,9 @@
 /**
- * Keeps a second process out of the data directory from the first look at its files on: LevelDB's own lock is
- * taken only when it opens a store, and a damaged one must be mended before that.
+ * Keeps a second process out of the data directory before the store's files are first read. LevelDB's own
+ * lock comes too late: it is taken on opening, and a damaged store must be repaired before that.
  *
- * Node has no file locks; LevelDB has. So the lock is that of an empty LevelDB beside the store, made anew
- * each time: nothing in it can be damaged.
+ * Node has no file locks, but LevelDB does. The lock is therefore an empty LevelDB next to the store, which
+ * is recreated each time so that nothing in it can be damaged.
  */
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,10 +20,10 @@ export class StoreLock {
     this.#db = db;
   }
 
-  /** Rejects IN_USE. */
+  /** Takes the lock. Rejects with IN_USE if it is already held. */
   static async take(directory: string): Promise<StoreLock> {
     await mkdir(directory, { recursive: true });
-    // Whoever holds the lock needs none of these any more.
+    // Deleting these is safe even if another process holds the lock, as it no longer needs them.
     for (const name of await readdir(directory)) {
       if (name !== LOCK_FILE) await rm(join(directory, name), { recursive: true, force: true });
     }

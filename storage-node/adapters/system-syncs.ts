@@ -1,8 +1,8 @@
 /**
- * What systems mean by "synced". On Linux and the BSDs it is on the disk. On macOS a synced write has reached
- * the drive, whose own cache a power cut empties; Node's `sync` and `datasync` go on from there
- * (F_FULLFSYNC), `O_DSYNC` and LevelDB do not. Windows cannot sync a directory, without which no file that
- * was made or renamed is sure to be there.
+ * Handles what "synced" means on each platform. On Linux and the BSDs, synced data is on the disk. On macOS
+ * it has only reached the drive's cache, which a power failure empties. Node's `sync` and `datasync` flush
+ * that cache (F_FULLFSYNC), but `O_DSYNC` and LevelDB do not. Windows cannot sync a directory, so a created
+ * or renamed file is never certain to survive.
  */
 import { constants } from 'node:fs';
 import type { Logger } from '../../src/adapters/logger.ts';
@@ -10,7 +10,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { sync } from '../../src/adapters/durable-files.ts';
 
 /**
- * A write to a file that was opened with O_DSYNC is on the disk when it returns. Elsewhere a sync has to
+ * Returns whether a write to a file opened with O_DSYNC is on the disk when it returns. If not, a sync must
  * follow.
  */
 export function isSyncedByWrite(platform: NodeJS.Platform, flag: number | undefined): boolean {
@@ -19,12 +19,12 @@ export function isSyncedByWrite(platform: NodeJS.Platform, flag: number | undefi
 
 export const IS_SYNCED_BY_WRITE = isSyncedByWrite(process.platform, constants.O_DSYNC);
 
-/** All that others have synced on the drive of `directory` is on the disk when this returns. */
+/** Flushes the cache of the drive that holds `directory`, so that all earlier syncs are on the disk. */
 export async function finishSyncs(directory: string, platform = process.platform): Promise<void> {
   if (platform === 'darwin') await sync(directory);
 }
 
-/** Throws UNSUPPORTED where a storage node could keep no promise. */
+/** Throws UNSUPPORTED on a platform where a storage node cannot guarantee durability. */
 export function checkSystem(logger: Logger, platform = process.platform): void {
   if (platform === 'win32') {
     throw new TidemarkError(
