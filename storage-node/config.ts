@@ -1,4 +1,4 @@
-/** What one storage node process must be told. The command line fills it from flags, environment and file. */
+/** The configuration of one storage node. The CLI fills it from flags, the environment and a file. */
 import type { KeySource } from '../src/adapters/encryption/key-source.ts';
 import type { StartProgress } from '../src/adapters/grpc/starting-server.ts';
 import type { Logger } from '../src/adapters/logger.ts';
@@ -17,35 +17,35 @@ export interface StorageNodeConfig {
   readonly az: string;
   /** host:port to listen on; port 0 picks a free one. */
   readonly listen: string;
-  /** host:port at which others reach it, when that is not where it listens (containers). */
+  /** The host:port at which others reach the node, if it differs from `listen` (as in containers). */
   readonly advertise?: string;
   readonly dataDir: string;
-  /** Of the master keys: a new data directory is encrypted, an encrypted one needs them. Absent: there are none. */
+  /** The source of master keys, if any. They encrypt a new data directory and open an encrypted one. */
   readonly keySource?: KeySource | null;
-  /** Mutual, with whoever connects and with its peers. Absent: plain. */
+  /** Mutual TLS for incoming connections and for peers. If it is absent, connections are unencrypted. */
   readonly tls?: Tls | null;
   /** The bootstrap nodes of the cluster, this one included. */
   readonly nodes: readonly ClusterNode[];
   readonly journalBytes?: number;
-  /** Storage nodes that share this process, this one included: its memory is told in equal parts. Default 1. */
+  /** How many nodes share this process (default 1). Each reports an equal share of its memory. */
   readonly processNodes?: number;
   readonly leaseTermMs?: number;
-  /** Smaller bounds for tests. */
+  /** Smaller limits for tests. */
   readonly coreLimits?: Partial<CoreLimits>;
   readonly logger: Logger;
-  /** How far the start has come, now and then: it reads the whole store. */
+  /** Called periodically with the progress of startup, which reads the whole store. */
   readonly onProgress?: (progress: StartProgress) => void;
-  /** The disk has too little left for writes to begin, each time it was read; null: it has enough again. */
+  /** Called for each sample that finds too little space for new writes, and with null once that ends. */
   readonly onShortage?: (shortage: DiskSpace | null) => void;
   /**
-   * The node can no longer be trusted: it has stopped answering and must go. Without it the node takes the
-   * process for its own: it keeps the heap small, and ends the process with exit code 1 once the reason is
-   * logged.
+   * Called when the node can no longer be trusted. It has stopped responding and must be shut down. Without
+   * this callback the node assumes that it owns the process: it keeps the heap small, and on a fatal error it
+   * logs the reason and exits with code 1.
    */
   readonly onFatal?: (error: Error) => void;
 }
 
-/** One entry must hold the largest message: a quarter of it is enough for that (journal.ts). */
+/** An entry may take a quarter of the journal (journal.ts) and must hold the largest message. */
 const MIN_JOURNAL_BYTES = 8 * MIB;
 
 export type CheckedConfig = Required<
@@ -56,7 +56,7 @@ export type CheckedConfig = Required<
   readonly coreLimits: Partial<CoreLimits>;
 };
 
-/** Throws BAD_REQUEST naming the setting. */
+/** Validates the configuration and fills in defaults. Throws BAD_REQUEST, naming the invalid setting. */
 export function checkConfig(config: StorageNodeConfig): CheckedConfig {
   const nodeId = parseNodeId(config.nodeId);
   const az = parseAz(config.az);

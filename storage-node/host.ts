@@ -1,9 +1,8 @@
 /**
- * Several storage nodes in one process: they wake up together and share code and heap, which costs less time
- * and half the memory. Each has a directory, a journal, a port and log lines of its own. One that can no
- * longer vouch for its data is taken apart and started again by itself, as a process of its own would be,
- * and its neighbours run on. What ends the process ends all of them: share one within a zone, and no more
- * than a zone is gone.
+ * Runs several storage nodes in one process. They wake up together and share code and heap, which takes less
+ * time and half the memory. Each has its own directory, journal, port and log lines. A node that can no
+ * longer trust its data is shut down and restarted on its own, as a separate process would be, while the
+ * others keep running. A process failure stops all of them, so only nodes of one zone should share a process.
  */
 import { RestartPauses, startWhenFree } from '../src/adapters/restarts.ts';
 import type { NodeId } from '../src/log/lsn.ts';
@@ -12,13 +11,13 @@ import type { RunningStorageNode } from './start.ts';
 
 export interface NodeToHost {
   readonly nodeId: NodeId;
-  /** `onFatal`: as in StorageNodeConfig. */
+  /** Starts the node. `onFatal` is as in StorageNodeConfig. */
   readonly start: (onFatal: (error: Error) => void) => Promise<RunningStorageNode>;
   readonly tell: (happening: NodeHappening) => void;
 }
 
 export type NodeHappening =
-  /** It failed, or was not to be started. */
+  /** The node failed (`ended`) or could not be started (`not-started`). */
   | {
       readonly kind: 'ended' | 'not-started';
       readonly error: Error;
@@ -28,13 +27,13 @@ export type NodeHappening =
 
 export interface StorageNodeHost {
   readonly running: readonly RunningStorageNode[];
-  /** Those that did not start at first: they are tried again. */
+  /** The nodes whose first start failed. They are retried. */
   readonly failed: readonly { readonly nodeId: NodeId; readonly error: Error }[];
-  /** All of them, as each one's own `close`. */
+  /** Closes every node with its own `close`. */
   close(): Promise<void>;
 }
 
-/** Rejects when none of them can start, with the reason of the first. */
+/** Starts the nodes. If none can start, rejects with the error of the first. */
 export async function hostStorageNodes(nodes: readonly NodeToHost[]): Promise<StorageNodeHost> {
   keepHeapSmall();
   const hosted = nodes.map((node) => new HostedNode(node));
@@ -50,7 +49,7 @@ export async function hostStorageNodes(nodes: readonly NodeToHost[]): Promise<St
     failed,
     close: async () => {
       for (const node of hosted) node.letEnd();
-      // One that cannot be closed takes no other's time for it.
+      // Wait for every node first, so that one failed close does not cut the others short.
       await Promise.allSettled(ended);
       await Promise.all(ended);
     },
@@ -64,7 +63,7 @@ type State =
       readonly startedMs: number;
       readonly failed: Promise<Error>;
     }
-  /** `ranMs`: null if it did not start. */
+  /** `ranMs` is null if the node did not start. */
   | { readonly isUp: false; readonly error: Error; readonly ranMs: number | null };
 
 class HostedNode {
@@ -81,12 +80,12 @@ class HostedNode {
     });
   }
 
-  /** The first start. */
+  /** Starts the node for the first time. */
   begin(): Promise<State> {
     return this.#start((start) => startWhenFree(start, () => true));
   }
 
-  /** Resolves when it is closed, after `letEnd`. */
+  /** Restarts the node after each failure. Resolves when it has been closed, after `letEnd`. */
   async keepRunning(first: State): Promise<void> {
     let state = first;
     while (!this.#isToEnd) {
@@ -104,7 +103,7 @@ class HostedNode {
     const error = await Promise.race([state.failed, this.#toEnd]);
     if (error === null) return state;
     const ranMs = performance.now() - state.startedMs;
-    // What cannot be closed any more holds its files: the next start says so.
+    // A node that fails to close keeps its files locked, and the next start reports that.
     await state.node.close().catch(() => undefined);
     return { isUp: false, error, ranMs };
   }

@@ -1,6 +1,6 @@
 /**
- * The master keys of a storage node, from its start on: the newest of them wraps the key of the data directory,
- * also when it comes while the node runs. Then an older one is no longer needed here.
+ * Manages a running node's master keys. The newest one wraps the data directory's key, even if it is added
+ * while the node runs. The node then no longer needs the older ones.
  */
 import { type KeySource, readMasterKeys } from '../src/adapters/encryption/key-source.ts';
 import type { MasterKeys } from '../src/adapters/encryption/master-keys.ts';
@@ -20,7 +20,7 @@ export class KeyKeeping {
     this.#logger = logger;
   }
 
-  /** `keys`: read from `source` already, and good for the directory, which is this process's own by now. */
+  /** `keys` were already read from `source` and open the directory, which this process has locked. */
   static async start(
     directory: DataDirectory,
     { source, keys }: { readonly source: KeySource; readonly keys: MasterKeys },
@@ -34,7 +34,7 @@ export class KeyKeeping {
     return keeping;
   }
 
-  /** Id of the one that the directory needs; empty: it is not encrypted. */
+  /** The id of the master key that the directory needs, or empty if it is not encrypted. */
   get masterKey(): string {
     return this.#masterKey;
   }

@@ -1,15 +1,15 @@
 /**
- * Six storage nodes on one machine should not need a gigabyte between them. V8 by default lets a small heap
- * grow to several times what lives in it before it collects; a storage node's live heap is 20 to 30 MiB, the
- * rest was garbage. How far it may grow is memory against processor time: docs/internals/performance.md has
- * the figures. (MALLOC_ARENA_MAX=2 in the environment, which only the parent can set, does the rest.)
+ * Limits heap growth, so that six storage nodes on one machine do not need a gigabyte. By default V8 lets a
+ * small heap grow to several times its live size before it collects, and a node's live heap is only 20 to 30
+ * MiB. The growth limit trades memory against CPU time; docs/internals/performance.md has the measurements.
+ * (MALLOC_ARENA_MAX=2, which only the parent process can set in the environment, saves the rest.)
  */
 import { setFlagsFromString } from 'node:v8';
 import { governHeapGrowth } from '../src/adapters/heap-growth.ts';
 
 export function keepHeapSmall(): void {
-  // A full collection when the heap has grown by one and a half times its size since the last one.
+  // Run a full collection when the heap has grown by 150% since the last one.
   governHeapGrowth(150);
-  // The young generation stays as small as it began.
+  // Keep the young generation at its initial size.
   setFlagsFromString('--semi-space-growth-factor=1');
 }

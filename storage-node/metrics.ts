@@ -1,6 +1,6 @@
 /**
- * `GET /metrics` of a process with storage nodes, for Prometheus: what each says of itself, from memory. A port of its
- * own, as the nodes' speak gRPC alone.
+ * Serves `GET /metrics` in Prometheus format for the storage nodes of a process, from each node's in-memory
+ * status. It needs its own port, because the nodes' ports speak only gRPC.
  */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -16,7 +16,7 @@ import { acceptTls } from '../src/adapters/tls/accept.ts';
 export interface MeasuredNode {
   readonly nodeId: NodeId;
   readonly az: string;
-  /** In this process. */
+  /** A client for the node, which runs in this process. */
   readonly client: Pick<StorageNodeClient, 'call' | 'close'>;
 }
 
@@ -25,7 +25,7 @@ export interface MetricsServer {
   close(): Promise<void>;
 }
 
-/** A node that starts, or has failed, says nothing: it is told as not up. */
+/** A node that is starting or has failed does not respond, and is reported as down after this timeout. */
 const STATUS_TIMEOUT_MS = 1_000;
 const MICROS_PER_SECOND = 1_000_000;
 

@@ -1,10 +1,9 @@
 /**
- * Puts a storage node together and starts it: data directory, store, journal, core, driver, server; and takes
- * it apart again cleanly. The `tidemark storage-node` command is a thin wrapper around this.
+ * Assembles and starts a storage node (data directory, store, journal, core, driver and server), and shuts it
+ * down cleanly. The `tidemark storage-node` command is a thin wrapper around this.
  *
- * A store that cannot be read any more is no reason to end the process: the node is taken apart and started
- * again in place, and the start mends the store. A failed write or sync is: what the disk holds then is not
- * known.
+ * An unreadable store does not end the process: the node restarts in place, and startup repairs the store. A
+ * failed write or sync does end it, because the disk's contents are then unknown.
  */
 import { readMasterKeys } from '../src/adapters/encryption/key-source.ts';
 import { BUILD_VERSION } from '../src/adapters/build-info.ts';
@@ -36,11 +35,11 @@ import { parseHostPort } from '../src/register/node-list.ts';
 
 export interface RunningStorageNode {
   readonly nodeId: NodeId;
-  /** host:port at which others reach it. */
+  /** The host:port at which others reach the node. */
   readonly address: string;
   /**
-   * Clean shutdown: nothing is answered any more, all that was taken is durable, the next start has nothing
-   * to replay.
+   * Shuts down cleanly: stops responding and makes all accepted data durable, so that the next start has
+   * nothing to replay.
    */
   close(): Promise<void>;
 }
@@ -55,14 +54,12 @@ interface Ends {
   readonly onStoreFault: (error: Error) => void;
 }
 
-/**
- * Starts in place after faults of the store, of one process: a disk that goes on failing is for the operator.
- */
+/** The most in-place restarts after store faults per process. Beyond that, the disk needs an operator. */
 const MAX_RESTARTS = 5;
 
 /**
- * Rejects with a coded error (IN_USE, WRONG_CLUSTER, WRONG_FORMAT, WRONG_KEY, CORRUPT, IO_ERROR, BAD_REQUEST) when it
- * cannot start.
+ * Starts a storage node. If it cannot start, rejects with IN_USE, WRONG_CLUSTER, WRONG_FORMAT, WRONG_KEY,
+ * CORRUPT, IO_ERROR or BAD_REQUEST.
  */
 export async function startStorageNode(config: StorageNodeConfig): Promise<RunningStorageNode> {
   const checked = checkConfig(config);
@@ -101,13 +98,13 @@ export async function startStorageNode(config: StorageNodeConfig): Promise<Runni
 }
 
 function warnIfPlain({ listen, tls, logger }: CheckedConfig): void {
-  // No client comes to this port.
+  // Clients never connect to this port.
   if (tls?.allowPlain === 'clients') return;
   const warning = plainWarning(parseHostPort(listen, { allowPortZero: true }).host, tls);
   if (warning !== null) logger.log('warn', warning);
 }
 
-/** Where the node is at home while its process runs. */
+/** The data directory and its keys, which persist across in-place restarts. */
 interface Home {
   readonly directory: DataDirectory;
   readonly keeping: KeyKeeping | null;
@@ -131,7 +128,7 @@ class RestartingNode {
     this.#onFatal = onFatal;
   }
 
-  /** host:port that the server is bound to. */
+  /** The host:port that the server is bound to. */
   get listening(): string {
     return this.#running?.listening ?? this.#config.listen;
   }
@@ -183,8 +180,8 @@ class RestartingNode {
 }
 
 /**
- * The directory remembers it: nothing is written at a level before builds that do not know it refuse the
- * directory.
+ * Creates the node's level, which is stored in the directory. Nothing is written at a new level until older
+ * builds refuse the directory.
  */
 function levelOf(directory: DataDirectory, { nodeId, logger }: CheckedConfig): ProcessLevel {
   return new ProcessLevel({
@@ -297,7 +294,7 @@ async function start(
   starting.close();
   const server = await StorageNodeServer.listen(starting.address, driver, level, config.tls);
   opened.push(() => server.close());
-  // Only now anybody speaks to the node: the level has not moved since it was put together.
+  // No request has reached the node yet, so the level has not changed since it was assembled.
   const hearNoMore = level.onRisen(() => {
     driver.onLevel(level.inForce);
     if (isDivisionDue()) storeWriter.between(() => storeFiles.divide());

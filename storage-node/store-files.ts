@@ -1,6 +1,6 @@
 /**
- * The files of a node's store: each part checked and mended before LevelDB may open it (leveldb-files/), the
- * log's part only where builds that do not know it refuse the directory.
+ * Opens the files of a node's store. Each part is checked and repaired before LevelDB opens it
+ * (leveldb-files/). The log store is opened only once builds that do not know it refuse the directory.
  */
 import { existsSync } from 'node:fs';
 import type { Sealer } from '../src/adapters/encryption/vault.ts';
@@ -16,18 +16,18 @@ import { type FileStore, SealedStore } from './adapters/sealed-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 
-/** No node keeps so much log, unless a peer was away for long while its volumes were busy. */
+/** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
 const AMPLE_BYTES = 2 * GIB;
 
 export interface StoreFilesOptions {
   readonly directory: Pick<DataDirectory, 'storePath' | 'logStorePath'>;
-  /** Of encrypted values; null: they are stored as they are. */
+  /** Encrypts the values. If it is null, they are stored unencrypted. */
   readonly sealer: Sealer | null;
-  /** There was a store once. */
+  /** True if a store existed before. */
   readonly isExpected: boolean;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Of the disk. */
+  /** Reads the disk's free space. */
   readonly readSpace: ReadFreeSpace;
   readonly onProgress: (checkedBytes: number, totalBytes: number) => void;
 }
@@ -56,7 +56,7 @@ export class StoreFiles {
     return new StoreFiles(options, await openStore(storePath, options.sealer), checked);
   }
 
-  /** As DividedStore.divide; without room for it, the next start has to see to it. */
+  /** Divides the store (DividedStore.divide). If the disk lacks the space, a later start tries again. */
   divide(): Promise<void> {
     this.#division = this.#division.then(() => this.#divide());
     return this.#division;
@@ -66,7 +66,7 @@ export class StoreFiles {
     if (this.#log !== null) return;
     const { logStorePath } = this.#options.directory;
     const isExpected = await isDivided(this.#pages);
-    // One that was begun is ended: what is copied already must not grow old.
+    // A division that has begun must be finished, or the data already copied would become stale.
     const isBegun = isExpected || existsSync(logStorePath);
     if (!isBegun && !(await this.#hasRoomForCopy())) {
       this.#options.logger.log(
@@ -80,7 +80,7 @@ export class StoreFiles {
     await this.store.divide(this.#log);
   }
 
-  /** Of the whole store, of which the log is a part: once as it is written, once in tables. */
+  /** Checks for space to write the log twice, as write-ahead log and tables. The store's size bounds it. */
   async #hasRoomForCopy(): Promise<boolean> {
     const space = await this.#options.readSpace().catch(() => null);
     if (space === null) return true;
@@ -88,7 +88,7 @@ export class StoreFiles {
     return freeBytes >= AMPLE_BYTES || freeBytes >= 2 * (await this.#pages.sizeBytes());
   }
 
-  /** As it stands: what was found in each part. */
+  /** The faults found so far in both parts. */
   get faults(): StoreFaults {
     return {
       findings: this.#checked.flatMap(({ findings }) => findings),
@@ -104,14 +104,14 @@ export class StoreFiles {
   }
 
   async close(): Promise<void> {
-    // What it has yet to open would stay open. Whoever asked for it hears of its failure.
+    // Wait for a running division, or the store it opens would stay open. Its caller handles its failure.
     await this.#division.catch(() => undefined);
     await this.#log?.close();
     await this.#pages.close();
   }
 }
 
-/** What is encrypted does not compress. */
+/** Opens a store. Compression is off for an encrypted one, because encrypted data does not compress. */
 async function openStore(path: string, sealer: Sealer | null): Promise<FileStore> {
   if (sealer === null) return LevelStore.open(path);
   return new SealedStore(await LevelStore.open(path, { isCompressed: false }), sealer);
