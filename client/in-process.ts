@@ -19,6 +19,7 @@ import { DEFAULT_MAX_OPEN_VOLUMES, ENGINE_WORKER_URL, engineLimits } from '../co
 import { listenForPeers } from '../compute-node/server/peer-listener.ts';
 import { dialBy } from '../compute-node/server/peers/dial.ts';
 import { sessionsOf } from '../compute-node/volumes/timelines/sql/sessions.ts';
+import { BUILD_VERSION } from '../src/adapters/build-info.ts';
 import { awaited, becomeGuest } from '../src/adapters/guest.ts';
 import { silentLogger } from '../src/adapters/logger.ts';
 import { TidemarkError } from '../src/base/errors.ts';
@@ -113,8 +114,9 @@ async function joinCluster(
   const listener = await listenForPeers(nodes[0]?.address ?? '', tls);
   const warning = plainWarning(new URL(listener.url).hostname, tls);
   if (warning !== null) config.logger?.log('warn', warning);
+  const computeId = config.computeId ?? freshComputeId();
   const node = await ComputeNode.open({
-    computeId: config.computeId ?? freshComputeId(),
+    computeId,
     advertiseUrl: listener.url,
     nodes,
     tls,
@@ -133,7 +135,17 @@ async function joinCluster(
     listener.close();
     throw error;
   });
-  listener.open(node.peerDoor);
+  listener.open(node.peerDoor, async (request, response) => {
+    // Most programs never get such a request, so they do not load its code.
+    const { servePeerAdmin } = await import('../compute-node/server/peer-admin.ts');
+    const uptimeMs = Math.round(performance.now());
+    await servePeerAdmin(
+      node,
+      { computeId, version: BUILD_VERSION, url: listener.url, uptimeMs },
+      request,
+      response,
+    );
+  });
   try {
     const isMade = volume === DEFAULT_VOLUME || config.create === true;
     if (isMade) await node.ensureVolume(volume);

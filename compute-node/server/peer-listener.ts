@@ -1,11 +1,12 @@
-/** Listens for links to a compute node that is embedded in an application and serves no network clients. */
-import { createServer } from 'node:http';
+/** Listens for other compute nodes on behalf of one that is embedded in an application and serves no clients. */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
+import { rest } from '../../src/adapters/guest.ts';
 import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
 import type { PeerDoor } from '../peers/door.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
-import { PEER_PATH } from '../peers/peer-key.ts';
+import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
 import { refuseSocket } from './ws-server.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { transportRefusal } from './require-tls.ts';
@@ -14,10 +15,12 @@ import { acceptTls } from '../../src/adapters/tls/accept.ts';
 const LOOPBACK = '127.0.0.1';
 const CONNECT_TIMEOUT_MS = 1_000;
 
+type ServeAdmin = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+
 export interface PeerListener {
   readonly url: string;
-  /** Starts accepting links. */
-  open(door: PeerDoor): void;
+  /** Starts accepting links and, with `serveAdmin`, forwarded administration requests. */
+  open(door: PeerDoor, serveAdmin?: ServeAdmin): void;
   close(): void;
 }
 
@@ -29,7 +32,17 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
   const host = await ownAddressTowards(towards);
   const peers = new PeerServer();
   let door: PeerDoor | null = null;
-  const server = createServer((_request, response) => response.writeHead(404).end());
+  let serveAdmin: ServeAdmin | undefined;
+  // A forwarded import may take longer than Node.js allows a request by default.
+  const server = createServer({ requestTimeout: 0 }, (request, response) => {
+    // Another node's kept-alive connection must not keep the program running.
+    rest(request.socket);
+    response.on('error', () => response.destroy());
+    const isAdmin = request.url?.startsWith('/-/') === true && claimsToBePeer(request.headers);
+    if (serveAdmin === undefined || !isAdmin || transportRefusal(request, tls) !== null)
+      response.writeHead(404).end();
+    else serveAdmin(request, response).catch(() => response.destroy());
+  });
   server.on('upgrade', (request, socket, head) => {
     socket.on('error', () => undefined);
     const refusal = transportRefusal(request, tls);
@@ -51,8 +64,9 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
   const { port } = server.address() as AddressInfo;
   return {
     url: `${tls?.scheme ?? 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`,
-    open: (opened) => {
+    open: (opened, admin) => {
       door = opened;
+      serveAdmin = admin;
     },
     close: () => {
       server.close();

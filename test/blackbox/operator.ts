@@ -31,7 +31,7 @@ interface Bookmark extends State {
 }
 
 interface Topology {
-  readonly nodes: readonly { readonly volumes: readonly { name: string; role: string }[] }[];
+  readonly nodes: readonly { computeId: string; volumes: readonly { name: string; role: string }[] }[];
 }
 
 const MAX_PAUSE_MS = 1_500;
@@ -142,9 +142,14 @@ export class Operator {
       Promise.all(urls.map((url) => this.#admin.script(volume, ['REPLACE INTO ticket VALUES (0)'], { url })));
     writeFileSync(pauseFile(directory, volume), '');
     await touch();
-    await this.#failOver(volume);
+    // `open()` never closes a volume as idle, so the next primary must be one of the servers.
+    await this.#admin.retry(`failover of ${volume}`, async () => {
+      const primary = await this.#primaryOf(volume);
+      const to = this.#random.pick(COMPUTE_NODES.filter((name) => name !== primary));
+      await this.#admin.send('POST', `/-/volumes/${volume}/failover`, { body: { to } });
+    });
     await touch();
-    for (const deadlineMs = nowMs() + WAIT_MS; await this.#hasPrimary(volume); await sleep(250)) {
+    for (const deadlineMs = nowMs() + WAIT_MS; await this.#primaryOf(volume); await sleep(250)) {
       if (nowMs() > deadlineMs) throw new Error(`${volume} does not close, although it is idle`);
     }
     // The first node must open the volume by itself: a request to another node could hide a stale route.
@@ -153,11 +158,10 @@ export class Operator {
     rmSync(pauseFile(directory, volume));
   }
 
-  async #hasPrimary(volume: string): Promise<boolean> {
+  async #primaryOf(volume: string): Promise<string | undefined> {
     const { nodes } = await this.#admin.json<Topology>('GET', '/-/topology');
-    return nodes.some(({ volumes }) =>
-      volumes.some(({ name, role }) => name === volume && role === 'holder'),
-    );
+    return nodes.find(({ volumes }) => volumes.some(({ name, role }) => name === volume && role === 'holder'))
+      ?.computeId;
   }
 
   async #bookmark(volume: string): Promise<Bookmark> {

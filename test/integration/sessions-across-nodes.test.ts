@@ -8,9 +8,12 @@ import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/libsql';
 import Database from 'libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
+import type { Topology } from '../../compute-node/topology.ts';
 import { DRAIN_MS } from '../../compute-node/volumes/hand-overs.ts';
+import { builtPackage } from '../support/client-target.ts';
 import { postJson } from '../support/hrana-server.ts';
-import { RealCluster } from '../support/real-cluster.ts';
+import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
 const [FIRST, SECOND] = ['compute-1', 'compute-2'] as const;
 const SLOW = { timeout: 60_000 };
@@ -261,5 +264,33 @@ describe('every compute node', () => {
     pin.close();
     await cluster.startCompute(SECOND);
     expect(db.prepare('SELECT n FROM t').all()).toEqual((await kept(volume)).map((n) => ({ n })));
+  });
+});
+
+describe('a volume whose primary is a program that uses open()', () => {
+  it('is exported and failed over through a server, and the program refuses clients', async () => {
+    const nodes = STORAGE_NODES.map((node) => cluster.listEntry(node)).join(',');
+    const db = await (await builtPackage()).open({
+      nodes,
+      volume: 'embedded',
+      create: true,
+      computeId: 'program',
+    });
+    onTestFinished(() => db.close());
+    await db.executeMultiple(`${SCHEMA}; ${insert(7)}`);
+    const exported = await fetch(`${cluster.url(FIRST)}/-/volumes/embedded/database`);
+    expect(await exported.text()).toMatch(/^SQLite format 3.*CREATE TRIGGER nine/s);
+
+    const topology = (await (await fetch(`${cluster.url(FIRST)}/-/topology`)).json()) as Topology;
+    const program = topology.nodes.find(({ computeId }) => computeId === 'program');
+    expect(program?.volumes).toMatchObject([{ name: 'embedded', role: 'holder' }]);
+    const direct = (headers: Record<string, string>) =>
+      fetch(`${program?.url}/-/volumes/embedded/database`, { headers });
+    expect((await direct({})).status).toBe(404);
+    expect((await direct(peerHeaders('a guess', 'program'))).status).toBe(401);
+
+    await admin(SECOND, 'volumes/embedded/failover', { to: FIRST });
+    await db.execute(insert(8));
+    expect(await kept('embedded')).toEqual([7, 8]);
   });
 });

@@ -20,7 +20,7 @@ export async function runEmbeddedApplication(config: ApplicationConfig, record: 
       (error: unknown) => void worker.recordError(error, fromMs),
     );
   }
-  // It would keep the other volumes open, and the operator wants to see them close.
+  // It leaves the other volumes alone, since the operator wants to see them close as idle.
   await worker.run(
     ['main'],
     quickScenarios(() => db as unknown as Client),

@@ -1,0 +1,33 @@
+/**
+ * Serves the administration requests that other compute nodes forward to a program that uses `open()`. Such a
+ * program can be a volume's primary, and only the primary can export the volume, back it up or hand it over.
+ * Clients are refused: a request must carry the cluster's secret.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
+import type { ComputeNode } from '../node.ts';
+import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
+import { isExpected } from '../session/errors.ts';
+import { ANYBODY, toldClient } from './access/caller.ts';
+import { adminHandler, type Identity } from './admin/admin.ts';
+import { replyError } from './http-reply.ts';
+
+export async function servePeerAdmin(
+  node: ComputeNode,
+  identity: Identity,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { life, secret, logger } = node.peerDoor;
+  try {
+    checkPeer(request.headers, await secret(), life);
+    response.setHeader(ANSWERED_BY, encodeURIComponent(life));
+    const told = request.headers[CLIENT];
+    const client = told === undefined ? ANYBODY : toldClient(String(told));
+    await adminHandler(node, identity)(request, response, null, client);
+  } catch (error) {
+    if (!isExpected(error) && !response.destroyed)
+      noteRequestBug(logger, error, `${request.method} ${request.url}`);
+    replyError(response, error);
+  }
+}
