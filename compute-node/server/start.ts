@@ -257,7 +257,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     close: async ({ handsOver = true } = {}) => {
       isReady = false;
       probe?.close();
-      waitsFor = 'the end';
+      waitsFor = 'closing';
       if (handsOver) {
         await ready.leave();
         // The transactions still open run on other compute nodes, or on a primary that has no successor.

@@ -3,6 +3,7 @@
  * {columns, rows}} | {"error"} | null]`. Statements run one after another until one fails; values are plain
  * JSON, blobs `{"base64"}`.
  */
+import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ProgramEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { CollectOptions } from './collect-result.ts';
@@ -101,6 +102,7 @@ export class LegacyCollector {
   #rows = new TextWriter();
   #bytes = 0;
   #refusal: SessionError | null = null;
+  #hasWritten = false;
 
   constructor(options: CollectOptions) {
     this.#options = options;
@@ -120,6 +122,7 @@ export class LegacyCollector {
         for (const row of event.rows) this.#takeRow(row);
         break;
       case 'step-end':
+        this.#hasWritten ||= event.rowsWritten > 0;
         this.#texts[event.step] =
           text`{"results":{"columns":[${this.#columns}],"rows":[${this.#rows.take()}],${statisticsOf(event)}}}`;
         break;
@@ -134,9 +137,13 @@ export class LegacyCollector {
   readonly onRestart = (): void => {
     this.#texts.length = 0;
     this.#bytes = 0;
+    this.#hasWritten = false;
   };
 
   body(count: number): Text {
+    // The statements may have finished, and committed, before they could be stopped.
+    if (this.#refusal !== null && this.#hasWritten)
+      throw new TidemarkError('OUTCOME_UNKNOWN', this.#refusal.message);
     if (this.#refusal !== null) throw this.#refusal;
     const texts = Array.from({ length: count }, (_, i) => this.#texts[i] ?? 'null');
     return text`[${joined(texts, ',')}]`;

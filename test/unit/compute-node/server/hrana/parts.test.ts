@@ -3,6 +3,7 @@ import { Auth } from '../../../../../compute-node/server/access/auth.ts';
 import { Batons } from '../../../../../compute-node/server/baton.ts';
 import { failureOf, ResultCollector } from '../../../../../compute-node/server/hrana/collect-result.ts';
 import { JSON_ENCODING } from '../../../../../compute-node/server/hrana/json-encoding.ts';
+import { LegacyCollector } from '../../../../../compute-node/server/hrana/legacy.ts';
 import { HttpStreams } from '../../../../../compute-node/server/http-streams.ts';
 import { loneMember } from '../../../../../compute-node/server/peers/member.ts';
 import { ResponseBudget } from '../../../../../compute-node/server/hrana/response-budget.ts';
@@ -270,6 +271,17 @@ describe('ResultCollector', () => {
     const counts = { affectedRows: 1, lastInsertRowid: 1n, rowsRead: 1, rowsWritten: 1, durationMs: 0 };
     collector.onEvent({ kind: 'step-end', step: 0, ...counts });
     expect(() => collector.stmtResult(true)).toThrow(code('OUTCOME_UNKNOWN'));
+  });
+
+  it('does not hide a commit behind a result that is too large for `POST /`', () => {
+    const account = new ResponseBudget(1 << 30).account();
+    const collector = new LegacyCollector({ account, maxBytes: 1000, stop: () => {} });
+    collector.onEvent({ kind: 'step-begin', step: 0, columns: [] });
+    collector.onEvent(rows(1600));
+    expect(() => collector.body(1)).toThrow(code('RESPONSE_TOO_LARGE'));
+    const counts = { affectedRows: 1, lastInsertRowid: 1n, rowsRead: 1, rowsWritten: 1, durationMs: 0 };
+    collector.onEvent({ kind: 'step-end', step: 0, ...counts });
+    expect(() => collector.body(1)).toThrow(code('OUTCOME_UNKNOWN'));
   });
 
   it('shares one budget with every other response', () => {
