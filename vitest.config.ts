@@ -30,6 +30,8 @@ export default defineConfig({
     hookTimeout: 180_000,
     pool: 'forks',
     maxWorkers: '100%',
+    // Node.js loads the built package itself, as it does for users. Transforming it takes many seconds.
+    server: { deps: { external: [/\/dist\//] } },
     setupFiles: ['test/support/property-seed.ts'],
     projects: [
       tier('quick', {
