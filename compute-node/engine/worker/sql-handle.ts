@@ -363,8 +363,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#isStepping = true;
     const rc = this.#env.lib.c.sqlite3_step(statement.pointer);
     this.#isStepping = false;
+    if (rc !== ROW && rc !== DONE) throw this.#error();
+    // SQLite's integrity check continues after a failed read, and would report the page as damaged.
+    const { storage } = this.#reasons;
+    if (storage !== null && statement.isReadonly && statement.columns().length > 0) {
+      const stop = storage.code === 'INTERRUPTED' ? this.#user?.stopReason() : null;
+      throw stop ?? failure(storage.code, storage.message);
+    }
     if (rc === ROW) return true;
-    if (rc !== DONE) throw this.#error();
     if (statement === this.#dumpedEntry) this.#dumpedTables.entryIsWritten();
     // SQL has many ways to create a temporary table, view or trigger, but all of them show up here.
     if (statement.kind === 'schema' && !this.#leavesTrace)
