@@ -91,14 +91,14 @@ export async function* moveRegistersOff(
 ): AsyncGenerator<string> {
   const { leaving } = options;
   for (const volume of options.volumes) {
-    const hasMoved = await ask(options, volume, async (access) => {
+    const hasMoved = await askUnlessDropped(options, volume, async (access) => {
       const { members } = (await access.read()).registers;
       if (!members.includes(leaving)) return false;
       const taker = await options.choose(members);
       await access.moveRegisters(members.map((node) => (node === leaving ? taker : node)));
       return true;
     });
-    if (hasMoved) yield volume;
+    if (hasMoved === true) yield volume;
     if (options.isAbandoned()) return;
   }
 }
@@ -113,8 +113,8 @@ export async function revertMoves(
     const { changes } = await read(options, volume);
     for (const change of changes) {
       if (change.to.includes(leaving) || !change.from.includes(leaving)) continue;
-      await ask(options, volume, (access) => access.revert(change.pg));
-      reverted += 1;
+      const outcome = await askUnlessDropped(options, volume, (access) => access.revert(change.pg));
+      if (outcome !== 'dropped') reverted += 1;
     }
   }
   return reverted;
@@ -127,7 +127,8 @@ async function* movePiece(options: MoveOptions, { volume, pg }: VolumePg): Async
   let last: MoveStep | null = null;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
-    const step = await ask(options, volume, (access) => advance(options, access, pg));
+    const step = await askUnlessDropped(options, volume, (access) => advance(options, access, pg));
+    if (step === 'dropped') return;
     const nowMs = clock.now().monotonicMs;
     const isNews = step.phase !== last?.phase || step.to !== last.to;
     if (isNews || nowMs - reportedMs >= REPORT_INTERVAL_MS) {
@@ -171,12 +172,22 @@ async function read(
   options: AccessOptions,
   volume: string,
 ): Promise<Pick<MembersReading, 'pgs' | 'changes'>> {
+  const reading = await askUnlessDropped(options, volume, (access) => access.read());
+  return reading === 'dropped' ? { pgs: [], changes: [] } : reading;
+}
+
+/** Like `ask`, but returns 'dropped' if the volume no longer exists. */
+async function askUnlessDropped<T>(
+  options: AccessOptions,
+  volume: string,
+  question: (access: MembersAccess) => Promise<T>,
+): Promise<T | 'dropped'> {
   try {
-    return await ask(options, volume, (access) => access.read());
+    return await ask(options, volume, question);
   } catch (error) {
     const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
     if (!isGone) throw error;
-    return { pgs: [], changes: [] };
+    return 'dropped';
   }
 }
 
