@@ -7,6 +7,7 @@
  * interrupted import can resume without loading a row twice. Inside an open transaction, all rows belong to
  * that transaction.
  */
+import { createHash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlClient } from '../../../compute-node/dump/sql-client.ts';
@@ -76,17 +77,19 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const hasRecord = recorded !== null;
   const loader = new Loader({ client, path, table, options, plan, record, hasRecord, resumed });
   let skipNames = layout.kind === 'table' && layout.hasNames;
+  const digest = createHash('sha256');
   try {
     await loader.begin();
-    for await (const { rows } of readRows(path, layout, options.encoding)) {
+    for await (const { rows, text } of readRows(path, layout, options.encoding)) {
       signal.throwIfAborted();
+      digest.update(text);
       for (const row of rows) {
         if (skipNames) skipNames = false;
         else await loader.add(row);
       }
       request.onProgress('load', loader.rowCount, survey.rowCount);
     }
-    if (loader.rowCount !== survey.rowCount) throw changed(path);
+    if (digest.digest('hex') !== survey.digest) throw changed(path);
     await loader.finish();
   } catch (error) {
     throw await loader.fail(error);
