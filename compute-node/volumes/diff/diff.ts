@@ -3,6 +3,8 @@
  * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
 import type { SqlValue } from '../../engine/api.ts';
+import { tokensOf } from '../../engine/sql-tokens.ts';
+import { type Affinity, affinityOf } from '../../engine/worker/table-layout.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -182,6 +184,8 @@ function areAlike(before: TableShape, after: TableShape): boolean {
 
 /** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
 const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
+/** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
+const REAL_LITERAL = /^-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?$/i;
 const CONSTANT_WORDS: ReadonlySet<string> = new Set([
   'TRUE',
   'FALSE',
@@ -201,26 +205,34 @@ async function defaultsOf(
   const defaults = new Map<string, SqlValue>();
   for (const { name, defaultSql, declaredType } of added) {
     if (defaultSql === null) continue;
-    const bare = BARE_WORD.exec(defaultSql)?.[0];
-    const isText = bare !== undefined && !CONSTANT_WORDS.has(bare.toUpperCase());
+    // SQLite applies no affinity to TRUE and FALSE in existing rows.
+    const affinity = /^(?:true|false)$/i.test(defaultSql) ? 'none' : affinityOf(declaredType, after.isStrict);
+    const text = textOfDefault(defaultSql, affinity);
     // An expression may end in a comment.
-    const value = isText ? '?1' : `(${defaultSql}\n)`;
-    const [row] = await queryOne(side, `SELECT ${stored(value, declaredType)}`, isText ? [bare] : []);
+    const value = text === null ? `(${defaultSql}\n)` : '?1';
+    const [row] = await queryOne(side, `SELECT ${stored(value, affinity)}`, text === null ? [] : [text]);
     defaults.set(name, row?.[0] ?? null);
   }
   return defaults;
 }
 
-/**
- * Returns SQL that converts a number as the column's TEXT or REAL affinity does (sqlite.org/datatype3.html,
- * section 3.1). Other values are left as they are.
- */
-function stored(value: string, declaredType: string): string {
-  const type = declaredType.toUpperCase();
-  const as = (target: string, from: string) =>
-    `iif(typeof(${value}) IN (${from}), CAST(${value} AS ${target}), ${value})`;
-  if (type.includes('INT')) return value;
-  if (/CHAR|CLOB|TEXT/.test(type)) return as('TEXT', "'integer', 'real'");
-  if (/REAL|FLOA|DOUB/.test(type)) return as('REAL', "'integer'");
-  return value;
+/** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
+function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
+  if (BARE_WORD.test(defaultSql)) return CONSTANT_WORDS.has(defaultSql.toUpperCase()) ? null : defaultSql;
+  if (affinity === 'text' && REAL_LITERAL.test(defaultSql)) return defaultSql;
+  const [first, second] = tokensOf(defaultSql);
+  return first?.kind === 'quoted' && second?.kind === 'end' ? first.text : null;
+}
+
+/** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */
+function stored(value: string, affinity: Affinity): string {
+  if (affinity === 'none') return value;
+  if (affinity === 'text')
+    return `iif(typeof(${value}) IN ('integer', 'real'), CAST(${value} AS TEXT), ${value})`;
+  const number = `CAST(${value} AS NUMERIC)`;
+  const whole = `CAST(${number} AS INTEGER)`;
+  const converted =
+    affinity === 'real' ? `CAST(${value} AS REAL)` : `iif(${number} = ${whole}, ${whole}, ${number})`;
+  // The comparison applies numeric affinity to the value, so it holds only for a well-formed number.
+  return `iif(${value} = ${number}, ${converted}, ${value})`;
 }

@@ -37,6 +37,7 @@ export interface TableShape {
   readonly keyColumns: readonly string[];
   /** True for a shadow table of a virtual table. */
   readonly isShadow: boolean;
+  readonly isStrict: boolean;
 }
 
 export interface IndexShape {
@@ -72,7 +73,7 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
   const kinds = new Map(
     list
       .filter((row) => row[0] === 'main')
-      .map((row) => [text(row[1]), { type: text(row[2]), wr: row[4] === 1n }]),
+      .map((row) => [text(row[1]), { type: text(row[2]), wr: row[4] === 1n, strict: row[5] === 1n }]),
   );
   const stored = objects.filter((row) => text(row[0]) === 'table' && row[4] !== 0n && row[4] !== null);
   const tables = new Map<string, TableShape>();
@@ -90,6 +91,7 @@ export async function readSchema(side: DiffSide): Promise<Schema> {
       sql: text(row[3]),
       rootPage: Number(row[4]),
       isShadow: kinds.get(name)?.type === 'shadow',
+      isStrict: kinds.get(name)?.strict ?? false,
       ...shape,
     });
   }

@@ -21,7 +21,11 @@ function volume(changes: readonly object[]): MembersAccess {
   let registers: readonly string[] = MEMBERS;
   return {
     read: async () =>
-      ({ pgs: [{ pg: 0, members }], changes, registers: { members: registers } }) as unknown as MembersReading,
+      ({
+        pgs: [{ pg: 0, members }],
+        changes,
+        registers: { members: registers },
+      }) as unknown as MembersReading,
     propose: async (_, proposed) => void (members = proposed),
     revert: async () => undefined,
     moveRegisters: async (proposed) => void (registers = proposed),

@@ -1,4 +1,5 @@
 /** What a diff says of tables whose schema changed, and of rows that are told apart in unusual ways. */
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { ChangesetWriter } from '../../../../../compute-node/volumes/diff/changeset.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/volumes/diff/diff.ts';
@@ -93,6 +94,27 @@ describe('a table that was altered', () => {
     expect(rowsOf(events)).toEqual([
       ['update', 't', [1n], [1n, 'one', 1n, 'active', 1n, 7n], [1n, 'uno', 1n, 'active', 1n, 7n]],
     ]);
+  });
+
+  test.each([
+    ['', ['INTEGER', 'REAL', 'DECIMAL(9, 2)', 'TEXT', 'BLOB', '', 'ANY']],
+    ['STRICT', ['ANY']],
+  ])('gives existing rows the same defaults as SQLite does %s', async (strict, types) => {
+    const texts = ['5', ' 5 ', '5.0', '1.50', '1e3', '1e17', '9007199254740993', '5 kg', '0x10', ''];
+    const literals = ['5', '2.0', '1.50', '-1.50', '1e3', '1e17', 'true', "x'35'", '"5"', '(1.50)'];
+    const values = [...texts.map((text) => `'${text}'`), ...literals];
+    const columns = types.flatMap((type) => values.map((value) => `${type} DEFAULT ${value}`));
+    const events = await eventsOf(
+      `CREATE TABLE t (id INTEGER PRIMARY KEY) ${strict}; INSERT INTO t VALUES (1)`,
+      `${columns.map((column, index) => `ALTER TABLE t ADD c${index} ${column};`).join('')}
+       INSERT INTO t (id) VALUES (2)`,
+    );
+    const changed = rowsOf(events).flatMap(([kind, , , before, after]) =>
+      kind === 'insert'
+        ? [kind]
+        : columns.filter((_, index) => !isDeepStrictEqual(before?.[index + 1], after?.[index + 1])),
+    );
+    expect(changed).toEqual(['insert']);
   });
 
   test('is compared in the columns that are left', async () => {
