@@ -11,7 +11,9 @@ import {
 import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
+import type { NodeId } from '../../../../src/log/lsn.ts';
 
+const LEAVING = 'a1' as NodeId;
 const MEMBERS = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'];
 const MOVED = ['a3', ...MEMBERS.slice(1)];
 
@@ -26,9 +28,13 @@ function volume(changes: readonly object[]): MembersAccess {
         changes,
         registers: { members: registers },
       }) as unknown as MembersReading,
-    propose: async (_, proposed) => void (members = proposed),
+    propose: async (_, proposed) => {
+      members = proposed;
+    },
     revert: async () => undefined,
-    moveRegisters: async (proposed) => void (registers = proposed),
+    moveRegisters: async (proposed) => {
+      registers = proposed;
+    },
   };
 }
 
@@ -37,14 +43,14 @@ function drain(code: ErrorCode, accessCount: number, changes: readonly object[] 
   const [dropped, kept] = [volume(changes), volume(changes)];
   let accessesLeft = accessCount;
   return {
-    leaving: 'a1',
+    leaving: LEAVING,
     volumes: ['dropped', 'kept'],
     access: async (name) => {
       if (name === 'kept') return kept;
       if (accessesLeft-- > 0) return dropped;
       throw new TidemarkError(code, `${name} failed`);
     },
-    choose: async () => 'a3',
+    choose: async () => 'a3' as NodeId,
     clock: nodeClock,
     timers: nodeTimers,
     isAbandoned: () => false,
@@ -64,7 +70,7 @@ test.each(['VOLUME_NOT_FOUND', 'VOLUME_DROPPED'] as const)('%s skips only that v
   for await (const name of moveRegistersOff(drain(code, 0))) moved.push(name);
   expect(moved).toEqual(['kept']);
 
-  expect(await revertMoves(drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]), 'a1')).toBe(1);
+  expect(await revertMoves(drain(code, 1, [{ pg: 0, from: MEMBERS, to: MOVED }]), LEAVING)).toBe(1);
 });
 
 test('any other permanent error ends the drain', async () => {
