@@ -9,6 +9,7 @@ import { type RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Admin } from './admin.ts';
 import { APPLICATIONS, type ApplicationProcesses } from './application-processes.ts';
+import { MAX_REST_MS } from './applications/session-scenarios.ts';
 import { pauseFile } from './applications/worker.ts';
 import { type Found, nowMs, type Recorder, type State } from './history.ts';
 import { ENTRY_COLUMNS, SCHEMA, VOLUMES } from './schema.ts';
@@ -134,27 +135,29 @@ export class Operator {
     await this.#admin.json('POST', `/-/volumes/${volume}/failover`, { body: {} });
   }
 
-  /** Every compute node learns where the primary is, the primary moves, and the volume closes. */
+  /** Leaves every compute node with an outdated idea of the primary, lets the volume close, and asks them all. */
   async #closeAsIdle(volume: string): Promise<void> {
     const { cluster, directory } = this.#deployment;
-    const urls = COMPUTE_NODES.map((name) => cluster.url(name));
-    const touch = (): Promise<unknown> =>
-      Promise.all(urls.map((url) => this.#admin.script(volume, ['REPLACE INTO ticket VALUES (0)'], { url })));
+    const writeAt = (name: string): Promise<void> =>
+      this.#admin.script(volume, ['REPLACE INTO ticket VALUES (0)'], { url: cluster.url(name) });
     writeFileSync(pauseFile(directory, volume), '');
-    await touch();
+    // A resting client would correct the routes when it wakes up.
+    await sleep(MAX_REST_MS);
+    for (const name of COMPUTE_NODES) await writeAt(name);
     // `open()` never closes a volume as idle, so the next primary must be one of the servers.
-    await this.#admin.retry(`failover of ${volume}`, async () => {
+    const next = await this.#admin.retry(`failover of ${volume}`, async () => {
       const primary = await this.#primaryOf(volume);
       const to = this.#random.pick(COMPUTE_NODES.filter((name) => name !== primary));
       await this.#admin.send('POST', `/-/volumes/${volume}/failover`, { body: { to } });
+      return to;
     });
-    await touch();
+    for (const name of COMPUTE_NODES) if (name !== next) await writeAt(name);
     for (const deadlineMs = nowMs() + WAIT_MS; await this.#primaryOf(volume); await sleep(250)) {
       if (nowMs() > deadlineMs) throw new Error(`${volume} does not close, although it is idle`);
     }
     // The first node must open the volume by itself: a request to another node could hide a stale route.
-    const first = this.#random.below(urls.length);
-    for (const url of [...urls.slice(first), ...urls.slice(0, first)]) await this.#admin.read(volume, url);
+    const first = this.#random.pick(COMPUTE_NODES);
+    for (const name of new Set([first, ...COMPUTE_NODES])) await this.#admin.read(volume, cluster.url(name));
     rmSync(pauseFile(directory, volume));
   }
 

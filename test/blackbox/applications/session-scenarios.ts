@@ -14,7 +14,7 @@ interface SessionState {
 }
 
 /** Long enough to span a failover or an idle close. */
-const MAX_REST_MS = 6_000;
+export const MAX_REST_MS = 6_000;
 
 export function sessionScenario(connect: (volume: string) => Promise<Connection>): Scenario {
   return async (worker, volume) => {
