@@ -3,6 +3,7 @@ import type { Logger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { nameOfLife } from '../cluster/compute-life.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
+import { KeyedTurns } from '../cluster/io/turns.ts';
 import type { HandOvers } from './hand-overs.ts';
 import type { OpenVolumes } from './open.ts';
 import type { VolumePlaces } from './places.ts';
@@ -23,13 +24,19 @@ export interface MovedVolume {
 
 export class PlannedFailovers {
   readonly #options: PlannedFailoversOptions;
+  /** A second failover of a volume waits for the first, whose outcome it would otherwise report as its own. */
+  readonly #turns = new KeyedTurns();
 
   constructor(options: PlannedFailoversOptions) {
     this.#options = options;
   }
 
   /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
-  async move(name: string, to: string | null): Promise<MovedVolume> {
+  move(name: string, to: string | null): Promise<MovedVolume> {
+    return this.#turns.take(name, () => this.#move(name, to));
+  }
+
+  async #move(name: string, to: string | null): Promise<MovedVolume> {
     const { volumes, computeNodes, handOvers } = this.#options;
     await volumes.get(name);
     const others = await computeNodes.others();
