@@ -1,5 +1,6 @@
 /** `tidemark status` shows the cluster as one compute node sees it. */
 import type { Command } from 'commander';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { AdminClient, type ClusterReport } from '../client/admin.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
@@ -43,7 +44,15 @@ async function reportOf(
     return statusAt(place);
   // Without a cluster at the default address, the name can only be a host.
   const report = await statusAt().catch(() => null);
-  if (report === null || !report.volumes.some(({ name }) => name === place)) return statusAt(place);
+  if (report === null) return statusAt(place);
+  if (!report.volumes.some(({ name }) => name === place)) {
+    return statusAt(place).catch((error: unknown) => {
+      if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
+      throw new TidemarkError('UNAVAILABLE', `there is no volume '${place}', and ${error.message}`, {
+        nextStep: 'List the volumes with `tidemark volumes`, or give the URL of a compute node.',
+      });
+    });
+  }
   const { volumes, backup, statements = [] } = report;
   return {
     ...report,
