@@ -173,8 +173,14 @@ export class NodeOperations {
       yield { kind: 'registers', volume };
     }
     if (isAbandoned()) return;
-    yield* this.#awaitClear(nodeId, isAbandoned);
-    yield { kind: 'end', node: nodeId, movedSegments: moved, revertedChanges: 0, notes: this.#notes(nodeId) };
+    const left = yield* this.#awaitClear(nodeId, isAbandoned);
+    yield {
+      kind: 'end',
+      node: nodeId,
+      movedSegments: moved,
+      revertedChanges: 0,
+      notes: this.#notes(nodeId, left),
+    };
   }
 
   async #leastLoaded(leaving: NodeId, members: readonly NodeId[]): Promise<NodeId> {
@@ -182,19 +188,26 @@ export class NodeOperations {
     return placeReplacement(directory.cluster.nodes, await directory.loads(), members, leaving);
   }
 
-  async *#awaitClear(nodeId: NodeId, isAbandoned: () => boolean): AsyncGenerator<OperationProgress> {
+  /** Waits for the node to delete the segments that it has left, and returns how many it still has. */
+  async *#awaitClear(nodeId: NodeId, isAbandoned: () => boolean): AsyncGenerator<OperationProgress, number> {
     const { clock, timers } = this.#options;
     const untilMs = clock.now().monotonicMs + CLEAR_PATIENCE_MS;
     for (;;) {
       const segments = (await this.#statusOf(nodeId))?.segments.length ?? 0;
-      if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return;
+      if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return segments;
       yield { kind: 'clearing', segments };
       await pause(timers, CLEAR_POLL_MS);
     }
   }
 
-  #notes(nodeId: NodeId): readonly string[] {
+  #notes(nodeId: NodeId, segmentsLeft: number): readonly string[] {
     const { cluster } = this.#options.directory;
+    if (segmentsLeft > 0 && !isBootstrap(cluster, nodeId)) {
+      return [
+        `${nodeId} still holds ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
+        'The segments of a dropped volume that has clones do not move. They stay until the last clone is dropped.',
+      ];
+    }
     if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be switched off.`];
     return [
       `${nodeId} keeps a copy of the cluster's own registers, which do not move: leave it running.`,
