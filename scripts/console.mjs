@@ -8,7 +8,19 @@ import { dirname, join, relative, sep } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 
 /** The console's sources in this project. A change to any of them triggers a rebuild. */
-export const CONSOLE_SOURCES = ['console', 'cli/shell/splitter.ts', 'src/access/roles.ts'];
+export const CONSOLE_SOURCES = [
+  'console',
+  'cli/shell/import',
+  'cli/shell/splitter.ts',
+  'cli/text',
+  'compute-node/dump',
+  'compute-node/engine/api.ts',
+  'compute-node/server/hrana/exact-json.ts',
+  'compute-node/server/hrana/protocol-error.ts',
+  'compute-node/session/errors.ts',
+  'src/access/roles.ts',
+  'src/base',
+];
 
 /** The packages that are needed to bundle the console. */
 const PACKAGES = ['vite', 'preact', '@codemirror/view'];

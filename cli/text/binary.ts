@@ -1,4 +1,5 @@
 /** Recognizes binary files by their first bytes, to help a user who passed one in place of a text file. */
+import { latin1Bytes } from './bytes.ts';
 
 export interface Binary {
   readonly what: string;
@@ -7,7 +8,7 @@ export interface Binary {
 
 const KINDS: readonly (Binary & { readonly head: readonly number[] })[] = [
   {
-    head: [...Buffer.from('SQLite format 3\0')],
+    head: [...latin1Bytes('SQLite format 3\0')],
     what: 'a SQLite database',
     nextStep: 'To load it into a volume: tidemark import FILE VOLUME.',
   },
@@ -24,10 +25,10 @@ const KINDS: readonly (Binary & { readonly head: readonly number[] })[] = [
   { head: [0x1f, 0x8b], what: 'compressed by gzip', nextStep: 'Unpack it with gunzip first.' },
   { head: [0x28, 0xb5, 0x2f, 0xfd], what: 'compressed by zstd', nextStep: 'Unpack it with unzstd first.' },
   { head: [0xfd, 0x37, 0x7a, 0x58, 0x5a], what: 'compressed by xz', nextStep: 'Unpack it with unxz first.' },
-  { head: [...Buffer.from('BZh')], what: 'compressed by bzip2', nextStep: 'Unpack it with bunzip2 first.' },
-  { head: [...Buffer.from('PAR1')], what: 'a Parquet file', nextStep: 'Write it as CSV or JSON first.' },
+  { head: [...latin1Bytes('BZh')], what: 'compressed by bzip2', nextStep: 'Unpack it with bunzip2 first.' },
+  { head: [...latin1Bytes('PAR1')], what: 'a Parquet file', nextStep: 'Write it as CSV or JSON first.' },
   {
-    head: [...Buffer.from('%PDF-')],
+    head: [...latin1Bytes('%PDF-')],
     what: 'a PDF document',
     nextStep: 'Take the data that it was made from.',
   },

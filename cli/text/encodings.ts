@@ -3,6 +3,7 @@
  * has tables for the DOS code pages, which the Windows command line and Excel's "CSV (MS-DOS)" write.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
+import { latin1Text } from './bytes.ts';
 
 export interface Encoding {
   /** The name used in messages and by `--encoding`. */
@@ -126,12 +127,10 @@ class PageDecoder implements Decoder {
   }
 
   decode(bytes: Uint8Array): string {
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-      .toString('latin1')
-      .replace(/[\u0080-\u00ff]/g, (byte) => {
-        const char = this.#characters[byte.charCodeAt(0) - 0x80]!;
-        if (char === '\ufffd') throw new TypeError(WITHOUT_CHARACTER);
-        return char;
-      });
+    return latin1Text(bytes).replace(/[\u0080-\u00ff]/g, (byte) => {
+      const char = this.#characters[byte.charCodeAt(0) - 0x80]!;
+      if (char === '\ufffd') throw new TypeError(WITHOUT_CHARACTER);
+      return char;
+    });
   }
 }

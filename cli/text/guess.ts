@@ -3,7 +3,7 @@
  * look: letters of one script, no misplaced capitals, no symbols between letters. The guess is only shown to
  * the user and is never applied automatically.
  */
-import { isUtf8 } from 'node:buffer';
+import { isUtf8, latin1Bytes, latin1Text } from './bytes.ts';
 import { type Encoding, encodingNamed } from './encodings.ts';
 
 export interface Reading {
@@ -53,8 +53,8 @@ const WORD = /[A-Za-z]*[\u0080-\u00ff][A-Za-z@-~\u0080-\u00ff]*/g;
  * Returns the best reading and up to two distinct ones that score nearly as well, or none if nothing fits.
  */
 export function readingsOf(bytes: Uint8Array): readonly Reading[] {
-  const words = [...new Set(Buffer.from(bytes).toString('latin1').match(WORD) ?? [])]
-    .map((word) => Buffer.from(word, 'latin1'))
+  const words = [...new Set(latin1Text(bytes).match(WORD) ?? [])]
+    .map((word) => latin1Bytes(word))
     .filter((word) => !isUtf8(word))
     .slice(0, MAX_WORDS);
   const readings = CANDIDATES.flatMap((name) => {

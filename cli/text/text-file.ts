@@ -3,25 +3,13 @@ import { createReadStream, fstatSync, readFileSync, type Stats } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Encoding } from './encodings.ts';
-import { TextReader, type TextSource } from './text-reader.ts';
+import { decodePieces, type ReadText, TextReader, type TextSource } from './text-reader.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 
-export interface TextPiece {
-  readonly text: string;
-  /** The number of bytes read from the file so far. */
-  readonly doneBytes: number;
-}
-
-/** Yields a file's text in chunks. A null `encoding` is detected. */
-export async function* readText(path: string, encoding: Encoding | null): AsyncGenerator<TextPiece> {
-  const reader = new TextReader({ name: path, path, encoding, takesEncoding: true });
-  let doneBytes = 0;
-  for await (const bytes of fileBytes(path)) {
-    doneBytes += bytes.length;
-    yield { text: reader.push(bytes), doneBytes };
-  }
-  yield { text: reader.end(), doneBytes };
+/** Returns a function that reads the file's text from its beginning. */
+export function textOfFile(path: string): ReadText {
+  return (encoding) => decodePieces(fileBytes(path), { name: path, path, encoding, takesEncoding: true });
 }
 
 /** Reads a script. A regular file is validated first, so that none of it runs if it cannot be decoded. */

@@ -3,8 +3,8 @@
  * marks. Invalid bytes are rejected, never replaced, and the error gives their line, the likely encoding and
  * a way to read the file.
  */
-import { isUtf8 } from 'node:buffer';
 import { TidemarkError } from '../../src/base/errors.ts';
+import { concatBytes, isUtf8, utf8Text } from './bytes.ts';
 import { type Decoder, type Encoding, encodingNamed } from './encodings.ts';
 import { type Reading, readingsOf } from './guess.ts';
 import { describeBinary } from './binary.ts';
@@ -30,7 +30,7 @@ export class UnknownEncodingError extends TidemarkError {
   }
 }
 
-const NOTHING = Buffer.alloc(0);
+const NOTHING = new Uint8Array(0);
 const LINE_FEED = 10;
 
 const MARKS: readonly {
@@ -50,7 +50,7 @@ export class TextReader {
   #encodingName = 'utf-8';
   #hasBegun = false;
   /** The bytes of an incomplete byte-order mark or character, kept for the next chunk. */
-  #rest: Buffer = NOTHING;
+  #rest: Uint8Array = NOTHING;
   #lines = 0;
 
   constructor(source: TextSource) {
@@ -66,8 +66,7 @@ export class TextReader {
   }
 
   #read(bytes: Uint8Array, isLast: boolean): string {
-    let input = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    if (this.#rest.length > 0) input = Buffer.concat([this.#rest, input]);
+    let input = this.#rest.length > 0 ? concatBytes(this.#rest, bytes) : bytes;
     this.#rest = NOTHING;
     if (!this.#hasBegun) {
       if (!isLast && mayBecomeMark(input)) {
@@ -84,7 +83,7 @@ export class TextReader {
   }
 
   /** Chooses the encoding and returns the length of the byte-order mark. */
-  #begin(head: Buffer): number {
+  #begin(head: Uint8Array): number {
     if (head.includes(0)) this.#refuseBinary(head);
     const mark = MARKS.find(({ bytes }) => startsWith(head, bytes));
     if (mark?.encoding === 'utf-32') {
@@ -100,15 +99,15 @@ export class TextReader {
     return mark?.bytes.length ?? 0;
   }
 
-  #utf8(input: Buffer, isLast: boolean): string {
+  #utf8(input: Uint8Array, isLast: boolean): string {
     const whole = isLast ? input.length : wholeCharacters(input);
-    const bytes = input.subarray(0, whole);
-    if (!isUtf8(bytes)) throw this.#notUtf8(input);
+    const text = utf8Text(input.subarray(0, whole));
+    if (text === null) throw this.#notUtf8(input);
     this.#rest = input.subarray(whole);
-    return bytes.toString('utf8');
+    return text;
   }
 
-  #other(decoder: Decoder, input: Buffer, isLast: boolean): string {
+  #other(decoder: Decoder, input: Uint8Array, isLast: boolean): string {
     try {
       return decoder.decode(input, isLast);
     } catch (cause) {
@@ -120,7 +119,7 @@ export class TextReader {
     }
   }
 
-  #notUtf8(bytes: Buffer): TidemarkError {
+  #notUtf8(bytes: Uint8Array): TidemarkError {
     if (this.#lines === 0) this.#refuseBinary(bytes);
     const { line, byte, isStray } = firstFault(bytes);
     const where = `line ${this.#lines + line} has the byte ${byte.toString(16).toUpperCase()}`;
@@ -142,7 +141,7 @@ export class TextReader {
     );
   }
 
-  #refuseBinary(head: Buffer): void {
+  #refuseBinary(head: Uint8Array): void {
     const binary = describeBinary(head);
     if (binary === null) return;
     throw new TidemarkError('BAD_REQUEST', `${this.#source.name} is ${binary.what}, not text`, {
@@ -153,6 +152,28 @@ export class TextReader {
   #refusal(what: string, nextStep: string, readings: readonly Reading[]): UnknownEncodingError {
     return new UnknownEncodingError(`${this.#source.name} ${what}`, nextStep, readings);
   }
+}
+
+export interface TextPiece {
+  readonly text: string;
+  /** The number of bytes read from the file so far. */
+  readonly doneBytes: number;
+}
+
+/** Yields a file's text in chunks, from its beginning on every call. A null `encoding` is detected. */
+export type ReadText = (encoding: Encoding | null) => AsyncIterable<TextPiece>;
+
+export async function* decodePieces(
+  chunks: AsyncIterable<Uint8Array>,
+  source: TextSource,
+): AsyncGenerator<TextPiece> {
+  const reader = new TextReader(source);
+  let doneBytes = 0;
+  for await (const bytes of chunks) {
+    doneBytes += bytes.length;
+    yield { text: reader.push(bytes), doneBytes };
+  }
+  yield { text: reader.end(), doneBytes };
 }
 
 /** Builds the next step for an encoding error: `--encoding` where it applies, and an iconv command. */
@@ -202,7 +223,7 @@ interface Fault {
   readonly isStray: boolean;
 }
 
-function firstFault(bytes: Buffer): Fault {
+function firstFault(bytes: Uint8Array): Fault {
   let line = 1;
   let first: Omit<Fault, 'isStray'> | null = null;
   let right = 0;
@@ -228,7 +249,7 @@ function firstFault(bytes: Buffer): Fault {
  * least half of it is ASCII, and every 0A byte is a whole line feed. UTF-8 may contain NULs, but not in this
  * pattern.
  */
-function unmarkedUtf16(head: Buffer): 'utf-16le' | 'utf-16be' | null {
+function unmarkedUtf16(head: Uint8Array): 'utf-16le' | 'utf-16be' | null {
   if (head.length < 4) return null;
   const low = head[0] === 0 ? 1 : 0;
   if (head[1 - low] !== 0) return null;

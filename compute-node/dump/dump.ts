@@ -8,6 +8,7 @@
  * as a direct insert into sqlite_schema under writable_schema, plus their shadow tables.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
+import { markInternal } from '../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
 import { tokensOf, withSemicolon } from '../engine/sql-tokens.ts';
 import { eachExactRow } from './exact-rows.ts';
@@ -46,15 +47,15 @@ export function explainDumpError(error: unknown): unknown {
 export async function dump(client: SqlClient, write: Write, pattern: string | null): Promise<void> {
   const isOwnTransaction = client.isAutocommit;
   // A transaction gives the whole dump one read point.
-  if (isOwnTransaction) await beginReading(client);
+  if (isOwnTransaction) await beginReading(marked(client));
   let longRows: number;
   try {
-    longRows = await writeDump(client, write, { pattern, keepsRowids: false });
+    longRows = await writeDump(marked(client), write, { pattern, keepsRowids: false });
   } catch (error) {
     await write('ROLLBACK; -- the dump ended with an error\n');
     throw explainDumpError(error);
   } finally {
-    if (isOwnTransaction && !client.isAutocommit) await query(client, 'ROLLBACK');
+    if (isOwnTransaction && !client.isAutocommit) await query(marked(client), 'ROLLBACK');
   }
   if (longRows > 0) {
     throw new TidemarkError(
@@ -77,13 +78,24 @@ function isOutOfTime(error: unknown): error is StatementError {
  * `READONLY` is a libSQL extension. On a server without it, a deferred transaction is equivalent as long as
  * nothing is written.
  */
-async function beginReading(client: SqlClient): Promise<void> {
+async function beginReading(client: DumpSource): Promise<void> {
   try {
     await query(client, 'BEGIN TRANSACTION READONLY');
   } catch (error) {
     if (!(error instanceof StatementError)) throw error;
     await query(client, 'BEGIN');
   }
+}
+
+/** Marks every statement as Tidemark's own, so that Insights does not list it. */
+function marked(source: DumpSource): DumpSource {
+  return {
+    run: (statements, ...rest) =>
+      source.run(
+        statements.map((statement) => ({ ...statement, sql: markInternal(statement.sql) })),
+        ...rest,
+      ),
+  };
 }
 
 class Dumper {

@@ -4,19 +4,8 @@
  * which blobs were text.
  */
 import { isUtf8 } from 'node:buffer';
-import type { SqlValue } from '../engine/api.ts';
+import { type ExactValue, TextBytes } from './literals.ts';
 import { queryEach, type DumpSource } from './sql-client.ts';
-
-/** The raw bytes of text that is not valid UTF-8. */
-export class TextBytes {
-  readonly bytes: Uint8Array;
-
-  constructor(bytes: Uint8Array) {
-    this.bytes = bytes;
-  }
-}
-
-export type ExactValue = SqlValue | TextBytes;
 
 /** The number of flags in one expression. SQLite limits an expression's depth to 1,000. */
 const MAX_MARKED_TOGETHER = 500;

@@ -1,5 +1,16 @@
 /** Formats SQL literals and names so that they read back as the same value. */
-import { type ExactValue, TextBytes } from './exact-rows.ts';
+import type { SqlValue } from '../engine/api.ts';
+
+/** The raw bytes of text that is not valid UTF-8. */
+export class TextBytes {
+  readonly bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+}
+
+export type ExactValue = SqlValue | TextBytes;
 
 export function realText(value: number): string {
   if (value === Number.POSITIVE_INFINITY) return 'Inf';

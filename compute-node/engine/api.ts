@@ -260,6 +260,8 @@ export interface ConnectOptions {
   readonly readonly: boolean;
   /** The client's role. Statements beyond it fail with SQLITE_AUTH. If absent, everything is allowed. */
   readonly role?: Role;
+  /** True if Tidemark itself runs the statements, for example for a diff. Insights does not list them. */
+  readonly isInternal?: boolean;
 }
 
 /** The SQL engine of one open volume. */

@@ -35,7 +35,7 @@ import { ReaderPool } from './reader-pool.ts';
 import { RunningPrograms } from './running-programs.ts';
 import { SharedPages } from './shared-pages.ts';
 import { SharedState, type WideCell } from './shared-state.ts';
-import type { StatementMeter } from './statement-use.ts';
+import { internalMeter, type StatementMeter } from './statement-use.ts';
 import { VolumeImport } from './volume-import.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from './worker-messages.ts';
 
@@ -197,10 +197,10 @@ class VolumeEngine implements Engine {
   }
 
   connectToMerge(): Promise<MergeConnection> {
-    return this.#connect({ readonly: false });
+    return this.#connect({ readonly: false, isInternal: true });
   }
 
-  async #connect({ readonly, role = 'admin' }: ConnectOptions): Promise<ClientConnection> {
+  async #connect({ readonly, role = 'admin', isInternal }: ConnectOptions): Promise<ClientConnection> {
     this.#refuseEnded();
     if (this.#connections.size >= this.#options.limits.maxConnections) {
       throw new TidemarkError(
@@ -217,7 +217,10 @@ class VolumeEngine implements Engine {
       this.#lastSlot += 1;
       slot = this.#lastSlot;
     }
-    const connection = new ClientConnection(this.#link, this.#lastConnection, slot);
+    const { meter } = this.#link;
+    const link =
+      isInternal && meter !== undefined ? { ...this.#link, meter: internalMeter(meter) } : this.#link;
+    const connection = new ClientConnection(link, this.#lastConnection, slot);
     this.#connections.set(connection.id, connection);
     this.#send({
       kind: 'connect',

@@ -36,12 +36,24 @@ export interface StatementUse {
   readonly pagesFetched: number;
   /** The size of the redo records, if the statement committed. */
   readonly redoBytes: number;
+  /** True if the statement ran on one of Tidemark's own connections. */
+  readonly isInternal?: boolean;
 }
 
 export interface StatementMeter {
   /** False while measurement can be skipped. */
   readonly isMeasuring: boolean;
   took(use: StatementUse): void;
+}
+
+/** Returns a meter that reports every statement to `meter` as internal. */
+export function internalMeter(meter: StatementMeter): StatementMeter {
+  return {
+    get isMeasuring(): boolean {
+      return meter.isMeasuring;
+    },
+    took: (use) => meter.took({ ...use, isInternal: true }),
+  };
 }
 
 interface Step {

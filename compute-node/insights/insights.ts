@@ -5,7 +5,9 @@
  * Invariants
  * 1. No parameter value and no literal is kept (pattern.ts).
  * 2. Memory is bounded: a minute's excess patterns are summed under one name, and data expires after an hour.
+ * 3. Tidemark's own statements have no totals per pattern. They count everywhere else.
  */
+import { isMarkedInternal } from '../../src/base/internal-sql.ts';
 import type { StatementMeter, StatementUse } from '../engine/statement-use.ts';
 import { patternOf } from './pattern.ts';
 import { cpuMsOf, Totals } from './totals.ts';
@@ -122,13 +124,13 @@ export class VolumeInsights {
 
   get isEmpty(): boolean {
     this.#forget(this.#options.nowMs());
-    return this.#minutes.length === 0;
+    return this.#minutes.length === 0 && this.#slots.length === 0;
   }
 
   took(use: StatementUse): void {
     const nowMs = this.#options.nowMs();
     const pattern = this.#patternOf(use);
-    this.#totalsOf(pattern, nowMs).add(use);
+    if (!use.isInternal && !isMarkedInternal(use.sql)) this.#totalsOf(pattern, nowMs).add(use);
     this.ever.add(use);
     this.#addLoad(use, nowMs);
     const { slow } = this.#options;
@@ -173,6 +175,7 @@ export class VolumeInsights {
     const number = Math.floor(nowMs / SLOT_MS);
     let slot = this.#slots[this.#slots.length - 1];
     if (slot === undefined || slot.number !== number) {
+      this.#forget(nowMs);
       slot = {
         number,
         ...{ cpuMs: 0, storageMs: 0, lockMs: 0, quorumMs: 0, clientMs: 0 },

@@ -7,6 +7,7 @@
  * length is announced, which also covers the end of the process.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { markInternal } from '../../src/base/internal-sql.ts';
 import { KIB } from '../../src/base/limits.ts';
 import { type DumpOptions, explainDumpError, writeDump } from '../dump/dump.ts';
 import { type DumpSource, query, StatementError } from '../dump/sql-client.ts';
@@ -60,7 +61,7 @@ function snapshotOf(stream: SessionStream, consistency: Consistency): DumpSource
   return {
     run: async (statements, onEvent) => {
       const steps = statements.map(({ sql, args = [] }) => ({
-        statement: { sql, args, namedArgs: [], wantRows: true },
+        statement: { sql: markInternal(sql), args, namedArgs: [], wantRows: true },
         condition: null,
       }));
       const failures: unknown[] = [];

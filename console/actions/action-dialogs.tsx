@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { ActionDialog, Dialog } from '../design/dialog.tsx';
+import { lazy } from '../frame/lazy.tsx';
 import { useAnswer } from '../state/answer.ts';
 import { action, closeAction, openAction, type Action } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
@@ -11,8 +12,11 @@ import { go, place } from '../state/place.ts';
 import { readAgain } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
 import { ChangesView } from './changes-view.tsx';
+import { ConnectDialog } from './connect-dialog.tsx';
 import { MergeDialog } from './merge-dialog.tsx';
 import { NodeDialog } from './node-dialogs.tsx';
+
+const ImportDialog = lazy(async () => (await import('../transfer/import-dialog.tsx')).ImportDialog);
 
 export function ActionDialogs() {
   const wanted = useStore(action);
@@ -20,6 +24,10 @@ export function ActionDialogs() {
   switch (wanted.kind) {
     case 'create':
       return <CreateVolume />;
+    case 'connect':
+      return <ConnectDialog />;
+    case 'import':
+      return <ImportDialog volume={wanted.volume} />;
     case 'clone':
       return <CloneVolume {...wanted} />;
     case 'snapshot':

@@ -15,6 +15,11 @@ export function showToken(given: string | null, whenRefused: (error: ApiError) =
   onRefused = whenRefused;
 }
 
+/** The headers that authenticate a request. Empty if the compute node needs no token. */
+export function tokenHeaders(): Record<string, string> {
+  return token === null ? {} : { authorization: `Bearer ${token}` };
+}
+
 export class ApiError extends Error {
   readonly code: string;
   readonly status: number;
@@ -58,8 +63,7 @@ export interface Question {
 export async function ask(path: string, question: Question = {}): Promise<Response> {
   const { method = 'GET', body, signal, timeoutMs } = question;
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)];
-  const headers: Record<string, string> = { accept: 'application/json' };
-  if (token !== null) headers.authorization = `Bearer ${token}`;
+  const headers: Record<string, string> = { accept: 'application/json', ...tokenHeaders() };
   if (body !== undefined) headers['content-type'] = 'application/json';
   const shown = token;
   let response: Response;

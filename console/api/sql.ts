@@ -1,4 +1,5 @@
-/** SQL over Hrana's pipeline and cursor. */
+/** SQL over Hrana's pipeline and cursor. The console's own statements are marked, so Insights does not list them. */
+import { markInternal } from '../../src/base/internal-sql.ts';
 import { ApiError, ask, askLines, committing, type ErrorBody } from './ask.ts';
 import type { Value } from './value.ts';
 
@@ -47,15 +48,36 @@ interface PipelineBody {
 interface PipelineAnswer {
   readonly type: string;
   readonly result?: unknown;
+  readonly is_autocommit?: boolean;
 }
 
-interface BatchResult {
+export interface BatchResult {
   readonly step_results: readonly (Result | null)[];
   readonly step_errors: readonly (ErrorBody | null)[];
 }
 
-/** One statement, by itself. `place`: VOLUME or VOLUME@WHEN. */
-export async function execute(
+/** Runs one of the console's own statements. `place` is VOLUME or VOLUME@WHEN. */
+export function execute(
+  place: string,
+  sql: string,
+  args: readonly Value[] = [],
+  signal?: AbortSignal,
+): Promise<Result> {
+  return executeAsTyped(place, markInternal(sql), args, signal);
+}
+
+/** Runs several of the console's own reads in one request. */
+export async function readAll(place: string, statements: readonly Statement[]): Promise<readonly Result[]> {
+  const { results } = await pipeline(place, null, [batchRequest(marked(statements)), CLOSE]);
+  return resultsOf(results[0] as BatchResult);
+}
+
+export function marked(statements: readonly Statement[]): readonly Statement[] {
+  return statements.map(({ sql, args }) => ({ sql: markInternal(sql), args }));
+}
+
+/** Runs one statement that the user wrote. */
+export async function executeAsTyped(
   place: string,
   sql: string,
   args: readonly Value[] = [],
@@ -94,7 +116,7 @@ export class Transaction {
   async read(statements: readonly Statement[]): Promise<readonly Result[]> {
     const begin = this.#baton === null ? [{ sql: 'BEGIN IMMEDIATE' }] : [];
     const { results, baton } = await pipeline(this.#place, this.#baton, [
-      batchRequest([...begin, ...statements]),
+      batchRequest(marked([...begin, ...statements])),
     ]);
     this.#baton = baton;
     return resultsOf(results[0] as BatchResult).slice(begin.length);
@@ -102,7 +124,7 @@ export class Transaction {
 
   /** All of the statements and the end of the transaction, or none of it. */
   async commit(statements: readonly Statement[]): Promise<Answered> {
-    const requests = [batchRequest([...statements, { sql: 'COMMIT' }]), CLOSE];
+    const requests = [batchRequest(marked([...statements, { sql: 'COMMIT' }])), CLOSE];
     const { results } = await committing(pipeline(this.#place, this.#baton, requests));
     return answeredBy(results[0] as BatchResult);
   }
@@ -120,10 +142,10 @@ export type CursorEntry =
 /** As the rows come. Whoever stops asking ends the statement. */
 export async function* readRows(
   place: string,
-  sql: string,
+  { sql, args = [] }: Statement,
   signal: AbortSignal,
 ): AsyncGenerator<CursorEntry> {
-  const body = { baton: null, batch: { steps: [{ stmt: { sql } }] } };
+  const body = { baton: null, batch: { steps: [{ stmt: { sql, args } }] } };
   type Entry =
     | CursorEntry
     | { readonly type: 'step_error' | 'error'; readonly error: ErrorBody }
@@ -136,7 +158,7 @@ export async function* readRows(
   }
 }
 
-const CLOSE = { type: 'close' };
+export const CLOSE = { type: 'close' };
 
 function path(place: string): string {
   return encodeURI(place);
@@ -146,7 +168,7 @@ function executeRequest({ sql, args = [] }: Statement): object {
   return { type: 'execute', stmt: { sql, args, want_rows: true } };
 }
 
-function batchRequest(statements: readonly Statement[]): object {
+export function batchRequest(statements: readonly Statement[]): object {
   const steps = statements.map(({ sql, args = [] }, i) => ({
     stmt: { sql, args, want_rows: true },
     ...(i === 0 ? {} : { condition: { type: 'ok', step: i - 1 } }),
@@ -165,7 +187,7 @@ function answeredBy(batch: BatchResult): Answered {
   return { results, commitLsn: results.findLast(({ commit_lsn }) => commit_lsn != null)?.commit_lsn ?? null };
 }
 
-async function pipeline(
+export async function pipeline(
   place: string,
   baton: string | null,
   requests: readonly object[],
@@ -182,7 +204,7 @@ async function pipeline(
   const body = (await response.json()) as PipelineBody;
   const results = body.results.map((result) => {
     if (result.type === 'error') throw new ApiError(0, result.error);
-    return result.response.result;
+    return result.response.result ?? result.response.is_autocommit;
   });
   return { results, baton: body.baton };
 }

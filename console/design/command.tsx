@@ -1,6 +1,8 @@
 /** The `tidemark` command for what the page offers, to be copied. */
 import { useState } from 'preact/hooks';
 import { root } from '../api/ask.ts';
+import { tellFailure } from '../state/notices.ts';
+import { copyText } from './clipboard.ts';
 
 const THANKED_MS = 1_500;
 /** Where the command looks by itself. */
@@ -10,6 +12,11 @@ export function Command({ text: given }: { readonly text: string }) {
   // Pasted without the address, it would act on another cluster.
   const url = location.origin + root().slice(0, -1);
   const text = DEFAULT_URL.test(url) ? given : `${given} --url ${quoted(url)}`;
+  return <Copyable text={text} what={`the command ${text}`} />;
+}
+
+/** `what` names the text for screen readers. */
+export function Copyable({ text, what }: { readonly text: string; readonly what: string }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async (): Promise<void> => {
     await copyText(text);
@@ -19,23 +26,11 @@ export function Command({ text: given }: { readonly text: string }) {
   return (
     <div class="command">
       <code>{text}</code>
-      <button type="button" onClick={copy} aria-label={`Copy the command ${text}`}>
+      <button type="button" onClick={() => copy().catch(tellFailure)} aria-label={`Copy ${what}`}>
         {isCopied ? 'Copied' : 'Copy'}
       </button>
     </div>
   );
-}
-
-/** Plain HTTP from another machine has no clipboard of its own: the browser copies what is selected. */
-export async function copyText(text: string): Promise<void> {
-  if (navigator.clipboard !== undefined) return navigator.clipboard.writeText(text);
-  const area = document.createElement('textarea');
-  area.value = text;
-  area.className = 'heard';
-  (document.querySelector('dialog[open]') ?? document.body).append(area);
-  area.select();
-  document.execCommand('copy');
-  area.remove();
 }
 
 /** As a shell takes it. */

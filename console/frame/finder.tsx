@@ -92,6 +92,12 @@ function useFindings(): readonly Finding[] {
   const mayMerge = known.some(({ name }) => name !== volume && rights.can('branch', name));
   const actions: readonly (readonly [name: string, isOffered: boolean, action: Action])[] = [
     ['New volume', rights.canSomewhere('admin'), { kind: 'create' }],
+    ['Connect', rights.has('read', volume), { kind: 'connect' }],
+    [
+      'Import a file',
+      at === null && (rights.can('write', volume) || rights.canSomewhere('admin')),
+      { kind: 'import', volume },
+    ],
     [`Clone ${volume}`, rights.canSomewhere('branch'), { kind: 'clone', volume, at }],
     [`Snapshot of ${volume}`, rights.can('branch', volume), { kind: 'snapshot', volume, at }],
     [`Merge ${volume}`, mayMerge, { kind: 'merge', from: source(here) }],

@@ -1,5 +1,6 @@
 /** Above every screen: which volume, which moment, which screen, and whether the data is safe. */
 import { Icon } from '../design/icon.tsx';
+import { openAction } from '../state/actions.ts';
 import { heartbeat } from '../state/cluster.ts';
 import { healthOf } from '../state/health.ts';
 import { formatPlace, place, placeWith, SCREENS, type Screen } from '../state/place.ts';
@@ -52,6 +53,11 @@ export function Head({ onVolumes, onSearch }: HeadProps) {
         </span>
       )}
       {mayRead ? <HealthMark /> : <span class="health" />}
+      {mayRead && (
+        <button type="button" class="button connect" onClick={() => openAction({ kind: 'connect' })}>
+          Connect
+        </button>
+      )}
       <button
         type="button"
         class="button search"

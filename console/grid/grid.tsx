@@ -13,12 +13,26 @@ import './grid.css';
 export interface GridColumn {
   readonly name: string;
   readonly type: string;
+  readonly isPrimaryKey?: boolean;
+  /** The table that the column's foreign key refers to. */
+  readonly references?: string;
   readonly sorted?: 'up' | 'down' | null;
 }
 
 export interface Spot {
   readonly row: number;
   readonly column: number;
+}
+
+export interface Selection {
+  readonly spot: Spot;
+  /** The first and last selected row, or null if only the current cell is selected. */
+  readonly rows: readonly [first: number, last: number] | null;
+}
+
+export interface CellLink {
+  readonly href: string;
+  readonly label: string;
 }
 
 interface GridProps {
@@ -36,8 +50,12 @@ interface GridProps {
   readonly onNearEnd?: () => void;
   /** In the place of one cell. */
   readonly editor?: (Spot & { readonly view: ComponentChildren }) | null;
-  /** Is told which cell is the current one. */
-  readonly spot?: { current: Spot | null };
+  /** Receives the current selection, or null while there are no rows. */
+  readonly selection?: { current: Selection | null };
+  /** Ctrl+C. */
+  readonly onCopy?: (selection: Selection) => void;
+  /** A link at the edge of a cell. Alt+Enter follows it. */
+  readonly linkOf?: (spot: Spot) => CellLink | null;
   readonly footer?: ComponentChildren;
 }
 
@@ -47,6 +65,7 @@ const NEAR_END_LINES = 40;
 const PADDING_PX = 28;
 /** In a title, for the arrow of a sort. */
 const ARROW_PX = 18;
+const LINK_PX = 24;
 const MIN_WIDTH_PX = 64;
 const MAX_WIDTH_PX = 360;
 const MEASURED_ROWS = 60;
@@ -58,7 +77,13 @@ export function Grid(props: GridProps) {
   const [chosen, setSpot] = useState<Spot>({ row: 0, column: 0 });
   // Rows may have gone since.
   const spot = { ...chosen, row: Math.max(0, Math.min(chosen.row, rows.length - 1)) };
-  if (props.spot !== undefined) props.spot.current = spot;
+  /** The row at which a selection of rows began. */
+  const [anchor, setAnchor] = useState<number | null>(null);
+  const start = anchor === null ? null : Math.min(anchor, rows.length - 1);
+  const range = start === null ? null : ([Math.min(start, spot.row), Math.max(start, spot.row)] as const);
+  const selection: Selection = { spot, rows: range };
+  if (props.selection !== undefined) props.selection.current = rows.length === 0 ? null : selection;
+  const extend = (isExtending: boolean): void => setAnchor(isExtending ? (anchor ?? spot.row) : null);
   const { box, from, to, bringIntoView } = useWindowed<HTMLDivElement>(rows.length, LINE_PX, HEAD_PX);
   const widths = useMemo(
     () => widthsOf(columns, rows),
@@ -81,17 +106,33 @@ export function Grid(props: GridProps) {
     bringIntoView(row);
     showColumn(box.current, widths, column);
   };
+  /** Returns true if the key selects, copies or follows a link. */
+  const onCommand = ({ key, ctrlKey, metaKey, shiftKey, altKey }: KeyboardEvent): boolean => {
+    const letter = (ctrlKey || metaKey) && !shiftKey ? key.toLowerCase() : null;
+    const link = key === 'Enter' && altKey ? props.linkOf?.(spot) : null;
+    if (letter === 'c' && props.onCopy !== undefined) props.onCopy(selection);
+    else if (letter === 'a') {
+      setAnchor(rows.length - 1);
+      move({ ...spot, row: 0 });
+    } else if (key === ' ' && shiftKey) extend(true);
+    else if (key === 'Escape' && range !== null) extend(false);
+    else if (link != null) location.hash = link.href;
+    else return false;
+    return true;
+  };
   const onKeyDown = (event: KeyboardEvent): void => {
     // Keys in an editor are the editor's.
     if (event.target !== event.currentTarget || rows.length === 0) return;
-    if (onKey?.(event, spot)) {
+    if (onKey?.(event, spot) || onCommand(event)) {
       event.preventDefault();
       return;
     }
     const page = Math.floor((box.current?.clientHeight ?? 0) / LINE_PX) - 2;
     const next = spotAfter(event, spot, { page, lastRow: rows.length - 1, lastColumn: columns.length - 1 });
-    if (next !== null) move(next);
-    else if (event.key === 'Enter') onOpen?.(spot);
+    if (next !== null) {
+      extend(event.shiftKey);
+      move(next);
+    } else if (event.key === 'Enter') onOpen?.(spot);
     else return;
     event.preventDefault();
   };
@@ -102,6 +143,7 @@ export function Grid(props: GridProps) {
       class="grid"
       role="grid"
       aria-label={label}
+      aria-multiselectable
       aria-rowcount={rows.length + 1}
       aria-colcount={columns.length}
       aria-activedescendant={rows.length > 0 ? `${id}-${spot.row}-${spot.column}` : undefined}
@@ -109,20 +151,24 @@ export function Grid(props: GridProps) {
       onKeyDown={onKeyDown}
     >
       <div class="grid-head" role="row" aria-rowindex={1} style={{ minWidth: `${width}px` }}>
-        {columns.map(({ name, type, sorted = null }, column) => (
+        {columns.map(({ name, type, isPrimaryKey, references, sorted = null }, column) => (
           <div
             key={column}
             role="columnheader"
             class={`grid-title ${isOfNumbers(column, rows) ? 'digits' : ''}`}
             style={{ width: `${widths[column]}px` }}
             aria-sort={sorted === null ? undefined : sorted === 'up' ? 'ascending' : 'descending'}
-            title={type === '' ? name : `${name}: ${type}`}
+            title={[name, type, isPrimaryKey && 'primary key', references && `references ${references}`]
+              .filter(Boolean)
+              .join(', ')}
           >
             {onSort === undefined ? (
-              <span>{name}</span>
+              <span>
+                <Title column={columns[column]!} />
+              </span>
             ) : (
               <button type="button" onClick={() => onSort(column)}>
-                <span>{name}</span>
+                <Title column={columns[column]!} />
                 {sorted !== null && <Icon name={sorted === 'up' ? 'up' : 'fall'} />}
               </button>
             )}
@@ -138,11 +184,13 @@ export function Grid(props: GridProps) {
             class={`grid-row ${props.classOfRow?.(row) ?? ''}`}
             role="row"
             aria-rowindex={row + 2}
+            aria-selected={range !== null && row >= range[0] && row <= range[1]}
             style={{ minWidth: `${width}px` }}
           >
             {cells.map((cell, column) => {
               const isHere = row === spot.row && column === spot.column;
               const isEdited = editor?.row === row && editor.column === column;
+              const link = isEdited ? null : props.linkOf?.({ row, column });
               return (
                 <div
                   key={column}
@@ -154,6 +202,7 @@ export function Grid(props: GridProps) {
                   class={classOf(cell, isHere, props.isChanged?.({ row, column }) ?? false)}
                   style={{ width: `${widths[column]}px` }}
                   onClick={(event) => {
+                    extend(event.shiftKey);
                     setSpot({ row, column });
                     // Fingers have no double click: the second touch opens.
                     if (isHere && 'pointerType' in event && event.pointerType === 'touch')
@@ -162,6 +211,17 @@ export function Grid(props: GridProps) {
                   onDblClick={() => onOpen?.({ row, column })}
                 >
                   {isEdited ? editor.view : <CellView cell={cell} />}
+                  {link != null && (
+                    <a
+                      class="grid-link"
+                      href={link.href}
+                      tabIndex={-1}
+                      title={link.label}
+                      aria-label={link.label}
+                    >
+                      <Icon name="right" />
+                    </a>
+                  )}
                 </div>
               );
             })}
@@ -172,6 +232,21 @@ export function Grid(props: GridProps) {
       {props.footer}
     </div>
   );
+}
+
+function Title({ column }: { readonly column: GridColumn }) {
+  const keys = keysText(column);
+  return (
+    <>
+      <span>{column.name}</span>
+      {keys !== '' && <small class="grid-key">{keys}</small>}
+      {column.type !== '' && <small class="grid-type">{column.type}</small>}
+    </>
+  );
+}
+
+function keysText({ isPrimaryKey, references }: GridColumn): string {
+  return [isPrimaryKey && 'PK', references !== undefined && 'FK'].filter(Boolean).join(' ');
 }
 
 function classOf(cell: Cell, isHere: boolean, isChanged: boolean): string {
@@ -215,12 +290,15 @@ function spotAfter(
 function widthsOf(columns: readonly GridColumn[], rows: readonly (readonly Cell[])[]): readonly number[] {
   const ruler = document.createElement('canvas').getContext('2d')!;
   const family = getComputedStyle(document.body).fontFamily;
-  return columns.map(({ name }, column) => {
+  return columns.map((title, column) => {
     ruler.font = `600 12px ${family}`;
-    let widest = ruler.measureText(name).width + ARROW_PX;
+    let widest = ruler.measureText(`${title.name} ${keysText(title)} ${title.type}`).width + ARROW_PX;
     ruler.font = `13px ${family}`;
     for (const cells of [...rows.slice(0, MEASURED_ROWS), ...rows.slice(-MEASURED_ROWS)])
-      widest = Math.max(widest, ruler.measureText(shownText(cells[column])).width);
+      widest = Math.max(
+        widest,
+        ruler.measureText(shownText(cells[column])).width + (title.references === undefined ? 0 : LINK_PX),
+      );
     return Math.round(Math.max(MIN_WIDTH_PX, Math.min(MAX_WIDTH_PX, widest + PADDING_PX)));
   });
 }

@@ -8,6 +8,8 @@ export type NodeQuestion =
 
 export type Action =
   | { readonly kind: 'create' }
+  | { readonly kind: 'connect' }
+  | { readonly kind: 'import'; readonly volume: string }
   /** `at`: as people name moments; null: now. */
   | { readonly kind: 'clone'; readonly volume: string; readonly at: string | null }
   | { readonly kind: 'snapshot'; readonly volume: string; readonly at: string | null }

@@ -3,7 +3,7 @@
  * and the line on which the table begins.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { readText } from '../../text/text-file.ts';
+import type { ReadText } from '../../text/text-reader.ts';
 import type { CsvForm } from './csv.ts';
 import { findForm, newlineOf, SAMPLE_CHARS, separatorName } from './form.ts';
 import { findHead, type Target } from './head.ts';
@@ -29,16 +29,17 @@ export interface TableLayout {
 
 export interface Look {
   readonly path: string;
+  readonly read: ReadText;
   readonly options: ImportOptions;
   /** The shell's separator setting, which is tried before the others. */
   readonly separator: string | null;
   readonly target: Target;
 }
 
-export async function layoutOf({ path, options, separator, target }: Look): Promise<Layout> {
+export async function layoutOf({ path, read, options, separator, target }: Look): Promise<Layout> {
   const extension = /\.([^./\\]*)$/.exec(path)?.[1]?.toLowerCase() ?? '';
   if ((options.format ?? formatOf(extension)) === 'json') return { kind: 'json' };
-  const { text, isCut } = await beginning(path, options);
+  const { text, isCut } = await beginning(read, options);
   const isKnown = options.format !== null || formatOf(extension) !== null;
   if (!isKnown && /^\s*[[{]/.test(text)) return { kind: 'json' };
   const { lines, only } = separatorLine(text, options);
@@ -89,11 +90,11 @@ function formatOf(extension: string): 'csv' | 'json' | null {
 }
 
 async function beginning(
-  path: string,
+  read: ReadText,
   { encoding }: ImportOptions,
 ): Promise<{ text: string; isCut: boolean }> {
   let text = '';
-  for await (const piece of readText(path, encoding)) {
+  for await (const piece of read(encoding)) {
     text += piece.text;
     if (text.length > SAMPLE_CHARS) return { text: text.slice(0, SAMPLE_CHARS), isCut: true };
   }

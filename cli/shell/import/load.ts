@@ -7,11 +7,12 @@
  * interrupted import can resume without loading a row twice. Inside an open transaction, all rows belong to
  * that transaction.
  */
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { resolve } from 'node:path';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlClient } from '../../../compute-node/dump/sql-client.ts';
-import { fileSize } from '../../text/text-file.ts';
+import { fileSize, textOfFile } from '../../text/text-file.ts';
+import type { ReadText } from '../../text/text-reader.ts';
 import { layoutNotes, layoutOf } from './layout.ts';
 import { Loader } from './loader.ts';
 import type { ImportOptions } from './options.ts';
@@ -57,7 +58,8 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const sizeBytes = await fileSize(path);
   const existing = await tableColumns(client, table);
   const target = { name: table, columns: existing.map(({ name }) => name) };
-  const layout = await layoutOf({ path, options, separator: request.separator, target });
+  const read = textOfFile(path);
+  const layout = await layoutOf({ path, read, options, separator: request.separator, target });
   const onProgress = (done: number): void => {
     if (signal.aborted) {
       throw new TidemarkError('INTERRUPTED', 'interrupted', {
@@ -66,7 +68,8 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
     }
     request.onProgress('check', done, sizeBytes);
   };
-  const survey = await surveyFile({ path, layout, options, onProgress });
+  const surveyed = createHash('sha256');
+  const survey = await surveyFile({ path, read: hashed(read, surveyed), layout, options, onProgress });
   const plan = planImport({ path, table, existing, layout, survey, options, canAsk: request.canAsk });
   const record = new ImportRecord(table, resolve(path));
   const recorded = await record.find(client);
@@ -80,16 +83,15 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const digest = createHash('sha256');
   try {
     await loader.begin();
-    for await (const { rows, text } of readRows(path, layout, options.encoding)) {
+    for await (const { rows } of readRows(hashed(read, digest), layout, options.encoding)) {
       signal.throwIfAborted();
-      digest.update(text);
       for (const row of rows) {
         if (skipNames) skipNames = false;
         else await loader.add(row);
       }
       request.onProgress('load', loader.rowCount, survey.rowCount);
     }
-    if (digest.digest('hex') !== survey.digest) throw changed(path);
+    if (digest.digest('hex') !== surveyed.digest('hex')) throw changed(path);
     await loader.finish();
   } catch (error) {
     throw await loader.fail(error);
@@ -118,6 +120,16 @@ function checkAgain(unfinished: Unfinished | null, { path, table, options }: Imp
       { label: 'load all rows, those once more', options: { again: 'restart' } },
     ],
   );
+}
+
+/** Adds all text that is read to `hash`, so that the two passes over a file can be compared. */
+function hashed(read: ReadText, hash: Hash): ReadText {
+  return async function* (encoding) {
+    for await (const piece of read(encoding)) {
+      hash.update(piece.text);
+      yield piece;
+    }
+  };
 }
 
 function changed(path: string): TidemarkError {

@@ -2,11 +2,11 @@
  * Loads the rows of an import into the table, in one transaction or, if they are too many, in parts. If the
  * import stops, the error states which rows were loaded.
  */
-import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import type { SqlClient, SqlStatement } from '../../../compute-node/dump/sql-client.ts';
-import { type ImportOptions, optionsText } from './options.ts';
-import type { Plan, PlannedColumn } from './plan.ts';
+import type { ImportOptions } from './options.ts';
+import { optionsText } from './options-text.ts';
+import { type Plan, valuesOf } from './plan.ts';
 import type { FileRow } from './records.ts';
 import { RowError, Stage } from './stage.ts';
 import type { ImportRecord, Unfinished } from './unfinished.ts';
@@ -184,14 +184,6 @@ export class Loader {
   #lastWords(): readonly SqlStatement[] {
     return this.#hasRecord ? this.#options.record.ended() : [];
   }
-}
-
-function valuesOf({ names, values }: FileRow, columns: readonly PlannedColumn[]): SqlValue[] {
-  const given = names === null ? null : new Map(names.map((name, i) => [name, values[i] ?? null]));
-  return columns.map(({ from, convert }) => {
-    const value = given === null ? (values[from.index] ?? null) : (given.get(from.name!) ?? null);
-    return convert === null || value === null ? value : convert(value as string);
-  });
 }
 
 function otherFile(path: string): TidemarkError {

@@ -10,6 +10,7 @@ import { type Kind, kindOf, numberIn, withPoint } from './numbers.ts';
 import { likelyNumber, quoted, strangerNote, textNote, thousandsNote } from './notes.ts';
 import type { ImportOptions } from './options.ts';
 import { type Choice, ImportQuestion } from './question.ts';
+import type { FileRow } from './records.ts';
 import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
@@ -41,6 +42,15 @@ export interface PlanRequest {
 
 export function planImport(request: PlanRequest): Plan {
   return request.existing.length === 0 ? newTable(request) : existingTable(request);
+}
+
+/** Returns a row's converted values in the order of the planned columns. */
+export function valuesOf({ names, values }: FileRow, columns: readonly PlannedColumn[]): SqlValue[] {
+  const given = names === null ? null : new Map(names.map((name, i) => [name, values[i] ?? null]));
+  return columns.map(({ from, convert }) => {
+    const value = given === null ? (values[from.index] ?? null) : (given.get(from.name!) ?? null);
+    return convert === null || value === null ? value : convert(value as string);
+  });
 }
 
 function newTable({ table, layout, survey, options, canAsk }: PlanRequest): Plan {

@@ -1,6 +1,7 @@
 /** An ambiguity in an imported file. An interactive shell asks; a script fails with the flags to use. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type ImportOptions, optionsText } from './options.ts';
+import type { ImportOptions } from './options.ts';
+import { optionsText } from './options-text.ts';
 
 export interface Choice {
   readonly label: string;

@@ -3,7 +3,7 @@ import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { JsonNumber } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Encoding } from '../../text/encodings.ts';
-import { readText } from '../../text/text-file.ts';
+import type { ReadText } from '../../text/text-reader.ts';
 import { CsvParser } from './csv.ts';
 import { JsonRowParser } from './json.ts';
 import type { Layout, TableLayout } from './layout.ts';
@@ -22,20 +22,17 @@ export interface RowPiece {
   readonly rows: readonly FileRow[];
   /** The number of bytes read from the file so far. */
   readonly doneBytes: number;
-  /** The text that the rows were parsed from. */
-  readonly text: string;
 }
 
 /** Yields the file's rows in batches. The header of a CSV file, if it has one, is the first row. */
 export async function* readRows(
-  path: string,
+  read: ReadText,
   layout: Layout,
   encoding: Encoding | null,
 ): AsyncGenerator<RowPiece> {
   const parser = layout.kind === 'json' ? jsonRows() : tableRows(layout);
-  for await (const { text, doneBytes } of readText(path, encoding))
-    yield { rows: parser.push(text), doneBytes, text };
-  yield { rows: parser.end(), doneBytes: 0, text: '' };
+  for await (const { text, doneBytes } of read(encoding)) yield { rows: parser.push(text), doneBytes };
+  yield { rows: parser.end(), doneBytes: 0 };
 }
 
 interface RowParser {

@@ -2,9 +2,9 @@
  * The first pass of an import, which finds out what each column holds. It examines every row, because a
  * column's affinity would silently rewrite a value that a sample had missed ('007' in an INTEGER column).
  */
-import { createHash } from 'node:crypto';
 import type { SqlValue } from '../../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
+import type { ReadText } from '../../text/text-reader.ts';
 import type { Layout } from './layout.ts';
 import { type Kind, kindOf, numberIn, REAL_DIGITS } from './numbers.ts';
 import { OddRows } from './odd-rows.ts';
@@ -40,8 +40,6 @@ export interface Survey {
   readonly emptyAtEnd: number;
   /** Warnings about rows that do not look like data. */
   readonly notes: readonly string[];
-  /** The SHA-256 of the file's text. */
-  readonly digest: string;
 }
 
 interface Column extends FileColumn {
@@ -53,20 +51,25 @@ interface Column extends FileColumn {
 
 export interface SurveyOptions {
   readonly path: string;
+  readonly read: ReadText;
   readonly layout: Layout;
   readonly options: ImportOptions;
   readonly onProgress: (doneBytes: number) => void;
 }
 
-export async function surveyFile({ path, layout, options, onProgress }: SurveyOptions): Promise<Survey> {
+export async function surveyFile({
+  path,
+  read,
+  layout,
+  options,
+  onProgress,
+}: SurveyOptions): Promise<Survey> {
   const columns = new ColumnList(options.decimal);
-  const digest = createHash('sha256');
   const oddRows = new OddRows();
   let rowCount = 0;
   let emptyAtEnd = 0;
   let isFirst = true;
-  for await (const { rows, doneBytes, text } of readRows(path, layout, options.encoding)) {
-    digest.update(text);
+  for await (const { rows, doneBytes } of readRows(read, layout, options.encoding)) {
     for (const row of rows) {
       if (isFirst && row.names === null) {
         columns.begin(row, layout.kind === 'table' && layout.hasNames);
@@ -90,7 +93,6 @@ export async function surveyFile({ path, layout, options, onProgress }: SurveyOp
     rowCount,
     emptyAtEnd,
     notes: oddRows.notes(filled),
-    digest: digest.digest('hex'),
   };
 }
 

@@ -188,7 +188,7 @@ export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promis
   checkVolumeName(name);
   if (!(await node.volumes()).some((volume) => volume.name === name)) return false;
   const { engine } = await node.volume(name);
-  const connection = await engine.connect({ readonly: true });
+  const connection = await engine.connect({ readonly: true, isInternal: true });
   try {
     const [rows] = await runQueries(connection, [{ sql: 'SELECT count(*) FROM sqlite_schema', args: [] }]);
     if (rows?.[0]?.[0] === 0n) return true;

@@ -30,7 +30,7 @@ export class EngineSide implements DiffSide {
   }
 
   static async open(log: PointLog, engine: Engine): Promise<EngineSide> {
-    return new EngineSide(log, await engine.connect({ readonly: true }));
+    return new EngineSide(log, await engine.connect({ readonly: true, isInternal: true }));
   }
 
   async readPages(pages: readonly number[]): Promise<readonly (Uint8Array | null)[]> {

@@ -242,7 +242,7 @@ async function findReassigned(
   const { side: theirSide, close } = await differences.openSide(theirs);
   let before: EngineConnection | null = null;
   try {
-    before = await engine.connect({ readonly: true });
+    before = await engine.connect({ readonly: true, isInternal: true });
     await before.runScript('BEGIN', STRONG);
     const [kept, discarded] = policy === 'theirs' ? [theirSide, sideOf(before)] : [sideOf(before), theirSide];
     const rows: (readonly ReassignedRow[])[] = [];

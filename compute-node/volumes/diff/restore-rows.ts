@@ -66,7 +66,7 @@ export async function restoreRows(
   const { side, close } = await differences.openSide(point);
   try {
     const past = await tableOf(side, select.table, request.from);
-    const connection = await engine.connect({ readonly: false });
+    const connection = await engine.connect({ readonly: false, isInternal: true });
     try {
       const present = await tableOf(presentSide(connection), select.table, name);
       const plan = planOf(past, present);

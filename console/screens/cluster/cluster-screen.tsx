@@ -61,7 +61,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
       <div class="zones">
         {zonesOf(known).map((az) => (
           <section key={az} aria-label={`Zone ${az}`}>
-            <h2>{az}</h2>
+            <h2>Zone {az}</h2>
             <ul>
               {known
                 .filter((node) => node.az === az)
@@ -112,7 +112,7 @@ function Sentence({ volume }: { readonly volume: string }) {
     <div class="sentence">
       <h1 class={`state ${kind}`}>{text}</h1>
       <p class="soft number">
-        {volume} is durable up to LSN {pulse.vdl.toLocaleString('en')}
+        {volume} is durable up to log position (LSN) {pulse.vdl.toLocaleString('en')}
         {pulse.headLsn > pulse.vdl && `, ${(pulse.headLsn - pulse.vdl).toLocaleString('en')} more under way`}{' '}
         · {now.toLocaleString('en')} records a second
       </p>
@@ -122,12 +122,24 @@ function Sentence({ volume }: { readonly volume: string }) {
           {pulse.obstacle.nextStep != null && sentence(pulse.obstacle.nextStep)}
         </p>
       )}
-      <Line
-        label={`Records a second over the last minute, now ${now}`}
-        points={pace}
-        from={(pace.at(-1)?.at ?? 0) - PACE_MS}
-        height={36}
-      />
+      <figure class="pace">
+        <figcaption>
+          <span>Redo records written per second</span>
+          <span class="number">
+            peak {Math.round(Math.max(0, ...pace.map(({ value }) => value))).toLocaleString('en')}
+          </span>
+        </figcaption>
+        <Line
+          label={`Records a second over the last minute, now ${now}`}
+          points={pace}
+          from={(pace.at(-1)?.at ?? 0) - PACE_MS}
+          height={36}
+        />
+        <div class="load-times">
+          <span>1 minute ago</span>
+          <span>now</span>
+        </div>
+      </figure>
     </div>
   );
 }
@@ -181,9 +193,17 @@ function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuest
       </div>
       <div class="node-facts soft number">
         {pulse?.ackLatencyMs != null && isUp && (
-          <span title="How long it takes to make a commit durable">{pulse.ackLatencyMs.toFixed(1)} ms</span>
+          <span class="figure" title="The time this node takes to make a commit durable">
+            <small>Write latency</small>
+            {pulse.ackLatencyMs.toFixed(1)} ms
+          </span>
         )}
-        {summary?.diskBytes != null && <span title="What it stores">{bytesText(summary.diskBytes)}</span>}
+        {summary?.diskBytes != null && (
+          <span class="figure" title="The data of all volumes on this node">
+            <small>Disk used</small>
+            {bytesText(summary.diskBytes)}
+          </span>
+        )}
         {onQuestion !== null && (
           <Popover
             label={

@@ -1,6 +1,7 @@
 /** The Data screen: the tables, and the rows of one. */
 import { useState } from 'preact/hooks';
 import { Trouble } from '../../design/trouble.tsx';
+import { openAction } from '../../state/actions.ts';
 import { useAnswer } from '../../state/answer.ts';
 import { formatPlace, go, type Place, placeWith, source } from '../../state/place.ts';
 import { readAgain } from '../../state/revision.ts';
@@ -124,8 +125,7 @@ function NoTables({ here }: { readonly here: Place }) {
       <h2>{here.moment === null ? 'Nothing in here yet' : 'Nothing was in here then'}</h2>
       {here.moment === null && rights.can('schema', here.volume) && (
         <>
-          <p>Make a table in SQL, or bring a SQLite file along:</p>
-          <code>tidemark import FILE.sqlite {here.volume}</code>
+          <p>Create a table in SQL, or import a CSV, JSON or SQLite file.</p>
           <a
             class="button main"
             href={formatPlace(
@@ -137,6 +137,13 @@ function NoTables({ here }: { readonly here: Place }) {
           >
             Make a table
           </a>
+          <button
+            type="button"
+            class="button"
+            onClick={() => openAction({ kind: 'import', volume: here.volume })}
+          >
+            Import a file
+          </button>
         </>
       )}
     </div>

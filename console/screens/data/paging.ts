@@ -116,6 +116,22 @@ export function pageQuery(shape: Shape, view: View, { phase, after }: Anchor, li
   };
 }
 
+/** Selects the complete values of all rows that pass the filters, in the order of the grid. */
+export function wholeQuery({ table, keys }: Shape, { filters, sort }: View): Statement {
+  const wheres = filters.map((filter) => filterSql(filter, table.columns));
+  const order = [...(sort === null ? [] : [nameSql(sort.column)]), ...keys].map(
+    (sql) => sql + (sort?.isDown ? ' DESC' : ''),
+  );
+  return {
+    sql: [
+      `SELECT ${table.columns.map(({ name }) => nameSql(name)).join(', ')} FROM ${nameSql(table.name)}`,
+      ...whereSql(wheres),
+      ...(order.length === 0 ? [] : [`ORDER BY ${order.join(', ')}`]),
+    ].join(' '),
+    args: wheres.flatMap(({ args }) => args ?? []),
+  };
+}
+
 /** Counting ends at `limit` rows; null: all are counted, however long it takes. */
 export function countQuery({ table }: Shape, { filters }: View, limit: number | null): Statement {
   const wheres = filters.map((filter) => filterSql(filter, table.columns));
@@ -230,7 +246,7 @@ function unlike(letters: string): string {
   return letters.replace(/[\\%_]/g, '\\$&');
 }
 
-const INTEGER = /^[+-]?\d{1,18}$/;
+const INTEGER = /^[+-]?\d{1,19}$/;
 const REAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 
 /** What was typed, as its column would store it: `7` is a number unless the column is one of texts. */
@@ -238,6 +254,7 @@ export function typedValue(typed: string, columnType: string): Value {
   const isOfTexts = /CHAR|CLOB|TEXT/i.test(columnType);
   if (isOfTexts) return text(typed);
   const letters = typed.trim();
-  if (INTEGER.test(letters)) return integer(BigInt(letters.replace('+', '')).toString());
+  const whole = INTEGER.test(letters) ? BigInt(letters.replace('+', '')) : null;
+  if (whole !== null && BigInt.asIntN(64, whole) === whole) return integer(whole.toString());
   return REAL.test(letters) ? { type: 'float', value: Number(letters) } : text(typed);
 }

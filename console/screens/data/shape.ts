@@ -2,6 +2,7 @@
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import type { Table } from '../../state/schema.ts';
+import { type ForeignKey, readForeignKeys } from './foreign-keys.ts';
 import { nameSql } from './literal.ts';
 
 export interface Shape {
@@ -10,6 +11,7 @@ export interface Shape {
   readonly keys: readonly string[];
   /** Columns with an index that begins with them. */
   readonly indexed: ReadonlySet<string>;
+  readonly foreignKeys?: readonly ForeignKey[];
 }
 
 const INDEXES = `
@@ -18,12 +20,15 @@ WHERE i.seqno = 0 AND l.partial = 0`;
 
 export async function readShape(source: string, table: Table, signal: AbortSignal): Promise<Shape> {
   if (table.kind === 'view') return { table, keys: [], indexed: new Set() };
-  const { rows } = await execute(source, INDEXES, [text(table.name)], signal);
+  const [{ rows }, foreignKeys] = await Promise.all([
+    execute(source, INDEXES, [text(table.name)], signal),
+    readForeignKeys(source, table.name, signal),
+  ]);
   const indexes = rows.map(([origin, column]) => ({
     origin: origin?.type === 'text' ? origin.value : '',
     column: column?.type === 'text' ? column.value : '',
   }));
-  return shapeOf(table, indexes);
+  return { ...shapeOf(table, indexes), foreignKeys };
 }
 
 export function shapeOf(

@@ -1,18 +1,26 @@
 /** The rows of one table: sorted, filtered, edited. What is chosen stands in the address. */
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { tellCommit } from '../../actions/committed.ts';
+import { markInternal } from '../../../src/base/internal-sql.ts';
+import type { Value } from '../../api/value.ts';
 import { Icon } from '../../design/icon.tsx';
 import { Trouble } from '../../design/trouble.tsx';
-import { Grid, type Spot } from '../../grid/grid.tsx';
+import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
+import { openAction } from '../../state/actions.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
 import { readAgain, revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
+import { type CopySource, copySelection } from '../../transfer/copy.ts';
+import { type ExportSource, streamRows } from '../../transfer/export.ts';
+import { CopyMenu, ExportMenu } from '../../transfer/menus.tsx';
 import { CellEditor } from './cell-editor.tsx';
 import { type Edit, editedCells, nameOfRow, withDeletion, withoutEdit, withValue } from './edits.ts';
 import { FilterChips, FilterForm } from './filters.tsx';
+import { type ForeignKey, parentFilters } from './foreign-keys.ts';
+import { looksLikeJson } from './json-text.ts';
 import { nameSql } from './literal.ts';
-import { COUNTED_ROWS, type Filter, OPERATORS, type ShownRow, type View } from './paging.ts';
+import { COUNTED_ROWS, type Filter, OPERATORS, type ShownRow, type View, wholeQuery } from './paging.ts';
 import { NO_EDITS, usePendingEdits } from './pending-edits.ts';
 import { Review } from './review.tsx';
 import { type Count, useCount, useRows } from './rows.ts';
@@ -20,6 +28,7 @@ import { SchemaDialog } from './schema-dialog.tsx';
 import type { Shape } from './shape.ts';
 import { SortQuestion } from './sort-question.tsx';
 import { ValueDialog } from './value-dialog.tsx';
+import { readWholeRows } from './whole-rows.ts';
 import { write } from './write.ts';
 
 interface TableRowsProps {
@@ -33,7 +42,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const rights = useRights();
   const round = useStore(revision);
   const [edits, setEdits] = usePendingEdits(from, table.name);
-  const current = useRef<Spot | null>(null);
+  const current = useRef<Selection | null>(null);
   const [showsSchema, setShowsSchema] = useState(false);
   const [edited, setEdited] = useState<Spot | null>(null);
   const [opened, setOpened] = useState<Spot | null>(null);
@@ -58,6 +67,41 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     ],
     [rows.all, edits, shape],
   );
+
+  const names = table.columns.map(({ name }) => name);
+  const copied: CopySource = {
+    columns: names,
+    // Edits that are not written yet replace the stored values, as they do in the grid.
+    read: async (first, last, columns) => {
+      const offset = Math.max(0, first - added.length);
+      const shown = rows.all.slice(offset, Math.max(0, last + 1 - added.length));
+      const stored = await readWholeRows(from, shape, view, shown, offset, columns);
+      return Array.from({ length: last - first + 1 }, (_, i) =>
+        columns.map(
+          (column, at): Value =>
+            editOf(first + i)?.values.get(names[column]!) ??
+            stored[first + i - added.length - offset]?.[at] ?? { type: 'null' },
+        ),
+      );
+    },
+  };
+  const exported: ExportSource = {
+    name: table.name,
+    columns: names,
+    rows: (signal) => {
+      const { sql, args } = wholeQuery(shape, view);
+      return streamRows(from, { sql: markInternal(sql), args }, signal);
+    },
+  };
+  const foreignKeyOf = (column: number): ForeignKey | undefined =>
+    shape.foreignKeys?.find(({ columns }) => columns.some(({ index }) => index === column));
+  const linkOf = ({ row, column }: Spot): CellLink | null => {
+    const key = foreignKeyOf(column);
+    const filters = key === undefined ? null : parentFilters(key, lines[row]!);
+    if (key === undefined || filters === null) return null;
+    const href = formatPlace(placeWith({ subject: key.parent, query: { filters: JSON.stringify(filters) } }));
+    return { href, label: `Show the row in ${key.parent}` };
+  };
 
   const show = (change: Partial<View>): void => {
     const { sort, filters } = { ...view, ...change };
@@ -95,7 +139,11 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const open = (spot: Spot): void => {
     const cell = lines[spot.row]![spot.column]!;
     const isLong = (cell.type === 'text' && (cell.isCut || /[\n\r]/.test(cell.text))) || cell.type === 'blob';
-    if (mayEditCell(spot) && !isLong) setEdited(spot);
+    const isJson =
+      cell.type === 'text'
+        ? looksLikeJson(cell.text)
+        : cell.type === 'null' && /JSON/i.test(table.columns[spot.column]!.type);
+    if (mayEditCell(spot) && !isLong && !isJson) setEdited(spot);
     else setOpened(spot);
   };
   const remove = (row: number): void => {
@@ -106,6 +154,10 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     const isWithControl = event.ctrlKey || event.metaKey;
     if (event.key === 's' && isWithControl && mayEdit && edits.size > 0) {
       setReviewing(true);
+      return true;
+    }
+    if (event.key === 'Enter' && event.shiftKey) {
+      setOpened(spot);
       return true;
     }
     if (!mayEdit) return false;
@@ -153,9 +205,26 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
             title="Delete the current row"
             aria-label="Delete the current row"
             disabled={lines.length === 0}
-            onClick={() => remove(current.current!.row)}
+            onClick={() => remove(current.current!.spot.row)}
           >
             <Icon name="minus" />
+          </button>
+        )}
+        <CopyMenu source={copied} selection={current} />
+        <ExportMenu
+          source={exported}
+          note={view.filters.length === 0 ? 'All rows of the table' : 'All rows that match the filters'}
+        />
+        {here.moment === null && rights.can('write', here.volume) && (
+          <button
+            type="button"
+            class="button"
+            title="Import a file"
+            aria-label="Import"
+            onClick={() => openAction({ kind: 'import', volume: here.volume })}
+          >
+            <Icon name="upload" />
+            <span class="word">Import</span>
           </button>
         )}
         <button type="button" class="button" onClick={() => setShowsSchema(true)}>
@@ -181,13 +250,17 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
       </div>
       <Grid
         label={`Rows of ${table.name}`}
-        columns={table.columns.map(({ name, type }) => ({
+        columns={table.columns.map(({ name, type, keyPlace }, column) => ({
           name,
           type,
+          isPrimaryKey: keyPlace > 0,
+          references: foreignKeyOf(column)?.parent,
           sorted: view.sort?.column === name ? (view.sort.isDown ? 'down' : 'up') : null,
         }))}
         rows={lines}
-        spot={current}
+        selection={current}
+        onCopy={(selection) => void copySelection(copied, selection)}
+        linkOf={linkOf}
         classOfRow={(row) =>
           ({ insert: 'new', delete: 'deleted', update: '' })[editOf(row)?.kind ?? 'update']
         }
@@ -231,7 +304,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
       {mayEdit && (
         <p class="keys">
           <kbd>Enter</kbd> edits, <kbd>Delete</kbd> sets NULL, <kbd>Ctrl Delete</kbd> removes the row,{' '}
-          <kbd>Ctrl S</kbd> reviews
+          <kbd>Ctrl S</kbd> reviews, <kbd>Ctrl C</kbd> copies
         </p>
       )}
       {isReviewing && (
@@ -260,11 +333,8 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
       )}
       {opened !== null && (
         <ValueDialog
-          from={from}
-          shape={shape}
-          row={shownOf(opened.row)}
           column={table.columns[opened.column]!}
-          edited={editOf(opened.row)?.values.get(table.columns[opened.column]!.name)}
+          read={async () => (await copied.read(opened.row, opened.row, [opened.column]))[0]![0]!}
           onTake={mayEditCell(opened) ? (value) => takeValue(opened, value) : null}
           onClose={() => setOpened(null)}
         />

@@ -1,6 +1,6 @@
 /** Runs what was written: reads as they come, up to a bound; writes to their end. */
 import { ApiError, committing } from '../../api/ask.ts';
-import { type Column, describe, execute, executeAll, readRows } from '../../api/sql.ts';
+import { type Column, describe, executeAsTyped, executeAll, readRows } from '../../api/sql.ts';
 import type { Value } from '../../api/value.ts';
 import { leavesTransactionOpen } from './statements.ts';
 
@@ -11,6 +11,8 @@ export interface Outcome {
   readonly rows: readonly (readonly Value[])[];
   /** There are more: reading was ended. */
   readonly isCut: boolean;
+  /** Every row of the result, or null if reading stopped before the end. */
+  readonly allRows: Outcome['rows'] | null;
   readonly isWrite: boolean;
   readonly changedRows: number;
   readonly rowsRead: number | null;
@@ -46,7 +48,7 @@ export async function run(place: string, sqls: readonly string[], signal: AbortS
   }
   const { is_readonly } = await describe(place, sql, signal);
   if (is_readonly) return read(place, sql, signal, startedMs);
-  const result = await committing(execute(place, sql, [], signal));
+  const result = await committing(executeAsTyped(place, sql, [], signal));
   return { ...outcomeOf(result, startedMs), isWrite: true, commitLsn: result.commit_lsn };
 }
 
@@ -55,7 +57,7 @@ async function read(place: string, sql: string, signal: AbortSignal, startedMs: 
   const rows: (readonly Value[])[] = [];
   let rowsRead: number | null = null;
   let isCut = false;
-  for await (const entry of readRows(place, sql, signal)) {
+  for await (const entry of readRows(place, { sql }, signal)) {
     if (entry.type === 'step_begin') columns = entry.cols;
     if (entry.type === 'step_end') rowsRead = entry.rows_read;
     if (entry.type !== 'row') continue;
@@ -66,7 +68,17 @@ async function read(place: string, sql: string, signal: AbortSignal, startedMs: 
     rows.push(entry.row);
   }
   const tookMs = performance.now() - startedMs;
-  return { columns, rows, isCut, isWrite: false, changedRows: 0, rowsRead, tookMs, commitLsn: null };
+  return {
+    columns,
+    rows,
+    isCut,
+    allRows: isCut ? null : rows,
+    isWrite: false,
+    changedRows: 0,
+    rowsRead,
+    tookMs,
+    commitLsn: null,
+  };
 }
 
 function outcomeOf(
@@ -77,6 +89,7 @@ function outcomeOf(
     columns: cols,
     rows: rows.slice(0, MAX_ROWS),
     isCut: rows.length > MAX_ROWS,
+    allRows: rows,
     changedRows: affected_row_count,
     rowsRead: rows_read,
     tookMs: performance.now() - startedMs,

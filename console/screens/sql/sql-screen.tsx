@@ -8,13 +8,16 @@ import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';
 import { Trouble } from '../../design/trouble.tsx';
 import { cellOf } from '../../grid/cell.ts';
-import { Grid } from '../../grid/grid.tsx';
+import { Grid, type Selection } from '../../grid/grid.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
 import { refreshVolumes } from '../../state/cluster.ts';
 import { go, type Place, source } from '../../state/place.ts';
 import { readAgain } from '../../state/revision.ts';
 import { useSchema } from '../../state/schema.ts';
 import { useStore } from '../../state/store.ts';
+import { type CopySource, copySelection } from '../../transfer/copy.ts';
+import { type ExportSource, streamRows } from '../../transfer/export.ts';
+import { CopyMenu, ExportMenu } from '../../transfer/menus.tsx';
 import { Editor, type EditorHandle } from './editor.tsx';
 import { forgetAll, pastStatements, remember } from './past-statements.ts';
 import { Plan } from './plan.tsx';
@@ -165,7 +168,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
             <Plan from={from} sql={planned} />
           </div>
         ) : (
-          <Shown ran={ran} />
+          <Shown from={from} ran={ran} />
         )}
       </section>
       {doubted !== null && (
@@ -187,7 +190,8 @@ function textOf(pieces: readonly Piece[]): string {
   return pieces.map(({ sql }) => sql).join('\n');
 }
 
-function Shown({ ran }: { readonly ran: Ran | null }) {
+function Shown({ from, ran }: { readonly from: string; readonly ran: Ran | null }) {
+  const selection = useRef<Selection | null>(null);
   const [opened, setOpened] = useState<{ readonly name: string; readonly value: Value } | null>(null);
   if (ran === null) return <p class="empty">Write SQL, and run the statement at the cursor.</p>;
   if (ran.kind === 'running') return <p class="waiting">Running…</p>;
@@ -198,18 +202,42 @@ function Shown({ ran }: { readonly ran: Ran | null }) {
       </div>
     );
   }
-  const { columns, rows } = ran.outcome;
+  const { columns, rows, allRows } = ran.outcome;
+  const names = columns.map(({ name }) => name);
+  const copied: CopySource = {
+    columns: names,
+    read: async (first, last, wanted) => rows.slice(first, last + 1).map((row) => wanted.map((i) => row[i]!)),
+  };
+  // Only a single read-only statement is stopped early, so it is safe to run again.
+  const exported: ExportSource = {
+    name: 'result',
+    columns: names,
+    rows: (signal) => allRows ?? streamRows(from, { sql: ran.sql }, signal),
+  };
   return (
     <>
-      <p class="summary">
-        {ran.part !== null && `Ran only ${ran.part} · `}
-        {summaryOf(ran.outcome)}
-      </p>
+      <div class="summary row wraps">
+        <p class="fills">
+          {ran.part !== null && `Ran only ${ran.part} · `}
+          {summaryOf(ran.outcome)}
+        </p>
+        {columns.length > 0 && (
+          <>
+            <CopyMenu source={copied} selection={selection} />
+            <ExportMenu
+              source={exported}
+              note={allRows === null ? 'Runs the statement again for all rows' : 'All rows of the result'}
+            />
+          </>
+        )}
+      </div>
       {columns.length > 0 && (
         <Grid
           label="Result"
           columns={columns.map(({ name, decltype }) => ({ name, type: decltype ?? '' }))}
           rows={cellsOf(rows)}
+          selection={selection}
+          onCopy={(chosen) => void copySelection(copied, chosen)}
           onOpen={({ row, column }) => setOpened({ name: columns[column]!.name, value: rows[row]![column]! })}
         />
       )}

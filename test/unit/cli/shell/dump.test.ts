@@ -36,7 +36,7 @@ it('names the export when the time for a dump is over', async () => {
   const client: SqlClient = {
     isAutocommit: true,
     run: async ([statement], onEvent) => {
-      if (!statement?.sql.startsWith('BEGIN')) await onEvent({ kind: 'step-error', step: 0, error });
+      if (!statement?.sql.includes('BEGIN')) await onEvent({ kind: 'step-error', step: 0, error });
     },
     interrupt: () => false,
     close: () => undefined,

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { StatementUse } from '../../../../compute-node/engine/statement-use.ts';
 import { Insights, NOT_UNDERSTOOD, OTHERS } from '../../../../compute-node/insights/insights.ts';
 import { reportOf, toldInsights } from '../../../../compute-node/insights/report.ts';
+import { markInternal } from '../../../../src/base/internal-sql.ts';
 
 const MINUTE_MS = 60_000;
 const START_MS = 1_000 * MINUTE_MS;
@@ -101,5 +102,19 @@ describe('insights', () => {
     expect(load.slice(at).map(({ quorum }) => quorum)).toEqual([0.4, 0, 0]);
     expect(metrics[at]).toEqual({ at: START_MS, commits: 0.1, ackMs: 4_000, cacheHits: 0.5 });
     expect(metrics.at(-1)).toMatchObject({ commits: 0, ackMs: null, cacheHits: null });
+  });
+});
+
+describe("Tidemark's own statements", () => {
+  it('are not listed, but count in the metrics and the slow log', () => {
+    const { insights, slow, report } = setUp();
+    const meter = insights.meterOf('main');
+    meter.took(use(markInternal('SELECT a FROM t'), { elapsedMs: 600 }));
+    meter.took(use('SELECT b FROM t', { isInternal: true }));
+    expect(report().statements).toEqual([]);
+    meter.took(use('SELECT c FROM t'));
+    expect(report().statements.map(({ sql }) => sql)).toEqual(['SELECT c FROM t']);
+    expect(insights.volumes()[0]!.ever.calls).toBe(3);
+    expect(slow).toEqual(['main: SELECT a FROM t']);
   });
 });

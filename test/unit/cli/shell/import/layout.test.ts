@@ -10,6 +10,7 @@ import { layoutOf } from '../../../../../cli/shell/import/layout.ts';
 import { type ImportOptions, parseImport } from '../../../../../cli/shell/import/options.ts';
 import { ImportQuestion } from '../../../../../cli/shell/import/question.ts';
 import { readRows } from '../../../../../cli/shell/import/records.ts';
+import { textOfFile } from '../../../../../cli/text/text-file.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidemark-test-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -27,9 +28,10 @@ async function rowsOf(content: string, given: Given = {}): Promise<unknown[]> {
   writeFileSync(path, content);
   const options: ImportOptions = parseImport([path, 't', ...(given.words?.split(' ') ?? [])], null)!.options;
   const target = { name: 't', columns: given.columns ?? [] };
-  const layout = await layoutOf({ path, options, separator: given.separator ?? null, target });
+  const read = textOfFile(path);
+  const layout = await layoutOf({ path, read, options, separator: given.separator ?? null, target });
   const rows: unknown[] = layout.kind === 'table' && !layout.hasNames ? ['no names'] : [];
-  for await (const piece of readRows(path, layout, null))
+  for await (const piece of readRows(read, layout, null))
     rows.push(...piece.rows.map(({ values }) => values));
   return rows;
 }

@@ -1,0 +1,278 @@
+/** Imports a CSV or JSON file into a table, or a SQLite file as a new volume. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { ImportOptions } from '../../cli/shell/import/options.ts';
+import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts';
+import { UnknownEncodingError } from '../../cli/text/text-reader.ts';
+import { tellCommit } from '../actions/committed.ts';
+import { Dialog } from '../design/dialog.tsx';
+import { Trouble } from '../design/trouble.tsx';
+import { closeAction } from '../state/actions.ts';
+import { refreshVolumes, volumes } from '../state/cluster.ts';
+import { tell, tellFailure } from '../state/notices.ts';
+import { go } from '../state/place.ts';
+import { useRights } from '../state/rights.ts';
+import { useSchema } from '../state/schema.ts';
+import { rowsText } from './copy.ts';
+import { type FileKind, importDatabase, kindOfFile } from './import-database.ts';
+import { DETECTED, importRows, type Progress } from './import-rows.ts';
+import './import.css';
+
+const VOLUME_NAME = /^[a-z0-9][a-z0-9-]{0,62}$/;
+
+export function ImportDialog({ volume }: { readonly volume: string }) {
+  const rights = useRights();
+  const tables = (useSchema(volume)?.tables ?? []).filter(({ kind }) => kind !== 'view');
+  const [chosen, setChosen] = useState<{ readonly file: File; readonly kind: FileKind } | null>(null);
+  const [typedName, setName] = useState('');
+  const [options, setOptions] = useState(DETECTED);
+  const [progress, setProgress] = useState<Progress | null>(null);
+  const [error, setError] = useState<unknown>(null);
+  /** The notes of a finished import. */
+  const [notes, setNotes] = useState<readonly string[] | null>(null);
+  const running = useRef<AbortController | null>(null);
+  useEffect(() => () => running.current?.abort(), []);
+
+  const name = typedName.trim();
+  const isDatabase = chosen !== null && chosen.kind !== 'text';
+  const existing = tables.find((table) => table.name.toLowerCase() === name.toLowerCase());
+  const obstacle = ((): string | null => {
+    if (!isDatabase) {
+      if (!rights.can('write', volume)) return `Importing rows needs the write role on ${volume}.`;
+      return existing !== undefined || rights.can('schema', volume)
+        ? null
+        : 'Creating a table needs the schema role. Choose an existing table.';
+    }
+    if (!VOLUME_NAME.test(name)) return 'Use 1 to 63 of a–z, 0–9 and "-", beginning with a letter or digit.';
+    if (!rights.can('admin', name)) return `Creating the volume ${name} needs the admin role on it.`;
+    return volumes.value?.all.some((known) => known.name === name)
+      ? `The volume ${name} already exists. Choose another name.`
+      : null;
+  })();
+  const isReady = chosen !== null && name !== '' && obstacle === null && progress === null;
+
+  const choose = async (file: File | undefined): Promise<void> => {
+    setError(null);
+    setOptions(DETECTED);
+    if (file === undefined) return setChosen(null);
+    const kind = await kindOfFile(file);
+    const stem = file.name.replace(/\.[^.]*$/, '');
+    setChosen({ file, kind });
+    setName(
+      kind === 'text'
+        ? stem.replace(/[^\p{L}\p{N}]+/gu, '_')
+        : stem.toLowerCase().replace(/[^a-z0-9]+/g, '-'),
+    );
+  };
+  const start = async (given: ImportOptions): Promise<void> => {
+    if (!isReady) return;
+    running.current = new AbortController();
+    const { signal } = running.current;
+    const { file } = chosen;
+    setOptions(given);
+    setError(null);
+    setProgress({ phase: 'Checking', share: null });
+    try {
+      let found: readonly string[];
+      if (isDatabase) {
+        found = await importDatabase(file, name, signal, setProgress).finally(refreshVolumes);
+        tell(`Imported ${file.name} as the volume ${name}`);
+        go({ volume: name, moment: null, screen: 'data' });
+      } else {
+        const table = existing?.name ?? name;
+        const done = await importRows({
+          file,
+          volume,
+          table,
+          options: given,
+          signal,
+          onProgress: setProgress,
+        });
+        found = done.notes;
+        tellCommit(volume, `Imported ${rowsText(done.rowCount)} into ${table}`, done.commitLsn);
+        if (!signal.aborted) go({ volume, moment: null, screen: 'data', subject: table });
+      }
+      if (found.length > 0) setNotes(found);
+      else if (!signal.aborted) closeAction();
+    } catch (failure) {
+      // After the dialog has closed, only a notice can report the failure.
+      if (signal.aborted && (failure as Error).name !== 'AbortError') tellFailure(failure);
+      setError(failure);
+    }
+    setProgress(null);
+  };
+
+  if (notes !== null) {
+    return (
+      <Dialog
+        title="Import a file"
+        onClose={closeAction}
+        footer={
+          <button type="button" class="button main" onClick={closeAction}>
+            Done
+          </button>
+        }
+      >
+        <p>
+          <b>The file was imported.</b>
+        </p>
+        {notes.map((note) => (
+          <p key={note}>{note}</p>
+        ))}
+      </Dialog>
+    );
+  }
+  const choices = choicesOf(error);
+  const hint = isDatabase
+    ? 'The file becomes a new volume.'
+    : existing === undefined
+      ? 'This table will be created.'
+      : 'The rows will be added to this table.';
+  return (
+    <Dialog
+      title="Import a file"
+      onClose={closeAction}
+      footer={
+        <>
+          <button
+            type="button"
+            class="button plain"
+            disabled={progress?.phase === 'Writing'}
+            onClick={closeAction}
+          >
+            Cancel
+          </button>
+          <button type="button" class="button main" disabled={!isReady} onClick={() => start(options)}>
+            Import
+          </button>
+        </>
+      }
+    >
+      <fieldset class="import" disabled={progress !== null}>
+        <label class="labelled">
+          File
+          <input type="file" onChange={(event) => choose(event.currentTarget.files?.[0]).catch(setError)} />
+          <span class="hint">CSV or JSON for a table in {volume}, or a SQLite file for a new volume.</span>
+        </label>
+        {chosen !== null && (
+          <label class="labelled">
+            {isDatabase ? 'New volume' : 'Table'}
+            <input
+              class="field"
+              list={isDatabase ? undefined : 'import-tables'}
+              autocomplete="off"
+              spellcheck={false}
+              value={typedName}
+              onInput={(event) => setName(event.currentTarget.value)}
+              onKeyDown={(event) => event.key === 'Enter' && start(options)}
+            />
+            <span class="hint">{obstacle ?? hint}</span>
+          </label>
+        )}
+        <datalist id="import-tables">
+          {tables.map((table) => (
+            <option key={table.name} value={table.name} />
+          ))}
+        </datalist>
+        {chosen?.kind === 'text' && <OptionFields options={options} onChange={setOptions} />}
+        {chosen?.kind === 'sqlite-wal' && (
+          <p>
+            This database is in WAL mode, and commits that are still in its <code>-wal</code> file are not
+            uploaded. Close the programs that use it first, or use <code>tidemark import</code>.
+          </p>
+        )}
+      </fieldset>
+      {progress !== null && (
+        <label class="labelled" for="import-progress" aria-live="polite">
+          {progress.phase}…
+          {progress.share === null ? (
+            <progress id="import-progress" key="unknown" />
+          ) : (
+            <progress id="import-progress" key="known" value={progress.share} />
+          )}
+        </label>
+      )}
+      {choices.length > 0 ? (
+        <div class="import" role="alert">
+          <p>
+            <b>{(error as Error).message}.</b> Choose how to read the file:
+          </p>
+          {choices.map(({ label, options: answer }) => (
+            <button
+              key={label}
+              type="button"
+              class="button answer"
+              onClick={() => start({ ...options, ...answer })}
+            >
+              {label}
+            </button>
+          ))}
+        </div>
+      ) : (
+        error !== null && <Trouble error={error} />
+      )}
+    </Dialog>
+  );
+}
+
+function choicesOf(error: unknown): readonly Choice[] {
+  if (error instanceof ImportQuestion) return error.choices;
+  if (!(error instanceof UnknownEncodingError)) return [];
+  return error.readings.map(({ encoding, word }) => ({
+    label: `${encoding.name}: ${word}`,
+    options: { encoding },
+  }));
+}
+
+const SEPARATORS = {
+  '': 'Detect',
+  ',': 'Comma',
+  ';': 'Semicolon',
+  '\t': 'Tab',
+  '|': 'Vertical bar',
+} as const;
+
+interface OptionFieldsProps {
+  readonly options: ImportOptions;
+  readonly onChange: (options: ImportOptions) => void;
+}
+
+/** The labels name the flags of `.import`, because error messages refer to them. */
+function OptionFields({ options, onChange }: OptionFieldsProps) {
+  return (
+    <details>
+      <summary>Options</summary>
+      <div class="import">
+        <label class="labelled">
+          Separator (--separator)
+          <select
+            class="field"
+            value={options.separator ?? ''}
+            onChange={(event) => onChange({ ...options, separator: event.currentTarget.value || null })}
+          >
+            {Object.entries(SEPARATORS).map(([value, name]) => (
+              <option key={value} value={value}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </label>
+        <label class="row">
+          <input
+            type="checkbox"
+            checked={options.header === false}
+            onChange={(event) => onChange({ ...options, header: event.currentTarget.checked ? false : null })}
+          />
+          The first row is data (--no-header)
+        </label>
+        <label class="row">
+          <input
+            type="checkbox"
+            checked={options.skipUnknown}
+            onChange={(event) => onChange({ ...options, skipUnknown: event.currentTarget.checked })}
+          />
+          Skip columns that the table does not have (--skip-unknown)
+        </label>
+      </div>
+    </details>
+  );
+}
