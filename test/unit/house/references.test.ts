@@ -39,3 +39,21 @@ it('every link between pages leads somewhere', () => {
   );
   expect(lost).toEqual([]);
 });
+
+it('every link to a heading finds it', () => {
+  const anchorsOf = (page: string): string[] =>
+    [...read(page).matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
+      heading
+        .toLowerCase()
+        .replace(/[^\w\- ]/g, '')
+        .replaceAll(' ', '-'),
+    );
+  const lost = pages.flatMap((page) =>
+    [...read(page).matchAll(/\]\(([\w./-]*\.md|)#([\w-]+)\)/g)]
+      .filter(
+        ([, target, anchor = '']) => !anchorsOf(target ? join(dirname(page), target) : page).includes(anchor),
+      )
+      .map(([link]) => `${page} has ${link}`),
+  );
+  expect(lost).toEqual([]);
+});
