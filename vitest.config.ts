@@ -36,6 +36,8 @@ export default defineConfig({
     projects: [
       tier('quick', {
         include: [...QUICK, ...SIMULATOR],
+        // A new process for each of these small files would take longer than its tests.
+        isolate: false,
         env: {
           TIDEMARK_TEST_TIER: 'quick',
           TIDEMARK_PROPERTY_SCALE: process.env.TIDEMARK_PROPERTY_SCALE ?? '0.1',

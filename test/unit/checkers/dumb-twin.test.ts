@@ -6,7 +6,7 @@ import { judge } from '../../checkers/judge.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { hasSerialOrder } from './dumb-twin.ts';
 import { serialHistory } from './serial-executor.ts';
-import { scaledRuns } from '../../support/property-runs.ts';
+import { fullRuns } from '../../support/property-runs.ts';
 
 /** What some readers read, and when, is made up. */
 function disturbed(history: History, random: SeededRandom): History {
@@ -59,7 +59,7 @@ it.each([
       });
       expect(violations.length === 0, JSON.stringify([history, violations], null, 1)).toBe(expected);
     }),
-    { numRuns: scaledRuns(1_000) },
+    { numRuns: fullRuns(1_000) },
   );
   expect(Math.min(seen.right, seen.wrong)).toBeGreaterThan(100);
 });

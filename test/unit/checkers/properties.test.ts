@@ -8,7 +8,7 @@ import type { History, MicroOperation, Transaction } from '../../checkers/histor
 import { judge } from '../../checkers/judge.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { serialHistory } from './serial-executor.ts';
-import { scaledRuns } from '../../support/property-runs.ts';
+import { fullRuns } from '../../support/property-runs.ts';
 
 const seeds = fc.integer({ min: 0, max: 2 ** 31 - 1 });
 
@@ -212,7 +212,7 @@ describe('histories of a serial executor', () => {
         });
         expect(judge(history).violations).toEqual([]);
       }),
-      { numRuns: scaledRuns(150) },
+      { numRuns: fullRuns(150) },
     );
   });
 
@@ -225,7 +225,7 @@ describe('histories of a serial executor', () => {
         mutated += 1;
         expect(judge(history).violations.length).toBeGreaterThan(0);
       }),
-      { numRuns: scaledRuns(20) },
+      { numRuns: fullRuns(20) },
     );
     expect(mutated).toBeGreaterThan(10);
   });
@@ -247,7 +247,7 @@ describe('histories of a serial executor', () => {
         const moved = changed(history, late, (one) => ({ ...one, lsn: lower }));
         expect(judge(moved).violations.length).toBeGreaterThan(0);
       }),
-      { numRuns: scaledRuns(20) },
+      { numRuns: fullRuns(20) },
     );
   });
 

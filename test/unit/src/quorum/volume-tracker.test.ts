@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { type Lsn, type NodeId, NO_LSN, type PgIndex, toLsn, toPgIndex } from '../../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import { VolumeTracker } from '../../../../src/quorum/volume-tracker.ts';
-import { scaledRuns } from '../../../support/property-runs.ts';
+import { fullRuns } from '../../../support/property-runs.ts';
 
 const NODES = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'] as NodeId[];
 const SINGLE = QuorumSet.of({ members: NODES, proposed: null });
@@ -237,7 +237,7 @@ describe('VolumeTracker', () => {
           reached += tracker.vdl - first + 1;
         },
       ),
-      { numRuns: scaledRuns(60) },
+      { numRuns: fullRuns(60) },
     );
     // The runs must have gone somewhere.
     expect(reached).toBeGreaterThan(600);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { LIVES, QuorumLife } from '../../../../support/quorum-life.ts';
 import { HEAD_FIRST } from '../../../../support/writer-net.ts';
-import { scaledRuns } from '../../../../support/property-runs.ts';
+import { fullRuns } from '../../../../support/property-runs.ts';
 
 it('never covers a record that four of every member set do not hold, and every change ends', () => {
   let ended = 0;
@@ -15,7 +15,7 @@ it('never covers a record that four of every member set do not hold, and every c
       expect(life.net.writer.vdl).toBeGreaterThanOrEqual(HEAD_FIRST - 1);
       ended += life.ended;
     }),
-    { numRuns: scaledRuns(120) },
+    { numRuns: fullRuns(120) },
   );
   // Else nothing was tried.
   expect(ended).toBeGreaterThan(50);

@@ -41,7 +41,8 @@ describe('routes', () => {
     ['/readyz', { kind: 'page', page: 'readyz' }],
     ['/-/status', { kind: 'admin' }],
   ])('%s', (url, route) => {
-    expect(parseRoute(url)).toEqual(route);
+    const isImplied = !/^\/(main|dev)/.test(url);
+    expect(parseRoute(url)).toEqual(route.kind === 'volume' ? { ...route, isImplied } : route);
   });
 
   it.each([

@@ -9,9 +9,10 @@ import { type DiffEvent, diff } from '../../../../../compute-node/volumes/diff/d
 import type { Row } from '../../../../../compute-node/volumes/diff/side.ts';
 import { ChangesetApplier } from '../../../../../compute-node/engine/worker/apply-changeset.ts';
 import { PlainDatabase, Snapshot, differingPages } from '../../../../support/diff-database.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
-const SEEDS = Number(process.env.TIDEMARK_DIFF_SEEDS ?? 12);
+const SEEDS = Number(process.env.TIDEMARK_DIFF_SEEDS ?? scaledRuns(12));
 const FIRST_SEED = Number(process.env.TIDEMARK_DIFF_FIRST_SEED ?? 1);
 
 interface Plan {

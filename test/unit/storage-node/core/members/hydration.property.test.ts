@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MemberLife } from '../../../../support/member-life.ts';
-import { scaledRuns } from '../../../../support/property-runs.ts';
+import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('members that change', () => {
   test('hold what is durable, and show what was written', () => {
@@ -19,7 +19,7 @@ describe('members that change', () => {
         hydrated += life.cluster.logs.filter(({ message }) => message === 'a segment is hydrated').length;
       }),
       {
-        numRuns: scaledRuns(8),
+        numRuns: fullRuns(8),
         seed: Number(process.env.SEED ?? 20261121),
         endOnFailure: true,
       },

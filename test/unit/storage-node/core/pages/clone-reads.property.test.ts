@@ -6,9 +6,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CloneLife } from '../../../../support/clone-life.ts';
-import { scaledRuns } from '../../../../support/property-runs.ts';
+import { fullRuns } from '../../../../support/property-runs.ts';
 
-const RUNS = scaledRuns(4);
+const RUNS = fullRuns(4);
 const SEED = Number(process.env.SEED ?? 20261220);
 const STEPS = 70;
 

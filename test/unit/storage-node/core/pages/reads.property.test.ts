@@ -6,7 +6,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PageLife } from '../../../../support/page-life.ts';
-import { scaledRuns } from '../../../../support/property-runs.ts';
+import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('page reads', () => {
   test('equal plain replay through coalescing, thinning, collection, branches and crashes', () => {
@@ -22,7 +22,7 @@ describe('page reads', () => {
         gone += life.refusals.get('GONE') ?? 0;
       }),
       {
-        numRuns: scaledRuns(25),
+        numRuns: fullRuns(25),
         seed: Number(process.env.SEED ?? 20261121),
         endOnFailure: true,
       },

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ForgetfulLife } from '../../../../support/forgetful-life.ts';
-import { scaledRuns } from '../../../../support/property-runs.ts';
+import { fullRuns } from '../../../../support/property-runs.ts';
 
 test('nodes stand by what they told, whatever old images their disks are put back to', () => {
   let lapses = 0;
@@ -13,7 +13,7 @@ test('nodes stand by what they told, whatever old images their disks are put bac
       lapses += life.lapses;
       expect(life.faults).toEqual([]);
     }),
-    { numRuns: scaledRuns(8), seed: Number(process.env.SEED ?? 7), endOnFailure: true },
+    { numRuns: fullRuns(8), seed: Number(process.env.SEED ?? 7), endOnFailure: true },
   );
   expect(lapses).toBeGreaterThan(8);
 });
