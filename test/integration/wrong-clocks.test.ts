@@ -64,7 +64,7 @@ it('refuses recent times after one commit with the clock ahead, also when the cl
   expect(await lsnAt(name, time(before.micros))).toBe(before.lsn);
   expect(await lsnAt(name, parseMoment(`lsn:${after.lsn}`))).toBe(after.lsn);
   await node.closeHere(name, new TidemarkError('DEPOSED', 'closed by the test'));
-  await expect(lsnAt(name, parseMoment('-1s'))).rejects.toMatchObject(SKEW);
+  await expect(lsnAt(name, hidden)).rejects.toMatchObject(SKEW);
 
   setClock(3 * HOUR_MS);
   const other = await cluster.openCompute('c2');

@@ -5,7 +5,6 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { isPortFree } from '../../client/local-cluster/ports.ts';
 import { freePort } from '../support/free-port.ts';
 import { mainJobTests } from '../support/main-job.ts';
 import { MAIN } from '../support/real-cluster.ts';
@@ -20,7 +19,8 @@ describe(`the main job on Node.js ${process.versions.node}`, () => {
 
   beforeAll(async () => {
     let port = await freePort();
-    while (!(await isPortFree('127.0.0.1', port + 1))) port = await freePort();
+    // The second compute node takes the next port.
+    while ((await freePort()) !== port + 1) port = await freePort();
     addresses = [port, port + 1].map((each) => `127.0.0.1:${each}`);
     const options = ['--port', String(port), '--compute-nodes', '2', '--backup', backupUrl];
     up = spawn(process.execPath, [MAIN, 'up', '--sql', ...options], { cwd: folder });
