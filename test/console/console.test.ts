@@ -115,12 +115,12 @@ describe.skipIf(isSkipped)('the console', () => {
   });
 
   it('says which of several statements it runs, and runs all on request', async () => {
-    await cluster.sql('CREATE TABLE account AS SELECT column1 AS id, 100 AS coins FROM (VALUES (1), (2))');
-    const coins = () => cluster.sql('SELECT coins FROM account ORDER BY id');
+    await cluster.sql('CREATE TABLE wallet AS SELECT column1 AS id, 100 AS coins FROM (VALUES (1), (2))');
+    const coins = () => cluster.sql('SELECT coins FROM wallet ORDER BY id');
     const page = await open('#/main/sql');
     await page.getByRole('textbox', { name: 'SQL' }).click();
     await page.keyboard.insertText(
-      'UPDATE account SET coins = coins - 10 WHERE id = 1;\nUPDATE account SET coins = coins + 10 WHERE id = 2;\n',
+      'UPDATE wallet SET coins = coins - 10 WHERE id = 1;\nUPDATE wallet SET coins = coins + 10 WHERE id = 2;\n',
     );
     await button(page, 'Run statement 2 of 2').click();
     await page.getByText('Ran only statement 2 of 2').waitFor();

@@ -191,7 +191,7 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     expect(asked.join()).not.toMatch(/OFFSET/i);
     await button(page, 'Count all').click();
     await page.getByText('10,000,000 rows').waitFor();
-    await button(grid, 'size').click();
+    await button(grid, 'size INTEGER').click();
     await page.getByText('No index has size in order').waitFor();
   });
 });
