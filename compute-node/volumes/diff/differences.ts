@@ -37,7 +37,7 @@ export class Differences {
     yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
   }
 
-  resolve(text: string): Promise<ResolvedPoint> {
+  async resolve(text: string): Promise<ResolvedPoint> {
     const { name, moment } = splitMoment(text);
     return this.#timelines.resolve(name, moment);
   }
