@@ -6,7 +6,7 @@
 import type { EngineConnection } from '../compute-node/engine/api.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
-import { firstWords } from '../compute-node/engine/sql-words.ts';
+import { firstWords } from '../compute-node/engine/sql/words.ts';
 import { LibsqlError } from './errors.ts';
 
 /** The maximum number of idle connections. Each uses a few tens of KB in the engine. */

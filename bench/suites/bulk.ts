@@ -4,7 +4,7 @@
  * brought the one before into page form.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
-import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite-library.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';

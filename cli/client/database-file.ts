@@ -3,13 +3,13 @@
  * hot rollback journal that SQLite left beside the file. None of the files is modified.
  */
 import { type Stats, statSync } from 'node:fs';
-import { PatchedFile } from '../../compute-node/engine/worker/patched-file.ts';
-import { openSettled } from '../../compute-node/engine/worker/settled-file.ts';
-import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite-library.ts';
-import { installVfs } from '../../compute-node/engine/worker/vfs.ts';
+import { PatchedFile } from '../../compute-node/engine/worker/import/patched-file.ts';
+import { openSettled } from '../../compute-node/engine/worker/import/settled-file.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { installVfs } from '../../compute-node/engine/worker/vfs/vfs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
-import { inspectSqliteFile } from '../../compute-node/engine/sqlite-file.ts';
-import { avoidWasmInliningBug } from '../../compute-node/engine/v8-flags.ts';
+import { inspectSqliteFile } from '../../compute-node/engine/database-file/sqlite-file.ts';
+import { avoidWasmInliningBug } from '../../compute-node/engine/wasm/v8-flags.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 

@@ -10,7 +10,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { markInternal } from '../../src/base/internal-sql.ts';
 import { MAX_SQL_BYTES } from '../../src/base/limits.ts';
-import { tokensOf, withSemicolon } from '../engine/sql-tokens.ts';
+import { tokensOf, withSemicolon } from '../engine/sql/tokens.ts';
 import { eachExactRow } from './exact-rows.ts';
 import { quoteName, sqlLiteral } from './literals.ts';
 import { type DumpSource, query, type SqlClient, StatementError } from './sql-client.ts';

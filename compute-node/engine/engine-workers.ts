@@ -7,10 +7,10 @@
  */
 import { isGuest } from '../../src/adapters/guest.ts';
 import { MessageChannel, type Worker } from 'node:worker_threads';
-import { processMemoryBudget } from './memory-budget.ts';
+import { processMemoryBudget } from './wasm/memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from './message-packing.ts';
-import type { SqliteModule } from './sqlite-module.ts';
-import { avoidWasmInliningBug } from './v8-flags.ts';
+import type { SqliteModule } from './wasm/sqlite-module.ts';
+import { avoidWasmInliningBug } from './wasm/v8-flags.ts';
 import type { EngineStart, FromWorker, Loaded, ToWorker } from './worker-messages.ts';
 
 /**

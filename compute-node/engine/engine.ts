@@ -29,7 +29,7 @@ import { ClientConnection, type ConnectionLink } from './client-connection.ts';
 import { EngineThread } from './engine-thread.ts';
 import { startEngineWorker } from './engine-workers.ts';
 import { exportPages } from './export-database.ts';
-import { processMemoryBudget } from './memory-budget.ts';
+import { processMemoryBudget } from './wasm/memory-budget.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
 import { RunningPrograms } from './running-programs.ts';

@@ -7,7 +7,7 @@ import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { TransferProgress } from './api.ts';
-import { databasePages } from './sqlite-header.ts';
+import { databasePages } from './database-file/sqlite-header.ts';
 
 const PAGES_PER_READ = 64;
 const READS_UNDER_WAY = 4;

@@ -18,11 +18,17 @@ import type { PageChange } from '../../src/log/record.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import { obstacleError } from '../log/write-obstacle.ts';
 import type { ImportFile, ImportSource, TransferProgress } from './api.ts';
-import { processMemoryBudget } from './memory-budget.ts';
-import { applyPatches } from './patches.ts';
-import { inspectSqliteFile, type SqliteFileShape } from './sqlite-file.ts';
-import { CHANGE_COUNTER_AT, LOCK_BYTE_PAGE, putU32, u32, VALID_FOR_AT } from './sqlite-header.ts';
-import { avoidWasmInliningBug } from './v8-flags.ts';
+import { processMemoryBudget } from './wasm/memory-budget.ts';
+import { applyPatches } from './database-file/patches.ts';
+import { inspectSqliteFile, type SqliteFileShape } from './database-file/sqlite-file.ts';
+import {
+  CHANGE_COUNTER_AT,
+  LOCK_BYTE_PAGE,
+  putU32,
+  u32,
+  VALID_FOR_AT,
+} from './database-file/sqlite-header.ts';
+import { avoidWasmInliningBug } from './wasm/v8-flags.ts';
 import type { CheckResult, CheckSetup } from './worker-messages.ts';
 
 /**

@@ -21,11 +21,11 @@ import type {
   Step,
 } from './api.ts';
 import type { ClientMemory } from './client-memory.ts';
-import type { Patches } from './patches.ts';
+import type { Patches } from './database-file/patches.ts';
 import type { ThreadUse } from './statement-use.ts';
 import type { SharedPagesBuffers } from './shared-pages.ts';
 import type { SharedBuffers } from './shared-state.ts';
-import type { SqliteModule } from './sqlite-module.ts';
+import type { SqliteModule } from './wasm/sqlite-module.ts';
 import type { MessagePort } from 'node:worker_threads';
 
 /** The data that a worker starts with. It loads SQLite and then waits for a WorkerSetup. */

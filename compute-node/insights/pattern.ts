@@ -5,7 +5,7 @@
  * Invariant: a pattern contains no literal. SQLite treats an unknown double-quoted name as a string, so such
  * a token is kept only if the syntax requires a name there or it is a known name.
  */
-import { type Token, tokensOf } from '../engine/sql-tokens.ts';
+import { type Token, tokensOf } from '../engine/sql/tokens.ts';
 
 export interface Pattern {
   readonly sql: string;

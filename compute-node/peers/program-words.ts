@@ -3,8 +3,8 @@
  * it may commit something. In case of doubt, it may commit.
  */
 import type { Condition, Step } from '../engine/api.ts';
-import { firstWords } from '../engine/sql-words.ts';
-import { kindOf, looksLikeRead } from '../engine/worker/sql-text.ts';
+import { firstWords } from '../engine/sql/words.ts';
+import { kindOf, looksLikeRead } from '../engine/sql/text.ts';
 
 /** The results of these functions and tables depend on the connection's history or settings. */
 const OWN_STATE = /\b(?:last_insert_rowid|changes|total_changes)\s*\(|\bpragma_|\bsqlite_(?:temp|stmt)/i;

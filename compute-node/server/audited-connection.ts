@@ -7,8 +7,8 @@ import type {
   StatementDescription,
   Step,
 } from '../engine/api.ts';
-import { firstWords } from '../engine/sql-words.ts';
-import { tokensOf } from '../engine/sql-tokens.ts';
+import { firstWords } from '../engine/sql/words.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
 import { reportError } from '../session/errors.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import type { Act, AuditLog } from './access/audit-log.ts';

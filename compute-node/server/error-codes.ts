@@ -4,7 +4,7 @@
  * docs/errors.md is generated from this table.
  */
 import type { ErrorCode } from '../../src/base/errors.ts';
-import type { EngineSqlCode } from '../engine/worker/sql-errors.ts';
+import type { EngineSqlCode } from '../engine/worker/sqlite/sql-errors.ts';
 import type { SessionErrorCode } from '../session/errors.ts';
 
 export interface ErrorEntry {

@@ -3,9 +3,9 @@
  * answer, because the transaction or the engine is gone. In doubt, the transaction counts as open.
  */
 import type { Step } from '../engine/api.ts';
-import { tokensOf } from '../engine/sql-tokens.ts';
-import { firstWords } from '../engine/sql-words.ts';
-import { looksLikeRead } from '../engine/worker/sql-text.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
+import { firstWords } from '../engine/sql/words.ts';
+import { looksLikeRead } from '../engine/sql/text.ts';
 
 /** The steps of a batch, or a script. */
 export type RequestText = readonly Step[] | string;

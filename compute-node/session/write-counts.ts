@@ -4,7 +4,7 @@
  * request that calls one of them is refused until the stream's own writes have made its value right again.
  */
 import type { ProgramEvent } from '../engine/api.ts';
-import { tokensOf } from '../engine/sql-tokens.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
 import { SessionError } from './errors.ts';
 import { type RequestText, statementsOf } from './transaction-word.ts';
 

@@ -6,7 +6,7 @@ import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainDatabase } from '../support/diff-database.ts';
 import { RealCluster } from '../support/real-cluster.ts';
-import { ChangesetApplier } from '../../compute-node/engine/worker/apply-changeset.ts';
+import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
 
 const NUMBERS = 'with recursive n(value) as (select 1 union all select value + 1 from n where value < 2000)';
 

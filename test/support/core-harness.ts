@@ -10,14 +10,14 @@ import type {
   SqlValue,
   Step,
 } from '../../compute-node/engine/api.ts';
-import { MemoryBudget, MemoryShare } from '../../compute-node/engine/memory-budget.ts';
+import { MemoryBudget, MemoryShare } from '../../compute-node/engine/wasm/memory-budget.ts';
 import { unpackChanges } from '../../compute-node/engine/mtr-packing.ts';
 import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
-import { avoidWasmInliningBug } from '../../compute-node/engine/v8-flags.ts';
+import { avoidWasmInliningBug } from '../../compute-node/engine/wasm/v8-flags.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
-import type { Host } from '../../compute-node/engine/worker/host.ts';
+import type { Host } from '../../compute-node/engine/worker/vfs/host.ts';
 import type { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
-import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite-library.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import type {
   FromWorker,
   PageAnswer,

@@ -3,8 +3,8 @@
  * can be had the plain way.
  */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
-import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite-library.ts';
-import { PreparedStatement } from '../../compute-node/engine/worker/statement.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { PreparedStatement } from '../../compute-node/engine/worker/sqlite/statement.ts';
 import type { DiffSide, Query, Row } from '../../compute-node/volumes/diff/side.ts';
 
 const PAGE = 4_096;

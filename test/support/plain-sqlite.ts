@@ -1,8 +1,8 @@
 /** The same SQLite build, plain: in memory, without our VFS. The twin that results are held against. */
 import sqlite3InitModule, { type SqlValue } from '@sqlite.org/sqlite-wasm';
 import type { SqlValue as EngineValue } from '../../compute-node/engine/api.ts';
-import { PlainDatabase } from '../../compute-node/engine/worker/plain-database.ts';
-import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite-library.ts';
+import { PlainDatabase } from '../../compute-node/engine/worker/sqlite/plain-database.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 
 export interface PlainResult {
   readonly rows: readonly Readonly<Record<string, SqlValue>>[];

@@ -4,7 +4,7 @@ import { ScratchFile } from '../../../src/adapters/encryption/scratch-file.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { applyInPlace } from '../../../src/log/page-diff.ts';
 import type { PageChange } from '../../../src/log/record.ts';
-import { databasePages } from '../../engine/sqlite-header.ts';
+import { databasePages } from '../../engine/database-file/sqlite-header.ts';
 import type { PageSink } from './replay.ts';
 
 type Bytes = Pick<ScratchFile, 'read' | 'write' | 'truncate' | 'close'>;

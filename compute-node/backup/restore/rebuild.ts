@@ -11,7 +11,7 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource } from '../../engine/api.ts';
 import { openPages } from '../../engine/import-database.ts';
-import { avoidWasmInliningBug } from '../../engine/v8-flags.ts';
+import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
 import type { RestoreWish } from './choose.ts';
 import type { FromRebuild, RebuildSetup, RebuiltState, RestoreProgress } from './messages.ts';

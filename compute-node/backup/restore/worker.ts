@@ -4,7 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-keys.ts';
 import { freeSpaceOf, requireSpareRoom } from '../../../src/adapters/free-space.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { checkDatabase } from '../../engine/worker/check-database.ts';
+import { checkDatabase } from '../../engine/worker/import/check-database.ts';
 import { failThread } from '../../engine/worker/fail-thread.ts';
 import { giveWay } from '../../engine/worker/thread-priority.ts';
 import { openArchive } from '../archive/archive.ts';

@@ -21,7 +21,7 @@ import type { ManifestValue } from '../../../src/register/values.ts';
 import { commonPoint } from '../../../src/timeline/ancestry.ts';
 import { isKept } from '../../../src/timeline/kept.ts';
 import { closingTail, runById, visiblePath } from '../../../src/timeline/visibility.ts';
-import { databasePages } from '../../engine/sqlite-header.ts';
+import { databasePages } from '../../engine/database-file/sqlite-header.ts';
 import type { AskOptions } from '../../log/read/io/ask-segment.ts';
 import { changedPages } from '../../log/read/io/changed-pages.ts';
 import { PastLog } from '../../log/read/io/past-log.ts';

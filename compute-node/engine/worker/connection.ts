@@ -10,8 +10,8 @@ import type { Offload } from './offloading.ts';
 import type { Program } from './program.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
-import { failure } from './sql-errors.ts';
-import type { HandleUser, SqlHandle } from './sql-handle.ts';
+import { failure } from './sqlite/sql-errors.ts';
+import type { HandleUser, SqlHandle } from './handle/sql-handle.ts';
 import type { WriterLock } from './writer-lock.ts';
 
 export interface QueuedProgram {

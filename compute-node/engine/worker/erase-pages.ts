@@ -8,8 +8,8 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { toPageNumber } from '../../../src/log/lsn.ts';
-import { databasePages } from '../sqlite-header.ts';
-import { ReadAhead } from './read-ahead.ts';
+import { databasePages } from '../database-file/sqlite-header.ts';
+import { ReadAhead } from './vfs/read-ahead.ts';
 import type { VolumeState } from './volume-state.ts';
 
 /** The caller holds the writer lock. Returns false if the pages cannot be erased now. */

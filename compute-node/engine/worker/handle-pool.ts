@@ -3,8 +3,8 @@
  * connections: one that is idle outside a transaction can lose its handle, and gets another when needed.
  */
 import type { Connection } from './connection.ts';
-import { asSqlFailure } from './sql-errors.ts';
-import { type HandleEnvironment, type HandleKind, SqlHandle } from './sql-handle.ts';
+import { asSqlFailure } from './sqlite/sql-errors.ts';
+import { type HandleEnvironment, type HandleKind, SqlHandle } from './handle/sql-handle.ts';
 
 /** Above this many open handles (a few hundred KiB each), idle connections lose theirs. */
 const MAX_HANDLES = 256;

@@ -2,11 +2,11 @@
  * Returns a SQL thread's memory to the budget (memory-budget.ts). A WebAssembly heap cannot shrink, so one that
  * is large and mostly free is replaced by a new instance of SQLite, between transactions.
  */
-import { type MemoryShare, UNCOUNTED_BYTES } from '../memory-budget.ts';
-import type { SqliteModule } from '../sqlite-module.ts';
+import { type MemoryShare, UNCOUNTED_BYTES } from '../wasm/memory-budget.ts';
+import type { SqliteModule } from '../wasm/sqlite-module.ts';
 import type { EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
-import { SqliteLibrary } from './sqlite-library.ts';
+import { SqliteLibrary } from './sqlite/sqlite-library.ts';
 
 /** The interval between attempts to replace a wasteful heap. */
 const RETRY_MS = 50;

@@ -5,8 +5,8 @@
 import type { FromWorker } from '../worker-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Work } from './scheduler.ts';
-import { asSqlFailure } from './sql-errors.ts';
-import { SCHEMA_COOKIE_AT, u32 } from '../sqlite-header.ts';
+import { asSqlFailure } from './sqlite/sql-errors.ts';
+import { SCHEMA_COOKIE_AT, u32 } from '../database-file/sqlite-header.ts';
 import type { WriterLock } from './writer-lock.ts';
 
 type ImportReady = Extract<FromWorker, { readonly kind: 'import-ready' }>;

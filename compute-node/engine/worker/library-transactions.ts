@@ -4,7 +4,7 @@
  * that follow must be refused. After a plain BEGIN they run in autocommit mode, as in SQLite.
  */
 import type { Step } from '../api.ts';
-import { kindOf } from './sql-text.ts';
+import { kindOf } from '../sql/text.ts';
 
 /** The statements that libSQL's clients send alone when a transaction starts with `executeMultiple`. */
 const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED']);

@@ -8,11 +8,11 @@
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type BudgetSlot, MemoryShare } from '../memory-budget.ts';
+import { type BudgetSlot, MemoryShare } from '../wasm/memory-budget.ts';
 import { type Posted, postMessages, receivedMessages } from '../message-packing.ts';
 import { SharedPages } from '../shared-pages.ts';
 import { SharedState } from '../shared-state.ts';
-import { compileSqlite } from '../sqlite-module.ts';
+import { compileSqlite } from '../wasm/sqlite-module.ts';
 import type {
   CheckSetup,
   EngineStart,
@@ -22,15 +22,15 @@ import type {
   ToWorker,
   WorkerSetup,
 } from '../worker-messages.ts';
-import { checkDatabase } from './check-database.ts';
+import { checkDatabase } from './import/check-database.ts';
 import { EngineCore } from './core.ts';
 import { failThread } from './fail-thread.ts';
 import { HeapRenewal } from './heap-renewal.ts';
-import type { Host } from './host.ts';
+import type { Host } from './vfs/host.ts';
 import { LongReads } from './long-reads.ts';
-import { SqliteLibrary } from './sqlite-library.ts';
+import { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { giveWay } from './thread-priority.ts';
-import { warmUp } from './warm-up.ts';
+import { warmUp } from './sqlite/warm-up.ts';
 
 /**
  * Buffered responses are posted after this long, so that the main thread can process them in parallel. Each

@@ -8,7 +8,7 @@ import type { FromWorker, OffloadedRead, ReadEnded, ReadOutcome } from '../worke
 import type { Connection } from './connection.ts';
 import type { LongReads } from './long-reads.ts';
 import type { Wait, Wake } from './scheduler.ts';
-import type { SqlHandle } from './sql-handle.ts';
+import type { SqlHandle } from './handle/sql-handle.ts';
 import type { Turns } from './turns.ts';
 
 export interface Offload {

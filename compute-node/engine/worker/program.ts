@@ -34,18 +34,18 @@ import { type OffloadEnvironment, type Offloading, offload } from './offloading.
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { asSqlFailure, failure } from './sql-errors.ts';
-import type { SqlHandle } from './sql-handle.ts';
+import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
+import type { SqlHandle } from './handle/sql-handle.ts';
 import {
   changesExistingRows,
   isTransactionWord,
   kindOf,
   looksLikeRead,
   type StatementKind,
-} from './sql-text.ts';
-import type { PreparedStatement } from './statement.ts';
+} from '../sql/text.ts';
+import type { PreparedStatement } from './sqlite/statement.ts';
 import { Turns, type TurnsEnvironment } from './turns.ts';
-import { UseMeter } from './use-meter.ts';
+import { UseMeter } from './vfs/use-meter.ts';
 import { WritePermission, type WriteEnvironment } from './write-permission.ts';
 
 /** The number of rows between checks of the clock. */

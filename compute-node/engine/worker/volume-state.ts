@@ -8,13 +8,13 @@ import { type Lsn, toLsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { SharedPages } from '../shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
-import type { Host } from './host.ts';
+import type { Host } from './vfs/host.ts';
 import type { Offload } from './offloading.ts';
-import { PageCache } from './page-cache.ts';
-import { PageSource } from './page-source.ts';
-import { ReadSchemaVersions } from './read-schema-versions.ts';
-import { type SchemaHistory, SchemaVersions, ToldSchemaVersions } from './schema-versions.ts';
-import type { VolumeFile, VolumeView } from './volume-file.ts';
+import { PageCache } from './vfs/page-cache.ts';
+import { PageSource } from './vfs/page-source.ts';
+import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
+import { type SchemaHistory, SchemaVersions, ToldSchemaVersions } from './handle/schema-versions.ts';
+import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
 
 export interface VolumeStateOptions {
   readonly headLsn: Lsn;

@@ -7,12 +7,12 @@ import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
 import type { Connection } from './connection.ts';
 import type { Work } from './scheduler.ts';
-import { asSqlFailure, failure } from './sql-errors.ts';
-import type { SqlHandle } from './sql-handle.ts';
-import type { PreparedStatement } from './statement.ts';
+import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
+import type { SqlHandle } from './handle/sql-handle.ts';
+import type { PreparedStatement } from './sqlite/statement.ts';
 import type { Turns } from './turns.ts';
-import type { UseMeter } from './use-meter.ts';
-import { LOCK } from './volume-file.ts';
+import type { UseMeter } from './vfs/use-meter.ts';
+import { LOCK } from './vfs/volume-file.ts';
 import type { WriterLock } from './writer-lock.ts';
 
 export interface WriteEnvironment {

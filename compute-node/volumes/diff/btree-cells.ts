@@ -7,7 +7,7 @@
  * prove that the page is in a tree, so the caller must verify that.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { u16, u32 } from '../../engine/sqlite-header.ts';
+import { u16, u32 } from '../../engine/database-file/sqlite-header.ts';
 
 const TYPE = { indexInterior: 0x02, tableInterior: 0x05, indexLeaf: 0x0a, tableLeaf: 0x0d } as const;
 const FILE_HEADER_BYTES = 100;

@@ -16,7 +16,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB } from '../../../src/base/limits.ts';
-import { LOCK_BYTE_PAGE, databasePages, u32 } from '../../engine/sqlite-header.ts';
+import { LOCK_BYTE_PAGE, databasePages, u32 } from '../../engine/database-file/sqlite-header.ts';
 import { type OverflowChain, type PageKind, chainOf, kindOfPage } from './btree-cells.ts';
 import type { PagePair, SideIndex } from './pages.ts';
 import { SIDES } from './pages.ts';

@@ -3,8 +3,8 @@
  * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
 import type { SqlValue } from '../../engine/api.ts';
-import { tokensOf } from '../../engine/sql-tokens.ts';
-import { type Affinity, affinityOf } from '../../engine/worker/table-layout.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import { type Affinity, affinityOf } from '../../engine/worker/sqlite/table-layout.ts';
 import {
   type ChangedKeys,
   type FindOptions,

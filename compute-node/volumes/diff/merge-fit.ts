@@ -4,7 +4,7 @@
  * is therefore rejected in advance.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { tokensOf } from '../../engine/sql-tokens.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
 import type { ComparedTable } from './rows.ts';
 import type { TableShape } from './schema.ts';
 

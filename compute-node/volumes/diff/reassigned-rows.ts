@@ -5,7 +5,7 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { type ChangesetConflict, SqlFailure } from '../../engine/api.ts';
-import { quoted } from '../../engine/sql-names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { textOfRow } from './rows.ts';
 import type { Schema, TableShape } from './schema.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';

@@ -14,7 +14,7 @@ import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
 import { type RestoreSelect, parseSelect, selectOf } from './restore-select.ts';
 import { type TableShape, readSchema } from './schema.ts';
-import { quoted } from '../../engine/sql-names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 export interface RestoreRequest {

@@ -1,7 +1,7 @@
 /** Parses the SELECT that chooses the rows to restore: `*` from one table, with any conditions. Pure. */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { quoted } from '../../engine/sql-names.ts';
-import { tokensOf } from '../../engine/sql-tokens.ts';
+import { quoted } from '../../engine/sql/names.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
 
 export interface RestoreSelect {
   readonly table: string;

@@ -12,7 +12,7 @@ import type { ChangedKey, ChangedKeys } from './changed-keys.ts';
 import { type SideIndex, SIDES } from './pages.ts';
 import { type RawValue, compareKeys, toRawValue, toSqlValue } from './record.ts';
 import type { TableShape } from './schema.ts';
-import { quoted } from '../../engine/sql-names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 
 /** One changed row. `before` and `after` hold its values in the order of `ComparedTable.columns`. */

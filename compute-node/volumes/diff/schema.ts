@@ -1,7 +1,7 @@
 /** Reads one side's schema: its tables, their keys and their root pages. It also compares two schemas. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { hasEscapedBytes } from '../../engine/exact-text.ts';
-import { quoted } from '../../engine/sql-names.ts';
+import { quoted } from '../../engine/sql/names.ts';
 import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
 import type { KeyColumn } from './record.ts';
 

@@ -14,7 +14,7 @@ import {
   parseTableInterior,
   parseTableLeaf,
 } from './btree-cells.ts';
-import { u32 } from '../../engine/sqlite-header.ts';
+import { u32 } from '../../engine/database-file/sqlite-header.ts';
 import type { PagePair, SideIndex } from './pages.ts';
 import { type KeyColumn, type RawValue, compareKeys, decodeRecord, prefixBytes } from './record.ts';
 

@@ -2,7 +2,7 @@
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { ImportSource, TransferProgress } from '../../engine/api.ts';
 import { adoptHeader } from '../../engine/import-database.ts';
-import { LOCK_BYTE_PAGE } from '../../engine/sqlite-header.ts';
+import { LOCK_BYTE_PAGE } from '../../engine/database-file/sqlite-header.ts';
 import type { FilledVolume, Filling } from './api.ts';
 
 const PIECE_PAGES = (2 * MIB) / PAGE_SIZE_BYTES;

@@ -12,7 +12,7 @@ import type { Timer } from '../../../src/env/env.ts';
 import { type PageNumber, toPageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/page-diff.ts';
 import type { PageVersion } from '../../../src/messages/pages.ts';
-import { databasePages } from '../../engine/sqlite-header.ts';
+import { databasePages } from '../../engine/database-file/sqlite-header.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { OpenedVolume } from '../registry.ts';
 import type { TimelineContext } from './context.ts';

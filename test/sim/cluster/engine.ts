@@ -12,9 +12,9 @@
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { ProgramRun } from '../../../compute-node/engine/program-run.ts';
 import { Output } from '../../../compute-node/engine/worker/output.ts';
-import { PageCache } from '../../../compute-node/engine/worker/page-cache.ts';
+import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';
-import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/volume-file.ts';
+import { LOCK, VolumeFile, type VolumeView } from '../../../compute-node/engine/worker/vfs/volume-file.ts';
 import { WriterLock } from '../../../compute-node/engine/worker/writer-lock.ts';
 import type {
   AdministeredLog,
@@ -478,7 +478,7 @@ class Work {
     this.#lock.release(this, this.#process.now().monotonicMs);
   }
 
-  /** As worker/sql-handle.ts has it. */
+  /** As worker/handle/sql-handle.ts has it. */
   #nextReadPoint(): Lsn {
     const vdl = this.#view.vdl();
     const { session } = this;

@@ -4,7 +4,7 @@
  * SQLite does, and nothing else: it changes only when the database grows.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
-import { databasePages, putU32, u32 } from '../../../compute-node/engine/sqlite-header.ts';
+import { databasePages, putU32, u32 } from '../../../compute-node/engine/database-file/sqlite-header.ts';
 import type { MicroOperation } from '../../checkers/history.ts';
 
 export const ACCOUNTS = ['A0', 'A1', 'A2', 'A3', 'A4'];

@@ -1,6 +1,6 @@
 /** The errors of timeline statements that cannot be parsed or executed. */
 import { type SqlError, SqlFailure } from '../../../engine/api.ts';
-import type { Token } from '../../../engine/sql-tokens.ts';
+import type { Token } from '../../../engine/sql/tokens.ts';
 
 /** Builds a syntax error in SQLite's style, with the token, what was expected, and the byte offset. */
 export function syntaxError(sql: string, token: Token, expected: string): SqlFailure {

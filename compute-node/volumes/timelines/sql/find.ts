@@ -2,7 +2,7 @@
  * Detects timeline statements. This runs for every statement that a client sends, so it examines only the
  * first letters where it can.
  */
-import { firstWords } from '../../../engine/sql-words.ts';
+import { firstWords } from '../../../engine/sql/words.ts';
 import type { TimelineStatement } from './statement.ts';
 
 const MAY_BEGIN = /\s*(?:create|alter|drop|backtrack|show|--|\/\*|;)/iy;

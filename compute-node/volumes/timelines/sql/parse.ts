@@ -4,7 +4,7 @@
  */
 import { assertNever } from '../../../../src/base/assert.ts';
 import type { Statement } from '../../../engine/api.ts';
-import { type Token, tokensOf } from '../../../engine/sql-tokens.ts';
+import { type Token, tokensOf } from '../../../engine/sql/tokens.ts';
 import { timelineStatementKind } from './find.ts';
 import { STATEMENT_FORMS, type TimelineStatement } from './statement.ts';
 import { sqlFailure, syntaxError } from './errors.ts';

@@ -31,7 +31,7 @@ export const READERS: readonly Mutant[] = [
     arena: 'readers',
     edits: [
       {
-        file: 'compute-node/engine/worker/sql-handle.ts',
+        file: 'compute-node/engine/worker/handle/sql-handle.ts',
         find: 'const point = this.#user?.givenReadPoint ?? own;',
         replace: 'const point = own;',
       },
@@ -67,7 +67,7 @@ export const READERS: readonly Mutant[] = [
     arena: 'readers',
     edits: [
       {
-        file: 'compute-node/engine/worker/change-counter.ts',
+        file: 'compute-node/engine/worker/vfs/change-counter.ts',
         find: '    this.#readPoint = readPoint;\n    this.#value += 1;\n',
         replace: '    this.#readPoint = readPoint;\n',
       },

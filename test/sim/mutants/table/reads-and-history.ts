@@ -7,8 +7,8 @@ const COLLECT = 'storage-node/core/pages/collect.ts';
 const FLOOR_WINDOW = 'compute-node/log/write/writer-floor.ts';
 const FLOOR_KEEPER = 'compute-node/log/write/io/floor-keeper.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
-const PAGE_CACHE = 'compute-node/engine/worker/page-cache.ts';
-const VOLUME_FILE = 'compute-node/engine/worker/volume-file.ts';
+const PAGE_CACHE = 'compute-node/engine/worker/vfs/page-cache.ts';
+const VOLUME_FILE = 'compute-node/engine/worker/vfs/volume-file.ts';
 const PROGRAM_RUN = 'compute-node/engine/program-run.ts';
 const OUTPUT = 'compute-node/engine/worker/output.ts';
 

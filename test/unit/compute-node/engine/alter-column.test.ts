@@ -1,9 +1,9 @@
 /** libSQL's ALTER TABLE … ALTER COLUMN … TO …, which SQLite does not have and `drizzle-kit push` writes. */
 import { describe, expect, it } from 'vitest';
-import { alterColumn } from '../../../../compute-node/engine/worker/alter-column.ts';
-import { parseColumnChange } from '../../../../compute-node/engine/worker/column-change.ts';
-import { PlainDatabase } from '../../../../compute-node/engine/worker/plain-database.ts';
-import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite-library.ts';
+import { alterColumn } from '../../../../compute-node/engine/worker/handle/alter-column.ts';
+import { parseColumnChange } from '../../../../compute-node/engine/worker/handle/column-change.ts';
+import { PlainDatabase } from '../../../../compute-node/engine/worker/sqlite/plain-database.ts';
+import { SqliteLibrary } from '../../../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
 const SQL_OF_T = "SELECT sql FROM sqlite_schema WHERE name = 't'";

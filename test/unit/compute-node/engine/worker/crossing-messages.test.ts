@@ -1,6 +1,6 @@
 /** Messages that cross on their way between the two threads, and what a program's output depends on. */
 import { describe, expect, it } from 'vitest';
-import { PageCache } from '../../../../../compute-node/engine/worker/page-cache.ts';
+import { PageCache } from '../../../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { CoreHarness, stepOf } from '../../../../support/core-harness.ts';
 
 describe('a connection that is gone', () => {

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { packChanges, unpackChanges } from '../../../../../compute-node/engine/mtr-packing.ts';
 import { EVERY_RUN, SharedState } from '../../../../../compute-node/engine/shared-state.ts';
-import { putU32, u32 } from '../../../../../compute-node/engine/sqlite-header.ts';
-import { MemoryFile } from '../../../../../compute-node/engine/worker/memory-file.ts';
+import { putU32, u32 } from '../../../../../compute-node/engine/database-file/sqlite-header.ts';
+import { MemoryFile } from '../../../../../compute-node/engine/worker/vfs/memory-file.ts';
 import {
   Scheduler,
   FREE,
@@ -11,8 +11,8 @@ import {
   type Wait,
   type Wake,
 } from '../../../../../compute-node/engine/worker/scheduler.ts';
-import { isBlank } from '../../../../../compute-node/engine/sql-words.ts';
-import { kindOf } from '../../../../../compute-node/engine/worker/sql-text.ts';
+import { isBlank } from '../../../../../compute-node/engine/sql/words.ts';
+import { kindOf } from '../../../../../compute-node/engine/sql/text.ts';
 import { WriterLock } from '../../../../../compute-node/engine/worker/writer-lock.ts';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
 

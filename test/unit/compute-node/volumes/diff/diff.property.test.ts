@@ -7,7 +7,7 @@ import { ChangesetWriter } from '../../../../../compute-node/volumes/diff/change
 import { MAX_HELD_BYTES } from '../../../../../compute-node/volumes/diff/changed-keys.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/volumes/diff/diff.ts';
 import type { Row } from '../../../../../compute-node/volumes/diff/side.ts';
-import { ChangesetApplier } from '../../../../../compute-node/engine/worker/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { PlainDatabase, Snapshot, differingPages } from '../../../../support/diff-database.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { ChangesetWriter } from '../../../../../compute-node/volumes/diff/changeset.ts';
 import { type DiffEvent, diff } from '../../../../../compute-node/volumes/diff/diff.ts';
 import type { DiffSide, Row } from '../../../../../compute-node/volumes/diff/side.ts';
-import { ChangesetApplier } from '../../../../../compute-node/engine/worker/apply-changeset.ts';
+import { ChangesetApplier } from '../../../../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { PlainDatabase, differingPages } from '../../../../support/diff-database.ts';
 
 async function eventsOf(

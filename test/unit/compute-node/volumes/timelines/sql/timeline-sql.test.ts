@@ -11,7 +11,7 @@ import {
   parseTimelineStatement,
   timelineParameters,
 } from '../../../../../../compute-node/volumes/timelines/sql/parse.ts';
-import { tokensOf } from '../../../../../../compute-node/engine/sql-tokens.ts';
+import { tokensOf } from '../../../../../../compute-node/engine/sql/tokens.ts';
 import { parseMoment } from '../../../../../../src/timeline/moment.ts';
 import { stepOf } from '../../../../../support/core-harness.ts';
 import { MemoryEngine } from '../../../../../support/memory-engine.ts';

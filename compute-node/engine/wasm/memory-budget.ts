@@ -1,0 +1,118 @@
+/**
+ * One budget for the memory of SQLite in all threads of the process: its WebAssembly heaps and its temporary
+ * files. What counts is the size of a heap, not what is in use, because a heap never shrinks
+ * (worker/heap-renewal.ts replaces it).
+ *
+ * Invariants
+ * 1. Each thread writes only its own cell, and the main thread clears it at the thread's exit, so a terminated
+ *    thread leaves nothing counted.
+ * 2. A thread records its growth before it adds up the cells, so threads that grow at once cannot both pass.
+ * 3. A thread's first `UNCOUNTED_BYTES` are always granted: ordinary statements run while the budget is spent.
+ */
+import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { KIB, MIB } from '../../../src/base/limits.ts';
+
+export const UNCOUNTED_BYTES = 32 * MIB;
+/** The number of cells, which exceeds the threads that a machine has memory for. */
+const MAX_THREADS = 16_384;
+const LIMIT_CELL = 0;
+const NO_LIMIT_KIB = 0x7fff_ffff;
+
+/** A thread's access to the budget: all cells, which count KiB, and the index of its own. */
+export interface BudgetSlot {
+  readonly cells: Int32Array;
+  readonly own: number;
+}
+
+export class MemoryBudget {
+  readonly #cells = new Int32Array(new SharedArrayBuffer(4 * (MAX_THREADS + 1))).fill(NO_LIMIT_KIB, 0, 1);
+  readonly #freeCells: number[] = [];
+  #lastCell = LIMIT_CELL;
+
+  setLimit(bytes: number): void {
+    Atomics.store(this.#cells, LIMIT_CELL, Math.min(NO_LIMIT_KIB, Math.ceil(bytes / KIB)));
+  }
+
+  get countedBytes(): number {
+    return countedBytes(this.#cells);
+  }
+
+  takeSlot(): BudgetSlot {
+    return { cells: this.#cells, own: this.#freeCells.pop() ?? ++this.#lastCell };
+  }
+
+  /** Starts a thread with a slot as `workerData.memory`, and frees the slot when the thread ends. */
+  startWorker(url: URL, workerData: object, transferList: WorkerOptions['transferList'] = []): Worker {
+    const memory = this.takeSlot();
+    const worker = new Worker(url, { workerData: { ...workerData, memory }, transferList });
+    worker.once('exit', () => {
+      Atomics.store(this.#cells, memory.own, 0);
+      this.#freeCells.push(memory.own);
+    });
+    return worker;
+  }
+}
+
+export const processMemoryBudget = new MemoryBudget();
+
+/** One thread's part of the budget. */
+export class MemoryShare {
+  readonly #slot: BudgetSlot;
+  #heapBytes = 0;
+  #fileBytes = 0;
+
+  constructor(slot: BudgetSlot) {
+    this.#slot = slot;
+  }
+
+  get limitBytes(): number {
+    return Atomics.load(this.#slot.cells, LIMIT_CELL) * KIB;
+  }
+
+  /** True if all threads together use more than half of the budget. */
+  get isScarce(): boolean {
+    return countedBytes(this.#slot.cells) > this.limitBytes / 2;
+  }
+
+  /** Reserves memory for a heap of this size. Returns false if the budget does not allow it. */
+  growHeapTo(bytes: number): boolean {
+    // A replacement heap starts small while the old one is still there.
+    return bytes <= this.#heapBytes || this.#tryToSet(bytes, this.#fileBytes);
+  }
+
+  /** Records the size of the replacement heap, after the old heap has been freed. */
+  heapReplaced(bytes: number): void {
+    this.#set(bytes, this.#fileBytes);
+  }
+
+  /** Reserves additional bytes for temporary files. Returns false if the budget does not allow it. */
+  growFiles(bytes: number): boolean {
+    return this.#tryToSet(this.#heapBytes, this.#fileBytes + bytes);
+  }
+
+  releaseFiles(bytes: number): void {
+    this.#set(this.#heapBytes, this.#fileBytes - bytes);
+  }
+
+  #tryToSet(heapBytes: number, fileBytes: number): boolean {
+    const before = [this.#heapBytes, this.#fileBytes] as const;
+    this.#set(heapBytes, fileBytes);
+    if (heapBytes + fileBytes <= UNCOUNTED_BYTES || countedBytes(this.#slot.cells) <= this.limitBytes)
+      return true;
+    this.#set(...before);
+    return false;
+  }
+
+  #set(heapBytes: number, fileBytes: number): void {
+    this.#heapBytes = heapBytes;
+    this.#fileBytes = fileBytes;
+    const counted = Math.max(0, heapBytes + fileBytes - UNCOUNTED_BYTES);
+    Atomics.store(this.#slot.cells, this.#slot.own, Math.ceil(counted / KIB));
+  }
+}
+
+function countedBytes(cells: Int32Array): number {
+  let kib = 0;
+  for (let cell = LIMIT_CELL + 1; cell < cells.length; cell += 1) kib += Atomics.load(cells, cell);
+  return kib * KIB;
+}

@@ -1,0 +1,118 @@
+/**
+ * Supports loading dumps that contain virtual tables. The sqlite3 tool inserts such a table's entry directly
+ * into sqlite_schema, between `PRAGMA writable_schema=ON` and `OFF`, and creates and fills its shadow tables.
+ * Only those inserts are accepted, because arbitrary writes to sqlite_schema can make a database unreadable.
+ *
+ * SQLite discovers the table when it reloads the schema, and its shadow tables are read-only from then on.
+ * The reload therefore waits for OFF, when the dump has filled them.
+ */
+import { SqlFailure, type SqlValue } from '../../api.ts';
+import { setSchemaWritable } from './open-connection.ts';
+import { PlainDatabase } from '../sqlite/plain-database.ts';
+import { failure } from '../sqlite/sql-errors.ts';
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { PragmaAnswer } from '../sqlite/pragmas.ts';
+
+const TEXT = "'((?:[^']|'')*)'";
+const ENTRY = new RegExp(
+  String.raw`^[\s;]*INSERT\s+INTO\s+sqlite_(?:schema|master)\s*\(\s*type\s*,\s*name\s*,\s*tbl_name\s*,\s*rootpage\s*,\s*sql\s*\)` +
+    String.raw`\s*VALUES\s*\(\s*'table'\s*,\s*${TEXT}\s*,\s*${TEXT}\s*,\s*0\s*,\s*${TEXT}\s*\)\s*(?:;|$)`,
+  'i',
+);
+/** A name that no user's object is likely to have. */
+const NEWS = '"tidemark: the schema has changed"';
+
+/** The operations needed from the handle that loads the dump. */
+export interface DumpReader {
+  readonly database: Pointer;
+  execute(sql: string): void;
+  queryNumber(sql: string, args?: readonly SqlValue[]): number;
+}
+
+export class DumpedTables {
+  readonly #lib: SqliteLibrary;
+  readonly #reader: DumpReader;
+  #isOn = false;
+  /** True if sqlite_schema has tables that this SQLite connection has not loaded yet. */
+  #hasNews = false;
+  #isWriting = false;
+
+  constructor(lib: SqliteLibrary, reader: DumpReader) {
+    this.#lib = lib;
+    this.#reader = reader;
+  }
+
+  /** Emulates `PRAGMA writable_schema`. */
+  pragma(argument: string | null): PragmaAnswer {
+    if (argument === null) return { kind: 'value', column: 'writable_schema', value: this.#isOn ? 1 : 0 };
+    this.#isOn = /^(?:on|yes|true|[1-9]\d*)$/i.test(argument.trim());
+    return { kind: 'value', column: 'writable_schema', value: null };
+  }
+
+  /** Returns true, once, if SQLite must reload the schema. Call it before preparing a statement. */
+  takeNews(): boolean {
+    if (this.#isOn || !this.#hasNews) return false;
+    this.#hasNews = false;
+    return true;
+  }
+
+  /**
+   * Handles `sql` that SQLite refused to prepare. Returns true if it is a dump's entry for a virtual table,
+   * which can then be prepared until `endEntry`. Throws if the table could not be created here.
+   */
+  beginEntry(sql: string): boolean {
+    const [, name, table, definition] = (this.#isOn ? ENTRY.exec(sql) : null) ?? [];
+    if (name === undefined || definition === undefined || table !== name) return false;
+    this.#refuseUnlessMakeable(unquoted(name), unquoted(definition));
+    this.#setWritable(true);
+    return true;
+  }
+
+  /** Finishes a written entry, and changes the schema version so that other connections reload the schema. */
+  entryIsWritten(): void {
+    this.endEntry();
+    this.#hasNews = true;
+    this.#reader.execute(`CREATE VIEW ${NEWS} AS SELECT 1; DROP VIEW ${NEWS}`);
+  }
+
+  endEntry(): void {
+    if (this.#isWriting) this.#setWritable(false);
+  }
+
+  #setWritable(on: boolean): void {
+    this.#isWriting = on;
+    setSchemaWritable(this.#lib, this.#reader.database, on);
+  }
+
+  /** Tries the definition in an empty database. The entry must be exactly what SQLite would have written. */
+  #refuseUnlessMakeable(name: string, definition: string): void {
+    const isTaken = this.#reader.queryNumber(
+      'SELECT count(*) FROM sqlite_schema WHERE name = ?1 COLLATE NOCASE',
+      [name],
+    );
+    if (isTaken > 0) throw failure('SQLITE_ERROR', `table ${name} already exists`);
+    const trial = PlainDatabase.open(this.#lib, ':memory:');
+    let why = 'it is no virtual table of that name';
+    try {
+      trial.execute(definition);
+      const made = trial.query(
+        "SELECT sql FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND name = ?1",
+        [name],
+      );
+      if (made.length === 1 && made[0]?.[0] === definition) return;
+    } catch (error) {
+      if (!(error instanceof SqlFailure)) throw error;
+      why = error.message;
+    } finally {
+      trial.close();
+    }
+    throw failure('SQLITE_ERROR', `virtual table ${name} cannot be made here: ${why}`, {
+      nextStep:
+        'Take it out of the dump, with the tables that it keeps, or make it another way; FTS5 and R-trees are here.',
+    });
+  }
+}
+
+function unquoted(text: string): string {
+  return text.replaceAll("''", "'");
+}

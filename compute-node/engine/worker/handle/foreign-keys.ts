@@ -1,0 +1,51 @@
+/**
+ * Tracks whether a SQLite connection enforces foreign keys. It follows the volume's setting until the client
+ * sets `PRAGMA foreign_keys`. As in SQLite, neither takes effect inside a transaction.
+ */
+import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+
+const DBCONFIG_ENABLE_FKEY = 1002;
+const ASK = -1;
+
+export class ForeignKeys {
+  readonly #lib: SqliteLibrary;
+  readonly #ofVolume: () => boolean;
+  /** The setting that is currently active in SQLite. */
+  #isOn = false;
+  /** The client's own setting, or null if it has none. */
+  #own: boolean | null = null;
+
+  constructor(lib: SqliteLibrary, ofVolume: () => boolean) {
+    this.#lib = lib;
+    this.#ofVolume = ofVolume;
+  }
+
+  get own(): boolean | null {
+    return this.#own;
+  }
+
+  /** Takes on the setting of the connection's new client. */
+  lend(own: boolean | null): void {
+    this.#own = own;
+  }
+
+  /** Applies the client's setting, or else the volume's. Call it outside a transaction. */
+  follow(database: Pointer): void {
+    const wanted = this.#own ?? this.#ofVolume();
+    if (wanted === this.#isOn) return;
+    this.#isOn = wanted;
+    this.#config(database, wanted ? 1 : 0);
+  }
+
+  /** Records the value that the client has just set. Call it outside a transaction. */
+  noteSet(database: Pointer): void {
+    this.#config(database, ASK);
+    this.#isOn = this.#lib.view.getInt32(this.#lib.out, true) !== 0;
+    this.#own = this.#isOn;
+  }
+
+  #config(database: Pointer, value: number): void {
+    const { sqlite3, out } = this.#lib;
+    sqlite3.capi.sqlite3_db_config(database, DBCONFIG_ENABLE_FKEY as never, value, out);
+  }
+}

@@ -1,0 +1,86 @@
+/** Opens a SQLite connection on the volume's file, with the limits and settings common to all connections. */
+import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import type { EngineLimits } from '../../api.ts';
+import { MAX_HEAP_BYTES, type Pointer, type SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { type Vfs, VFS_NAME, type VfsClient } from '../vfs/vfs.ts';
+
+/**
+ * The size of SQLite's own cache per connection; the main cache is PageCache. A transaction that exceeds it
+ * spills into the overlay.
+ */
+const SQLITE_CACHE_KIB = 512;
+/** SQLite's lookaside pool for small allocations takes 8 KiB per handle instead of 48. */
+const LOOKASIDE_BYTES = 128;
+const LOOKASIDE_SLOTS = 64;
+/** The VM instructions between checks of the clock and the interrupt flag: tens of microseconds. */
+const PROGRESS_OPS = 2_000;
+
+const OPEN_READWRITE_CREATE = 0x2 | 0x4;
+const OPEN_READONLY = 0x1;
+const DBCONFIG_LOOKASIDE = 1001;
+const DBCONFIG_DEFENSIVE = 1010;
+const DBCONFIG_WRITABLE_SCHEMA = 1011;
+const DBCONFIG_DQS_DML = 1013;
+const DBCONFIG_DQS_DDL = 1014;
+const LIMIT = { length: 0, sqlLength: 1, attached: 7 } as const;
+const MAX_LENGTH_BYTES = 1_000_000_000;
+
+export interface ConnectionFrame {
+  readonly lib: SqliteLibrary;
+  readonly vfs: Vfs;
+  readonly limits: EngineLimits;
+  readonly databaseName: string;
+  readonly authorizerCallback: Pointer;
+  readonly progressCallback: Pointer;
+}
+
+/**
+ * Opens a connection, which `client.id` identifies in callbacks. If opening fails, the returned connection
+ * holds SQLite's error and must still be closed.
+ */
+export function openConnection(
+  { lib, vfs, limits, databaseName, authorizerCallback, progressCallback }: ConnectionFrame,
+  client: VfsClient & { readonly id: number; readonly readonly: boolean },
+): Pointer {
+  const { c } = lib;
+  const { capi } = lib.sqlite3;
+  vfs.expect(client);
+  const rc = lib.withString(databaseName, (name) => {
+    const vfsName = lib.ownedString(VFS_NAME);
+    const flags = client.readonly ? OPEN_READONLY : OPEN_READWRITE_CREATE;
+    const code = c.sqlite3_open_v2(name, lib.out, flags, vfsName);
+    c.sqlite3_free(vfsName);
+    return code;
+  });
+  const database = lib.pointer(lib.out);
+  if (rc !== 0) return database;
+  c.sqlite3_extended_result_codes(database, 1);
+  capi.sqlite3_db_config(database, DBCONFIG_LOOKASIDE as never, 0, LOOKASIDE_BYTES, LOOKASIDE_SLOTS);
+  capi.sqlite3_db_config(database, DBCONFIG_DQS_DML as never, 1, 0);
+  capi.sqlite3_db_config(database, DBCONFIG_DQS_DDL as never, 1, 0);
+  c.sqlite3_set_authorizer(database, authorizerCallback, client.id);
+  c.sqlite3_progress_handler(database, PROGRESS_OPS, progressCallback, client.id);
+  c.sqlite3_limit(database, LIMIT.length, Math.min(limits.maxRowBytes, MAX_LENGTH_BYTES));
+  c.sqlite3_limit(database, LIMIT.sqlLength, Math.min(limits.maxSqlBytes, MAX_LENGTH_BYTES));
+  // VACUUM needs one attached database.
+  c.sqlite3_limit(database, LIMIT.attached, 1);
+  return database;
+}
+
+/** The settings to execute first on every connection. */
+export const CONNECTION_SETTINGS = `PRAGMA hard_heap_limit=${MAX_HEAP_BYTES}; PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA journal_mode=MEMORY; PRAGMA cache_size=-${SQLITE_CACHE_KIB}`;
+
+/** Enables defensive mode. Call it after the settings, or SQLite would ignore their journal_mode. */
+export function protectDatabase(lib: SqliteLibrary, database: Pointer): void {
+  lib.sqlite3.capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, 1, 0);
+}
+
+/**
+ * Allows or forbids writes to sqlite_schema. Allow them only while one of the engine's own statements writes
+ * an entry, because a client's write there can make a database unreadable.
+ */
+export function setSchemaWritable(lib: SqliteLibrary, database: Pointer, on: boolean): void {
+  const { capi } = lib.sqlite3;
+  capi.sqlite3_db_config(database, DBCONFIG_DEFENSIVE as never, on ? 0 : 1, 0);
+  capi.sqlite3_db_config(database, DBCONFIG_WRITABLE_SCHEMA as never, on ? 1 : 0, 0);
+}

@@ -1,0 +1,266 @@
+/**
+ * Checks and converts a database file before an import. It runs SQLite's quick check, finds missing functions
+ * and modules, and converts other page sizes, reserved bytes and encodings. It has its own worker and
+ * WebAssembly instance, and modifies neither the volume nor the file.
+ */
+import { isTidemarkError } from '../../../../src/base/errors.ts';
+import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { SqlFailure, type SqlValue } from '../../api.ts';
+import type { MemoryShare } from '../../wasm/memory-budget.ts';
+import type { Patches } from '../../database-file/patches.ts';
+import { quoted } from '../../sql/names.ts';
+import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
+import { absentModules, absentTokenizers, leaveOut, StandIns, tellAbsentParts } from './absent-parts.ts';
+import { checkIntegrity } from './integrity-check.ts';
+import { NewFile } from './new-file.ts';
+import type { PatchedFile } from './patched-file.ts';
+import { PlainDatabase } from '../sqlite/plain-database.ts';
+import { openSettled } from './settled-file.ts';
+import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
+import { installVfs, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
+
+/** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
+const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
+const NO_PATCHES: Patches = { byOffset: new Map() };
+const RECOVER = "Check it with sqlite3's integrity_check; .recover may save what is left.";
+/** SQLite parses the schema when it opens a database, and this error names the entry that failed. */
+const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
+
+const NOT_READ_WHOLE =
+  'only the header and the schema of this large file were checked; PRAGMA quick_check on the volume checks its rows';
+const NEEDS_ITS_OWN = 'that takes functions or collations of its own, which are not here';
+
+type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
+
+class Refused extends Error {
+  readonly refusal: Refusal;
+
+  constructor(code: Refusal['code'], why: string, nextStep: string) {
+    super(why);
+    this.refusal = { kind: 'refused', code, why, nextStep };
+  }
+}
+
+export async function checkDatabase(
+  setup: CheckSetup,
+  share: MemoryShare | null = null,
+): Promise<CheckResult> {
+  const lib = await SqliteLibrary.load(null, share);
+  const bugs: unknown[] = [];
+  const vfs = installVfs(lib, (error) => bugs.push(error));
+  try {
+    return new Check(lib, vfs, setup).run();
+  } catch (error) {
+    if (bugs.length > 0) throw bugs[0];
+    if (error instanceof Refused) return error.refusal;
+    if (isOutOfMemory(error)) {
+      const { code, message, nextStep = '' } = lib.outOfMemory();
+      return { kind: 'refused', code, why: `could not be checked: ${message}`, nextStep };
+    }
+    throw error;
+  }
+}
+
+class Check {
+  readonly #lib: SqliteLibrary;
+  readonly #vfs: Vfs;
+  readonly #setup: CheckSetup;
+
+  constructor(lib: SqliteLibrary, vfs: Vfs, setup: CheckSetup) {
+    this.#lib = lib;
+    this.#vfs = vfs;
+    this.#setup = setup;
+  }
+
+  run(): CheckResult {
+    const { filePath, convertTo } = this.#setup;
+    const file = this.#settled(filePath);
+    const utf16 = takeForUtf8(file);
+    const rebuilt = utf16 === null || convertTo === null ? null : new NewFile(convertTo.path, convertTo.key);
+    try {
+      const told = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
+      const db = this.#open(rebuilt ?? file);
+      try {
+        this.#refuseUnread(db);
+        const notes = [...told, ...this.#leaveOutModules(db), ...tellAbsentParts(db)];
+        const unsearched = absentTokenizers(db);
+        for (const { table, because } of unsearched)
+          notes.push(`table ${table} can be read, but neither searched nor written to: ${because}`);
+        const standIns = new StandIns(this.#lib, db);
+        const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
+        notes.push(...rowWarnings);
+        notes.push(...(this.#setup.isReadWhole ? tellBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
+        const isConverted = convertTo !== null && rebuilt === null;
+        const pages = isConverted
+          ? this.#convert(db, standIns, convertTo)
+          : Number(db.query('PRAGMA page_count')[0]?.[0]);
+        const patches = convertTo === null ? { byOffset: file.byOffset } : NO_PATCHES;
+        return { kind: 'fits', pages, patches, notes, rowWarnings };
+      } finally {
+        db.close();
+      }
+    } finally {
+      rebuilt?.close();
+      file.close();
+    }
+  }
+
+  #settled(path: string): PatchedFile {
+    try {
+      return openSettled(this.#lib, this.#vfs, path, this.#setup.scratch);
+    } catch (error) {
+      if (!isAboutFile(error)) throw error;
+      throw new Refused('CORRUPT', `cannot be opened by SQLite: ${error.message}`, RECOVER);
+    }
+  }
+
+  #open(file: PlainFile): PlainDatabase {
+    this.#vfs.expectPlain(file);
+    return PlainDatabase.open(this.#lib, 'imported', VFS_NAME);
+  }
+
+  #rebuild(file: PatchedFile, utf16: Utf16, target: NewFile): readonly string[] {
+    const db = this.#open(target);
+    try {
+      // The source's schema cannot be parsed yet, which writable_schema tolerates.
+      db.execute(`PRAGMA page_size=${PAGE_SIZE_BYTES}; PRAGMA writable_schema=ON`);
+      this.#vfs.expectPlain(file);
+      db.execute("ATTACH 'file:old' AS old");
+      const standIns = new StandIns(this.#lib, db);
+      standIns.isOrdered = false;
+      let notes: readonly string[] = [];
+      const reason = said(() => {
+        notes = new Utf16Rebuild(this.#lib, db, standIns, utf16).run();
+        return 'ok';
+      });
+      if (target.failure !== null) throw target.failure;
+      if (reason === 'ok' && standIns.asked === 0) return notes;
+      throw new Refused(
+        'UNSUPPORTED',
+        `keeps its text as UTF-16, and cannot be brought to UTF-8 here: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+        'Dump it with the program that made it, and load the dump into a new database, which will be UTF-8.',
+      );
+    } finally {
+      db.close();
+    }
+  }
+
+  #refuseUnread(db: PlainDatabase): void {
+    try {
+      db.query('SELECT count(*) FROM sqlite_schema');
+    } catch (error) {
+      if (!isAboutFile(error)) throw error;
+      const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
+      if (name === undefined) throw new Refused('CORRUPT', `fails SQLite's check: ${error.message}`, RECOVER);
+      const { libVersion } = this.#lib.sqlite3.version;
+      throw new Refused(
+        'UNSUPPORTED',
+        `has '${name}' in its schema, which SQLite ${libVersion} does not understand: ${why}`,
+        'Drop it in a copy, with the program that made the file, and import that.',
+      );
+    }
+  }
+
+  #leaveOutModules(db: PlainDatabase): readonly string[] {
+    const absent = absentModules(db);
+    if (absent.length === 0) return [];
+    if (this.#setup.isPartial) return leaveOut(db, absent);
+    const list = absent.map(({ table, because }) => `${table} (${because})`).join(', ');
+    throw new Refused(
+      'UNSUPPORTED',
+      `has virtual tables that cannot be used here: ${list}`,
+      'Import it with --partial to leave them out, or make others of them in a copy first: FTS5 and R-trees are here.',
+    );
+  }
+
+  /**
+   * Refuses a damaged file and returns warnings about rows. Skips `except`, whose checks need missing parts.
+   */
+  #refuseUnsound(db: PlainDatabase, standIns: StandIns, except: ReadonlySet<string>): readonly string[] {
+    if (!this.#setup.isReadWhole) return [];
+    const tables =
+      except.size === 0 ? [null] : db.query("SELECT name FROM sqlite_schema WHERE type = 'table'").flat();
+    const warnings: string[] = [];
+    for (const table of tables) {
+      if (except.has(String(table))) continue;
+      const reason = said(() =>
+        standIns.during(() => {
+          // A stub cannot verify an index, which is ordered by the real collation or function.
+          const check = this.#setup.isThorough && !standIns.isAnyNeeded ? 'integrity_check' : 'quick_check';
+          const report = checkIntegrity(db, check, table === null ? null : quoted(String(table)));
+          warnings.push(...report.warnings);
+          return report.damage ?? 'ok';
+        }),
+      );
+      if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's check: ${reason}`, RECOVER);
+    }
+    return warnings;
+  }
+
+  /** Writes the converted copy and returns its page count. */
+  #convert(db: PlainDatabase, standIns: StandIns, to: NonNullable<CheckSetup['convertTo']>): number {
+    standIns.asked = 0;
+    const target = new NewFile(to.path, to.key);
+    try {
+      const reason = said(() =>
+        standIns.during(() => {
+          target.truncate(0);
+          this.#vfs.expectPlain(target);
+          db.execute(CONVERT);
+          return 'ok';
+        }),
+      );
+      if (target.failure !== null) throw target.failure;
+      if (reason !== 'ok' || standIns.asked > 0) {
+        throw new Refused(
+          'UNSUPPORTED',
+          `cannot be brought to pages of ${PAGE_SIZE_BYTES} bytes here: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+          `Do that in a copy, with the program that made it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,
+        );
+      }
+      return target.sizeBytes / PAGE_SIZE_BYTES;
+    } finally {
+      target.close();
+    }
+  }
+}
+
+/** Returns notes on rows that violate foreign keys. Enforcement after the import leaves them unchanged. */
+function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
+  const ask = (): SqlValue[][] =>
+    db.query(
+      'SELECT "table", parent, count(*), min(rowid) FROM pragma_foreign_key_check GROUP BY 1, 2 ORDER BY 1, 2',
+    );
+  try {
+    return standIns.during(ask).map(([table, parent, count, rowid]) => {
+      const first = rowid === null ? '' : `, the first by rowid ${rowid}`;
+      return `foreign keys of table ${table} lead to no row of ${parent}: ${count} of them${first}`;
+    });
+  } catch (error) {
+    // A parent key may lack a UNIQUE constraint. SQLite reports that to any client that writes to the table.
+    if (isAboutFile(error)) return [`foreign keys could not be checked: ${error.message}`];
+    throw error;
+  }
+}
+
+function isOutOfMemory(error: unknown): boolean {
+  return error instanceof SqlFailure
+    ? error.error.code === 'SQLITE_NOMEM'
+    : isTidemarkError(error, 'OVERLOADED');
+}
+
+/** Returns true for a SQLite error that the file caused. Running out of memory is not one. */
+function isAboutFile(error: unknown): error is SqlFailure {
+  return error instanceof SqlFailure && !isOutOfMemory(error);
+}
+
+/** Returns the result of `ask`, or SQLite's error message if the file makes it fail. */
+function said(ask: () => string): string {
+  try {
+    return ask();
+  } catch (error) {
+    if (isAboutFile(error)) return error.message;
+    throw error;
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Recovers a database file as SQLite would when opening it: applies the commits in its write-ahead log, and
+ * rolls back an interrupted transaction from its journal. The changes stay in memory; no file is written.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import type { ScratchKey } from '../../../../src/adapters/encryption/scratch-file.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { MIB } from '../../../../src/base/limits.ts';
+import { MemoryFile } from '../vfs/memory-file.ts';
+import { PatchedFile } from './patched-file.ts';
+import { PlainDatabase } from '../sqlite/plain-database.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { type Companions, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
+
+/** The size limit for a journal or write-ahead log, which is read into memory. */
+const MAX_COMPANION_BYTES = 512 * MIB;
+
+/** Opens and recovers a file, which the caller must close. Throws SqlFailure if SQLite cannot read it. */
+export function openSettled(
+  lib: SqliteLibrary,
+  vfs: Vfs,
+  path: string,
+  scratch: ScratchKey | null = null,
+): PatchedFile {
+  const file = new PatchedFile(path, scratch);
+  try {
+    vfs.expectPlain(file, companionsOf(path));
+    const db = PlainDatabase.open(lib, 'settled', VFS_NAME);
+    try {
+      // writable_schema tolerates an unreadable schema, and an exclusive lock makes shared memory
+      // unnecessary.
+      db.execute('PRAGMA writable_schema=ON; PRAGMA locking_mode=EXCLUSIVE; PRAGMA journal_mode=DELETE');
+    } finally {
+      db.close();
+    }
+    return file;
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+}
+
+function companionsOf(path: string): Companions {
+  return { journal: companion(`${path}-journal`), wal: companion(`${path}-wal`) };
+}
+
+function companion(path: string): PlainFile | null {
+  const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+  if (sizeBytes === 0) return null;
+  if (sizeBytes <= MAX_COMPANION_BYTES) return new MemoryFile(new Uint8Array(readFileSync(path)));
+  throw new TidemarkError(
+    'TOO_LARGE',
+    `${path} has ${Math.ceil(sizeBytes / MIB)} MiB; up to ${MAX_COMPANION_BYTES / MIB} are read with the database`,
+    {
+      nextStep: `Close the programs that use it, and run: sqlite3 '${path.replace(/-\w+$/, '')}' 'PRAGMA wal_checkpoint(TRUNCATE)'`,
+    },
+  );
+}

@@ -1,0 +1,311 @@
+/**
+ * Wraps the WebAssembly build of SQLite. It calls the exported C functions directly, because the package's
+ * conversion layers cost more than the calls, and it provides memory access for strings and blobs.
+ *
+ * Pointers are numbers, 64-bit integers are bigints, and text is UTF-8. Any call may grow the memory, so
+ * `heap` must be read again after each one.
+ */
+import init, { type Sqlite3Static } from '@sqlite.org/sqlite-wasm';
+import { assert } from '../../../../src/base/assert.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { GIB, MIB, sizeText } from '../../../../src/base/limits.ts';
+import type { MemoryShare } from '../../wasm/memory-budget.ts';
+import { compileSqlite, loaderOptions, type SqliteModule } from '../../wasm/sqlite-module.ts';
+
+export type Pointer = number;
+
+/** The exported C functions, with their C signatures. See sqlite.org/c3ref. */
+export interface SqliteExports {
+  sqlite3_open_v2(name: Pointer, out: Pointer, flags: number, vfs: Pointer): number;
+  sqlite3_close_v2(db: Pointer): number;
+  sqlite3_prepare_v3(
+    db: Pointer,
+    sql: Pointer,
+    length: number,
+    flags: number,
+    out: Pointer,
+    tail: Pointer,
+  ): number;
+  sqlite3_step(stmt: Pointer): number;
+  sqlite3_interrupt(db: Pointer): void;
+  sqlite3_reset(stmt: Pointer): number;
+  sqlite3_finalize(stmt: Pointer): number;
+  sqlite3_clear_bindings(stmt: Pointer): number;
+  sqlite3_bind_null(stmt: Pointer, index: number): number;
+  sqlite3_bind_int64(stmt: Pointer, index: number, value: bigint): number;
+  sqlite3_bind_double(stmt: Pointer, index: number, value: number): number;
+  sqlite3_bind_text(stmt: Pointer, index: number, value: Pointer, length: number, dtor: Pointer): number;
+  sqlite3_bind_blob(stmt: Pointer, index: number, value: Pointer, length: number, dtor: Pointer): number;
+  sqlite3_bind_zeroblob(stmt: Pointer, index: number, length: number): number;
+  sqlite3_bind_parameter_count(stmt: Pointer): number;
+  sqlite3_bind_parameter_name(stmt: Pointer, index: number): Pointer;
+  sqlite3_column_count(stmt: Pointer): number;
+  sqlite3_column_name(stmt: Pointer, index: number): Pointer;
+  sqlite3_column_decltype(stmt: Pointer, index: number): Pointer;
+  sqlite3_column_type(stmt: Pointer, index: number): number;
+  sqlite3_column_int64(stmt: Pointer, index: number): bigint;
+  sqlite3_column_double(stmt: Pointer, index: number): number;
+  sqlite3_column_text(stmt: Pointer, index: number): Pointer;
+  sqlite3_column_blob(stmt: Pointer, index: number): Pointer;
+  sqlite3_column_bytes(stmt: Pointer, index: number): number;
+  sqlite3_stmt_readonly(stmt: Pointer): number;
+  sqlite3_stmt_isexplain(stmt: Pointer): number;
+  sqlite3_stmt_status(stmt: Pointer, op: number, reset: number): number;
+  sqlite3_changes64(db: Pointer): bigint;
+  sqlite3_total_changes64(db: Pointer): bigint;
+  sqlite3_last_insert_rowid(db: Pointer): bigint;
+  sqlite3_set_last_insert_rowid(db: Pointer, rowid: bigint): void;
+  sqlite3_get_autocommit(db: Pointer): number;
+  sqlite3_extended_errcode(db: Pointer): number;
+  sqlite3_extended_result_codes(db: Pointer, on: number): number;
+  sqlite3_errmsg(db: Pointer): Pointer;
+  sqlite3_errstr(code: number): Pointer;
+  sqlite3_error_offset(db: Pointer): number;
+  sqlite3_limit(db: Pointer, id: number, value: number): number;
+  sqlite3_progress_handler(db: Pointer, ops: number, handler: Pointer, arg: Pointer): void;
+  sqlite3_set_authorizer(db: Pointer, callback: Pointer, arg: Pointer): number;
+  sqlite3_vfs_find(name: Pointer): Pointer;
+  sqlite3_vfs_register(vfs: Pointer, isDefault: number): number;
+  sqlite3_status(op: number, current: Pointer, highest: Pointer, reset: number): number;
+  /** The C library's allocator, whose memory SQLite does not count as its own. */
+  malloc(bytes: number): Pointer;
+  _emscripten_stack_restore(top: Pointer): void;
+  sqlite3_malloc(bytes: number): Pointer;
+  sqlite3_free(pointer: Pointer): void;
+  sqlite3changeset_apply_v2(
+    db: Pointer,
+    length: number,
+    changeset: Pointer,
+    filter: Pointer,
+    conflict: Pointer,
+    context: Pointer,
+    rebase: Pointer,
+    rebaseLength: Pointer,
+    flags: number,
+  ): number;
+  sqlite3changeset_op(
+    change: Pointer,
+    table: Pointer,
+    columns: Pointer,
+    operation: Pointer,
+    indirect: Pointer,
+  ): number;
+  sqlite3changeset_pk(change: Pointer, key: Pointer, columns: Pointer): number;
+  sqlite3changeset_old(change: Pointer, column: number, out: Pointer): number;
+  sqlite3changeset_new(change: Pointer, column: number, out: Pointer): number;
+  sqlite3changeset_conflict(change: Pointer, column: number, out: Pointer): number;
+  sqlite3_value_type(value: Pointer): number;
+  sqlite3_value_int64(value: Pointer): bigint;
+  sqlite3_value_double(value: Pointer): number;
+  sqlite3_value_text(value: Pointer): Pointer;
+  sqlite3_value_blob(value: Pointer): Pointer;
+  sqlite3_value_bytes(value: Pointer): number;
+  sqlite3_exec(db: Pointer, sql: Pointer, callback: Pointer, arg: Pointer, error: Pointer): number;
+  sqlite3_create_function_v2(
+    db: Pointer,
+    name: Pointer,
+    args: number,
+    flags: number,
+    context: Pointer,
+    call: Pointer,
+    step: Pointer,
+    final: Pointer,
+    destroy: Pointer,
+  ): number;
+  sqlite3_result_text(context: Pointer, text: Pointer, length: number, dtor: Pointer): void;
+  sqlite3_create_collation_v2(
+    db: Pointer,
+    name: Pointer,
+    flags: number,
+    context: Pointer,
+    compare: Pointer,
+    destroy: Pointer,
+  ): number;
+}
+
+/** The size of a scratch buffer that holds small strings and values, to avoid allocations. */
+const SCRATCH_BYTES = 64 * 1024;
+/**
+ * The package's own C stack is too small for what SQLite's limits allow, such as long chains of triggers or
+ * generated columns, and an overflow silently overwrites SQLite's static data. Unused pages take no memory.
+ */
+const STACK_BYTES = 4 * MIB;
+const STACK_ALIGNMENT = 16;
+const TRANSIENT: Pointer = -1;
+const STATUS_MEMORY_USED = 0;
+/** SQLite's heap limit, which stays below the 2 GiB maximum of its WebAssembly memory. */
+export const MAX_HEAP_BYTES = 1.75 * GIB;
+
+export class SqliteLibrary {
+  readonly sqlite3: Sqlite3Static;
+  readonly c: SqliteExports;
+  /** The thread's share of the process's memory budget, or null if this instance is not counted. */
+  readonly share: MemoryShare | null;
+  readonly scratch: Pointer;
+  /** Space for the output parameters of C calls. */
+  readonly out: Pointer;
+  readonly #memory: { readonly buffer: ArrayBuffer };
+  readonly #freeFunction: Pointer;
+  readonly #codeNames = new Map<number, string>();
+  #heap: Buffer;
+  #view: DataView;
+
+  private constructor(sqlite3: Sqlite3Static, share: MemoryShare | null) {
+    this.share = share;
+    this.sqlite3 = sqlite3;
+    this.c = sqlite3.wasm.exports as SqliteExports;
+    const stack = this.c.malloc(STACK_BYTES);
+    assert(stack !== 0, 'no memory for the stack of SQLite');
+    this.c._emscripten_stack_restore(stack + STACK_BYTES - (stack % STACK_ALIGNMENT));
+    this.#memory = (sqlite3.wasm as unknown as { readonly memory: { readonly buffer: ArrayBuffer } }).memory;
+    this.#heap = Buffer.from(this.#memory.buffer);
+    this.#view = new DataView(this.#memory.buffer);
+    this.scratch = this.allocate(SCRATCH_BYTES);
+    this.out = this.allocate(16);
+    this.#freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
+  }
+
+  /** Creates a SQLite instance. `module` is an already compiled module, or null to compile one. */
+  static async load(
+    module: SqliteModule | null = null,
+    share: MemoryShare | null = null,
+  ): Promise<SqliteLibrary> {
+    const load = init as (options: object) => Promise<Sqlite3Static>;
+    const mayGrowTo = (bytes: number): boolean => share?.growHeapTo(bytes) ?? true;
+    return new SqliteLibrary(await load(loaderOptions(module ?? (await compileSqlite()), mayGrowTo)), share);
+  }
+
+  /** The part of the heap that SQLite has allocated. */
+  get usedBytes(): number {
+    this.c.sqlite3_status(STATUS_MEMORY_USED, this.out, this.out + 4, 0);
+    return this.pointer(this.out);
+  }
+
+  /** Returns the error for a failed allocation, which names the limit that was reached. */
+  outOfMemory(): TidemarkError {
+    const budgetBytes = this.share?.limitBytes ?? Number.POSITIVE_INFINITY;
+    const ofThread =
+      budgetBytes > MAX_HEAP_BYTES ? `, and one volume can use ${sizeText(MAX_HEAP_BYTES)} of it` : '';
+    const limit =
+      this.share === null
+        ? `SQLite can use ${sizeText(MAX_HEAP_BYTES)} in one thread`
+        : `the SQL statements of this process share ${sizeText(budgetBytes)} (--sql-memory-bytes)${ofThread}`;
+    return new TidemarkError('OVERLOADED', `out of memory: ${limit}`, {
+      nextStep:
+        'Retry when other large statements have ended, use smaller values, sorts and temporary tables, or raise the limit.',
+    });
+  }
+
+  /** The whole WebAssembly memory. Do not keep the buffer across a call into SQLite. */
+  get heap(): Buffer {
+    if (this.#heap.buffer !== this.#memory.buffer) this.#heap = Buffer.from(this.#memory.buffer);
+    return this.#heap;
+  }
+
+  get view(): DataView {
+    if (this.#view.buffer !== this.#memory.buffer) this.#view = new DataView(this.#memory.buffer);
+    return this.#view;
+  }
+
+  bytes(at: Pointer, length: number): Uint8Array {
+    return this.heap.subarray(at, at + length);
+  }
+
+  allocate(bytes: number): Pointer {
+    const pointer = this.c.sqlite3_malloc(bytes);
+    if (pointer === 0) throw this.outOfMemory();
+    return pointer;
+  }
+
+  /** Decodes a NUL-terminated string, or returns null for a null pointer. */
+  string(at: Pointer): string | null {
+    if (at === 0) return null;
+    const { heap } = this;
+    return heap.toString('utf8', at, heap.indexOf(0, at));
+  }
+
+  text(at: Pointer, length: number): string {
+    return length === 0 ? '' : this.heap.toString('utf8', at, at + length);
+  }
+
+  /** Returns true if the NUL-terminated string at `at` equals `text`, which must be ASCII. */
+  isText(at: Pointer, text: string): boolean {
+    const { heap } = this;
+    for (let i = 0; i < text.length; i += 1) if (heap[at + i] !== text.charCodeAt(i)) return false;
+    return heap[at + text.length] === 0;
+  }
+
+  pointer(at: Pointer): Pointer {
+    return this.view.getUint32(at, true);
+  }
+
+  /** Copies `text` into memory from sqlite3_malloc, which SQLite or the caller must free. */
+  ownedString(text: string): Pointer {
+    const length = Buffer.byteLength(text);
+    const at = this.allocate(length + 1);
+    this.heap.write(text, at, length, 'utf8');
+    this.heap[at + length] = 0;
+    return at;
+  }
+
+  /** Runs `use` with `text` as a NUL-terminated string that is valid only during the call. */
+  withString<T>(text: string, use: (at: Pointer, length: number) => T): T {
+    // A UTF-16 code unit takes at most three bytes.
+    if (text.length * 3 < SCRATCH_BYTES) {
+      const length = this.heap.write(text, this.scratch, SCRATCH_BYTES - 1, 'utf8');
+      this.heap[this.scratch + length] = 0;
+      return use(this.scratch, length);
+    }
+    const length = Buffer.byteLength(text);
+    const at = this.ownedString(text);
+    try {
+      return use(at, length);
+    } finally {
+      this.c.sqlite3_free(at);
+    }
+  }
+
+  bindText(stmt: Pointer, index: number, text: string): number {
+    if (text.length * 3 < SCRATCH_BYTES) {
+      const length = this.heap.write(text, this.scratch, SCRATCH_BYTES, 'utf8');
+      return this.c.sqlite3_bind_text(stmt, index, this.scratch, length, TRANSIENT);
+    }
+    const length = Buffer.byteLength(text);
+    return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text), length, this.#freeFunction);
+  }
+
+  bindTextBytes(stmt: Pointer, index: number, bytes: Uint8Array): number {
+    const at = this.allocate(bytes.length);
+    this.heap.set(bytes, at);
+    return this.c.sqlite3_bind_text(stmt, index, at, bytes.length, this.#freeFunction);
+  }
+
+  bindBlob(stmt: Pointer, index: number, blob: Uint8Array): number {
+    if (blob.length === 0) return this.c.sqlite3_bind_zeroblob(stmt, index, 0);
+    if (blob.length <= SCRATCH_BYTES) {
+      this.heap.set(blob, this.scratch);
+      return this.c.sqlite3_bind_blob(stmt, index, this.scratch, blob.length, TRANSIENT);
+    }
+    const at = this.allocate(blob.length);
+    this.heap.set(blob, at);
+    return this.c.sqlite3_bind_blob(stmt, index, at, blob.length, this.#freeFunction);
+  }
+
+  /**
+   * Turns a JavaScript function into a C function pointer. Pointers are never freed, but only a few are
+   * created per volume (engine-workers.ts).
+   */
+  callback(signature: string, fn: (...args: never[]) => number): Pointer {
+    return this.sqlite3.wasm.installFunction(signature, fn) as unknown as Pointer;
+  }
+
+  /** Returns the name of a result code, such as `SQLITE_CONSTRAINT_UNIQUE` or `SQLITE_BUSY`. */
+  codeName(code: number): string {
+    let name = this.#codeNames.get(code);
+    if (name === undefined) {
+      name = this.sqlite3.capi.sqlite3_js_rc_str(code) ?? `SQLITE_ERROR_${code}`;
+      this.#codeNames.set(code, name);
+    }
+    return name;
+  }
+}

@@ -1,0 +1,228 @@
+/**
+ * Wraps one prepared statement to bind arguments and read rows. The handle that prepared it steps it and
+ * throws its errors as SqlFailure.
+ */
+import { MIB, sizeText } from '../../../../src/base/limits.ts';
+import type { Column, SqlValue, Statement } from '../../api.ts';
+import { decodeExactText, encodeExactText, hasEscapedBytes } from '../../exact-text.ts';
+import { CODE_NO_MEMORY, failure, noMemory } from './sql-errors.ts';
+import type { StatementKind } from '../../sql/text.ts';
+import type { Pointer, SqliteLibrary } from './sqlite-library.ts';
+import { REPLACEMENT, textOf } from './text-bytes.ts';
+
+const TYPE_INTEGER = 1;
+const TYPE_FLOAT = 2;
+const TYPE_TEXT = 3;
+const TYPE_BLOB = 4;
+/**
+ * SQLite counts each cursor step outside a full scan here. That is undocumented; rows-read.test.ts checks it.
+ */
+const STATUS_OTHER_STEP = 0;
+const STATUS_FULLSCAN_STEP = 1;
+const STATUS_SORT = 2;
+const ROW_COUNTERS = [STATUS_OTHER_STEP, STATUS_FULLSCAN_STEP, STATUS_SORT];
+const STATUS_REPREPARE = 5;
+/** A row is copied several times on its way to the client, outside the memory budget; this bounds the copies. */
+const ROWS_PER_BUDGET = 8;
+const ALWAYS_ALLOWED_ROW_BYTES = 64 * MIB;
+const MIN_INTEGER = -(2n ** 63n);
+const MAX_INTEGER = 2n ** 63n - 1n;
+
+export class PreparedStatement {
+  readonly pointer: Pointer;
+  readonly kind: StatementKind;
+  readonly isReadonly: boolean;
+  readonly isExplain: boolean;
+  /** The parameter names by index − 1, with null for unnamed parameters. */
+  readonly parameters: readonly (string | null)[];
+  /**
+   * True if the statement returns columns and changes nothing, so its result depends only on its read point.
+   */
+  readonly isQuery: boolean;
+  /** True while the statement is in its handle's cache, so it must not be finalized after use. */
+  isKept = false;
+  readonly #lib: SqliteLibrary;
+  #columns: readonly Column[] | null = null;
+  #columnsPreparedAt = 0;
+  /** The total size of the texts and blobs read so far from the current row. */
+  #rowBytes = 0;
+  #hasExactText = false;
+
+  constructor(lib: SqliteLibrary, pointer: Pointer, kind: StatementKind) {
+    this.#lib = lib;
+    this.pointer = pointer;
+    this.kind = kind;
+    this.isReadonly = lib.c.sqlite3_stmt_readonly(pointer) !== 0;
+    this.isExplain = lib.c.sqlite3_stmt_isexplain(pointer) !== 0;
+    this.isQuery =
+      this.isReadonly && kind !== 'pragma' && kind !== 'schema' && lib.c.sqlite3_column_count(pointer) > 0;
+    const count = lib.c.sqlite3_bind_parameter_count(pointer);
+    this.parameters = Array.from({ length: count }, (_, i) =>
+      lib.string(lib.c.sqlite3_bind_parameter_name(pointer, i + 1)),
+    );
+  }
+
+  /** Returns the current result columns, which can change when SQLite re-prepares after a schema change. */
+  columns(): readonly Column[] {
+    const { c } = this.#lib;
+    const preparedAt = c.sqlite3_stmt_status(this.pointer, STATUS_REPREPARE, 0);
+    if (this.#columns === null || preparedAt !== this.#columnsPreparedAt) {
+      this.#columnsPreparedAt = preparedAt;
+      this.#columns = Array.from({ length: c.sqlite3_column_count(this.pointer) }, (_, i) => ({
+        name: this.#lib.string(c.sqlite3_column_name(this.pointer, i)) ?? '',
+        declaredType: this.#lib.string(c.sqlite3_column_decltype(this.pointer, i)),
+      }));
+    }
+    return this.#columns;
+  }
+
+  /**
+   * Binds the arguments. As in libSQL's server, a named parameter takes its named argument, or else the
+   * positional argument at its index.
+   */
+  bind({
+    args,
+    namedArgs,
+    hasExactText = false,
+  }: Pick<Statement, 'args' | 'namedArgs' | 'hasExactText'>): void {
+    this.#hasExactText = hasExactText;
+    const { parameters } = this;
+    if (args.length + namedArgs.length > parameters.length) {
+      throw failure(
+        'ARGS_INVALID',
+        `the statement has ${parameters.length} parameters, but ${args.length + namedArgs.length} arguments came`,
+      );
+    }
+    for (let i = 0; i < parameters.length; i += 1) {
+      const name = parameters[i] as string | null;
+      this.#bindOne(i + 1, name, argumentFor(name, i, args, namedArgs));
+    }
+  }
+
+  row(): SqlValue[] {
+    const { c } = this.#lib;
+    const count = c.sqlite3_column_count(this.pointer);
+    const row: SqlValue[] = [];
+    this.#rowBytes = 0;
+    for (let i = 0; i < count; i += 1) row.push(this.#value(i));
+    return row;
+  }
+
+  /**
+   * Returns the rows that this execution has read, counted as cursor steps through tables and indexes. SQLite
+   * does not count single-row lookups, but each row that was `returned` or `changed` has been read.
+   */
+  rowsRead(returned: number, changed: number): number {
+    const count = (counter: number): number =>
+      this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 0) >>> 0;
+    // The pass over a sorted result does not count as a second read.
+    const sorted = count(STATUS_SORT) > 0 ? Math.max(0, returned - 1) : 0;
+    const steps = count(STATUS_FULLSCAN_STEP) + Math.max(0, count(STATUS_OTHER_STEP) - sorted);
+    // A scan reaches its first row without a step.
+    return Math.max(steps === 0 ? 0 : steps + 1, returned, changed);
+  }
+
+  /** Ends the execution. The result code is ignored, because `step` has already reported any error. */
+  reset(): void {
+    this.#lib.c.sqlite3_reset(this.pointer);
+    for (const counter of ROW_COUNTERS) this.#lib.c.sqlite3_stmt_status(this.pointer, counter, 1);
+    if (this.parameters.length > 0) this.#lib.c.sqlite3_clear_bindings(this.pointer);
+  }
+
+  finalize(): void {
+    this.#lib.c.sqlite3_finalize(this.pointer);
+  }
+
+  #bindOne(index: number, name: string | null, value: SqlValue | undefined): void {
+    const rc = value === undefined ? null : this.#bindValue(index, value);
+    if (rc === null) throw failure('ARGS_INVALID', `no value for parameter ${name ?? index}`);
+    if (rc === 0) return;
+    if (rc === CODE_NO_MEMORY) throw noMemory(this.#lib);
+    const code = this.#lib.codeName(rc & 0xff);
+    const why = code === 'SQLITE_TOOBIG' ? 'is larger than a row may be' : 'could not be bound';
+    throw failure(code, `parameter ${name ?? index} ${why}`);
+  }
+
+  #bindValue(index: number, value: SqlValue): number {
+    const lib = this.#lib;
+    switch (typeof value) {
+      case 'string':
+        return this.#hasExactText && hasEscapedBytes(value)
+          ? lib.bindTextBytes(this.pointer, index, encodeExactText(value))
+          : lib.bindText(this.pointer, index, value);
+      case 'number':
+        return lib.c.sqlite3_bind_double(this.pointer, index, value);
+      case 'bigint':
+        if (value < MIN_INTEGER || value > MAX_INTEGER) {
+          throw failure('ARGS_INVALID', `the integer for parameter ${index} does not fit 64 bits`);
+        }
+        return lib.c.sqlite3_bind_int64(this.pointer, index, value);
+      default:
+        if (value === null) return lib.c.sqlite3_bind_null(this.pointer, index);
+        return lib.bindBlob(this.pointer, index, value);
+    }
+  }
+
+  #checkedText(index: number, bytes: Uint8Array): string {
+    const text = this.#hasExactText ? decodeExactText(bytes) : textOf(bytes);
+    if (text !== null) return text;
+    throw failure('NOT_UTF8', `column ${this.columns()[index]?.name ?? index} has text that is not UTF-8`, {
+      nextStep: 'read its bytes with CAST(… AS BLOB); to mend it, write it back as UTF-8',
+    });
+  }
+
+  #countBytes(length: number): void {
+    this.#rowBytes += length;
+    if (this.#rowBytes <= ALWAYS_ALLOWED_ROW_BYTES) return;
+    const budgetBytes = this.#lib.share?.limitBytes ?? Number.POSITIVE_INFINITY;
+    const limitBytes = Math.max(ALWAYS_ALLOWED_ROW_BYTES, Math.floor(budgetBytes / ROWS_PER_BUDGET));
+    if (this.#rowBytes <= limitBytes) return;
+    throw failure('SQLITE_TOOBIG', `a row of the result is larger than ${sizeText(limitBytes)}`, {
+      nextStep:
+        'Select fewer large values at a time, or raise --sql-memory-bytes: a row may take an eighth of it.',
+    });
+  }
+
+  #value(index: number): SqlValue {
+    const lib = this.#lib;
+    const { c } = lib;
+    switch (c.sqlite3_column_type(this.pointer, index)) {
+      case TYPE_INTEGER:
+        return c.sqlite3_column_int64(this.pointer, index);
+      case TYPE_FLOAT:
+        return c.sqlite3_column_double(this.pointer, index);
+      case TYPE_TEXT: {
+        const at = c.sqlite3_column_text(this.pointer, index);
+        const length = c.sqlite3_column_bytes(this.pointer, index);
+        if (at === 0) throw noMemory(lib);
+        this.#countBytes(length);
+        const text = lib.text(at, length);
+        return text.includes(REPLACEMENT) ? this.#checkedText(index, lib.bytes(at, length)) : text;
+      }
+      case TYPE_BLOB: {
+        const at = c.sqlite3_column_blob(this.pointer, index);
+        // An empty blob also has a null pointer, but only a failed allocation changes the type to NULL.
+        if (at === 0 && c.sqlite3_column_type(this.pointer, index) !== TYPE_BLOB) throw noMemory(lib);
+        const length = c.sqlite3_column_bytes(this.pointer, index);
+        this.#countBytes(length);
+        return new Uint8Array(lib.bytes(at, length));
+      }
+      default:
+        return null;
+    }
+  }
+}
+
+function argumentFor(
+  name: string | null,
+  position: number,
+  args: readonly SqlValue[],
+  namedArgs: Statement['namedArgs'],
+): SqlValue | undefined {
+  if (name === null) return args[position];
+  if (name.startsWith('?')) return args[Number(name.slice(1)) - 1];
+  for (const given of namedArgs) {
+    if (given.name === name || given.name === name.slice(1)) return given.value;
+  }
+  return args[position];
+}

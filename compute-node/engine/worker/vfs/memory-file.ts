@@ -1,0 +1,76 @@
+/**
+ * Keeps SQLite's temporary files (sorts, materialized views with temp_store=FILE) in this worker's memory.
+ * Their content is discarded on close.
+ */
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { MIB } from '../../../../src/base/limits.ts';
+import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import type { PlainFile } from './vfs.ts';
+
+/** The size limit of one temporary file. What SQLite keeps in its heap falls under the heap's limit. */
+const MAX_BYTES = 512 * MIB;
+const FIRST_BYTES = 64 * 1024;
+
+export class MemoryFile implements PlainFile {
+  #bytes: Uint8Array;
+  #sizeBytes: number;
+  readonly #lib: SqliteLibrary | null;
+  #countedBytes = 0;
+
+  /** Takes ownership of `bytes`. With `lib`, growth counts against its memory budget until `close`. */
+  constructor(bytes: Uint8Array = new Uint8Array(0), lib: SqliteLibrary | null = null) {
+    this.#lib = lib;
+    this.#bytes = bytes;
+    this.#sizeBytes = bytes.length;
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  read(into: Uint8Array, offset: number): boolean {
+    const available = Math.max(0, Math.min(into.length, this.#sizeBytes - offset));
+    into.set(this.#bytes.subarray(offset, offset + available));
+    if (available === into.length) return true;
+    into.fill(0, available);
+    return false;
+  }
+
+  write(bytes: Uint8Array, offset: number): void {
+    const end = offset + bytes.length;
+    if (end > this.#bytes.length) this.#grow(end);
+    this.#bytes.set(bytes, offset);
+    this.#sizeBytes = Math.max(this.#sizeBytes, end);
+  }
+
+  truncate(sizeBytes: number): void {
+    if (sizeBytes < this.#sizeBytes) this.#bytes.fill(0, sizeBytes, this.#sizeBytes);
+    this.#sizeBytes = Math.min(this.#sizeBytes, sizeBytes);
+  }
+
+  /** Returns everything written so far, as a view of the file's memory. */
+  content(): Uint8Array {
+    return this.#bytes.subarray(0, this.#sizeBytes);
+  }
+
+  close(): void {
+    this.#lib?.share?.releaseFiles(this.#countedBytes);
+    this.#countedBytes = 0;
+  }
+
+  #grow(least: number): void {
+    if (least > MAX_BYTES) {
+      throw new TidemarkError(
+        'TOO_LARGE',
+        `a temporary file of a statement grew past ${MAX_BYTES / MIB} MiB`,
+      );
+    }
+    const length = Math.min(MAX_BYTES, Math.max(least, FIRST_BYTES, this.#bytes.length * 2));
+    const addedBytes = length - this.#bytes.length;
+    if (this.#lib?.share?.growFiles(addedBytes) === false) throw this.#lib.outOfMemory();
+    this.#countedBytes += addedBytes;
+    const grown = new Uint8Array(length);
+    grown.set(this.#bytes);
+    this.#bytes = grown;
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * One SQL thread's view of a volume's page cache: the durable pages shared with other threads, overlaid with
+ * the versions that the writer has submitted but that are not durable yet. Every SQLite connection of the
+ * thread reads through it, each at its own read point.
+ *
+ * Invariants
+ * 1. A version above VDL stays here until VDL covers it, because it could not be fetched from storage.
+ * 2. Once durable, a version moves to the shared pages if it is visible at VDL or at a read point in use.
+ *    Versions in between are dropped.
+ * 3. A version that the writer thread fetched at VDL is valid up to the next version that it has submitted.
+ *    That thread also reads above VDL, where storage cannot answer.
+ *
+ * Only the writer thread submits versions. The others read at or below VDL and need only the shared pages.
+ */
+import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { type Found, type IsSeen, SharedPages } from '../../shared-pages.ts';
+import type { ThreadRole } from '../../worker-messages.ts';
+
+/** How many frames are kept for reuse: enough for commit churn, without holding on to much memory. */
+const MAX_FREE_FRAMES = 256;
+
+/** The content of a page that was never written. It must never be modified or recycled. */
+export const ZERO_PAGE: Uint8Array = new Uint8Array(PAGE_SIZE_BYTES);
+
+interface WrittenVersion {
+  readonly lsn: number;
+  readonly data: Uint8Array;
+}
+
+export class PageCache {
+  readonly #limitBytes: number;
+  readonly #shared: SharedPages;
+  /** The versions above the last known VDL, by page. Each list is oldest first and never empty. */
+  readonly #written = new Map<number, WrittenVersion[]>();
+  /** The page and LSN of those versions, in submission order. */
+  #handedOver: { readonly page: number; readonly lsn: number }[] = [];
+  #durable = 0;
+  /** All versions above this LSN are in `#written`. It is Infinity if this thread is not the writer. */
+  #knownFrom: number;
+  readonly #copy = new Uint8Array(PAGE_SIZE_BYTES);
+  readonly #freeFrames: Uint8Array[] = [];
+  hits = 0;
+  misses = 0;
+  /** The LSN of the version that `get` or `peek` last returned. */
+  givenLsn = 0;
+
+  constructor(
+    limitBytes: number,
+    shared: SharedPages = SharedPages.create(limitBytes),
+    role: ThreadRole = 'writer',
+  ) {
+    this.#limitBytes = limitBytes;
+    this.#shared = shared;
+    this.#knownFrom = role === 'writer' ? 0 : Number.POSITIVE_INFINITY;
+  }
+
+  get pages(): number {
+    return this.bytes / PAGE_SIZE_BYTES;
+  }
+
+  get bytes(): number {
+    return this.#shared.bytes + this.#writtenBytes;
+  }
+
+  /** True if so many pages are waiting for VDL that the thread should be notified when it advances. */
+  get isWaiting(): boolean {
+    return this.#writtenBytes * 8 > this.#limitBytes;
+  }
+
+  /** Returns the page at read point `at`, or null on a miss. The result is valid until the next call. */
+  get(page: number, at: number): Uint8Array | null {
+    const data = this.#writtenAt(page, at) ?? this.#copied(this.#shared.read(page, at, this.#copy));
+    if (data === null) this.misses += 1;
+    else this.hits += 1;
+    return data;
+  }
+
+  /** Works like `get`, but affects neither the statistics nor the eviction order. */
+  peek(page: number, at: number): Uint8Array | null {
+    return this.#writtenAt(page, at) ?? this.#copied(this.#shared.peek(page, at, this.#copy));
+  }
+
+  has(page: number, at: number): boolean {
+    return this.#writtenAt(page, at) !== null || this.#shared.has(page, at);
+  }
+
+  /** Returns a frame with undefined content, to be passed to `putHandedOver` or `giveFrame`. */
+  takeFrame(): Uint8Array {
+    return this.#freeFrames.pop() ?? new Uint8Array(PAGE_SIZE_BYTES);
+  }
+
+  giveFrame(frame: Uint8Array): void {
+    if (this.#freeFrames.length < MAX_FREE_FRAMES) this.#freeFrames.push(frame);
+  }
+
+  /**
+   * Adds a version that this engine has just written, the newest of its page, and takes ownership of `frame`.
+   * It must be called before any thread can request that version from storage.
+   */
+  putHandedOver(page: number, lsn: number, frame: Uint8Array): void {
+    const versions = this.#written.get(page);
+    if (versions === undefined) this.#written.set(page, [{ lsn, data: frame }]);
+    else versions.push({ lsn, data: frame });
+    this.#handedOver.push({ page, lsn });
+    this.#shared.supersede(page, lsn);
+  }
+
+  /**
+   * Caches a copy of a version that storage returned for read point `at`. `data` is null for a page that was
+   * never written, and `isAhead` marks a prefetched page.
+   */
+  putFetched(page: number, lsn: number, at: number, data: Uint8Array | null, isAhead: boolean): void {
+    const through = at >= this.#knownFrom ? this.#throughOf(page, at) : null;
+    this.#shared.putFetched(page, lsn, at, through, data, isAhead);
+  }
+
+  /**
+   * Moves the versions that `vdl` has made durable to the shared pages, where other threads can read them.
+   */
+  advance(vdl: number, isSeen: IsSeen): void {
+    if (vdl > this.#knownFrom) this.#knownFrom = vdl;
+    for (;;) {
+      const next = this.#handedOver[this.#durable];
+      if (next === undefined || next.lsn > vdl) break;
+      this.#durable += 1;
+      this.#becameDurable(next.page, vdl, isSeen);
+    }
+    if (this.#durable * 2 <= this.#handedOver.length) return;
+    this.#handedOver = this.#handedOver.slice(this.#durable);
+    this.#durable = 0;
+  }
+
+  /**
+   * Empties the cache, which must hold nothing above VDL (as after an import has become durable). All writes
+   * that bypassed the cache must be at or below `lsn`.
+   */
+  clear(lsn: number): void {
+    this.#written.clear();
+    this.#handedOver = [];
+    this.#durable = 0;
+    this.#knownFrom = Math.max(this.#knownFrom, lsn);
+    this.#shared.clear(lsn);
+  }
+
+  get #writtenBytes(): number {
+    return (this.#handedOver.length - this.#durable) * PAGE_SIZE_BYTES;
+  }
+
+  #becameDurable(page: number, vdl: number, isSeen: IsSeen): void {
+    const versions = this.#written.get(page) as WrittenVersion[];
+    const { lsn, data } = versions.shift() as WrittenVersion;
+    const next = versions[0];
+    const through = next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;
+    if (next === undefined) this.#written.delete(page);
+    if (through >= vdl || isSeen(lsn, through)) this.#shared.putWritten(page, lsn, through, data, isSeen);
+    this.giveFrame(data);
+  }
+
+  /** Returns the LSN before the page's first version above `at`, or Infinity if there is none. */
+  #throughOf(page: number, at: number): number {
+    const next = this.#written.get(page)?.find(({ lsn }) => lsn > at);
+    return next === undefined ? Number.POSITIVE_INFINITY : next.lsn - 1;
+  }
+
+  #writtenAt(page: number, at: number): Uint8Array | null {
+    const versions = this.#written.size === 0 ? undefined : this.#written.get(page);
+    if (versions === undefined) return null;
+    for (let i = versions.length - 1; i >= 0; i -= 1) {
+      const version = versions[i] as WrittenVersion;
+      if (version.lsn > at) continue;
+      this.givenLsn = version.lsn;
+      return version.data;
+    }
+    return null;
+  }
+
+  #copied(found: Found): Uint8Array | null {
+    if (found === 'nothing') return null;
+    this.givenLsn = this.#shared.givenLsn;
+    return found === 'zeros' ? ZERO_PAGE : this.#copy;
+  }
+}

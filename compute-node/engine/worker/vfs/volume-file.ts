@@ -1,0 +1,310 @@
+/**
+ * Presents the volume to one SQLite connection as a database file at a read point, overlaid with the
+ * connection's own uncommitted pages.
+ *
+ * SQLite's pager (journal_mode=MEMORY) drives it through the VFS:
+ *
+ *     xLock(SHARED)    takes the read point: VDL, or the newest submitted MTR
+ *     xLock(RESERVED)  requires the volume's writer lock and the newest read point
+ *     xWrite           puts the page into the overlay; nothing leaves the connection
+ *     FCNTL 22         (COMMIT_PHASETWO) turns the overlay into one MTR; nothing else publishes writes
+ *     xUnlock          below RESERVED, discards what is left of the overlay (a rollback, without a diff)
+ *
+ * Invariants
+ * 1. From xLock(SHARED) to xUnlock(NONE), a connection reads one read point's state plus its own writes.
+ * 2. Only the owner of the writer lock writes, from the newest state, so each MTR builds on the previous one.
+ * 3. Commit cannot fail: every limit is checked in xWrite, and pages whose base is not cached become images.
+ * 4. Page 1 (bytes 28–31) gives the database's size at a read point. Reads beyond it are short reads.
+ * 5. Changes to page 1's change counter are not logged as data; see change-counter.ts.
+ * 6. The lock-byte page (262145) has no records: SQLite never uses it, and it reads as zeros.
+ */
+import { assert } from '../../../../src/base/assert.ts';
+import { TidemarkError } from '../../../../src/base/errors.ts';
+import { KIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { type Lsn, toPageNumber } from '../../../../src/log/lsn.ts';
+import { diffPage } from '../../../../src/log/page-diff.ts';
+import type { PageChange } from '../../../../src/log/record.ts';
+import { type PageCache, ZERO_PAGE } from './page-cache.ts';
+import type { PageSource, Reader } from './page-source.ts';
+import { ReadAhead } from './read-ahead.ts';
+import {
+  databasePages,
+  HEADER_BYTES,
+  LOCK_BYTE_PAGE,
+  SCHEMA_COOKIE_AT,
+  u32,
+} from '../../database-file/sqlite-header.ts';
+import { ChangeCounter, changeCounterOf, keepStoredCounter } from './change-counter.ts';
+
+export const LOCK = { none: 0, shared: 1, reserved: 2, pending: 3, exclusive: 4 } as const;
+
+/** The state that all of a thread's files on one volume share. */
+export interface VolumeView {
+  readonly cache: PageCache;
+  readonly source: Pick<PageSource, 'read'>;
+  /** Returns the CPL of the newest submitted MTR. */
+  head(): Lsn;
+  vdl(): Lsn;
+  /** Submits a finished MTR and returns its CPL, the new head. Takes ownership of the frames. */
+  handOver(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn;
+  /** Records that the newest MTR, at `cpl`, changed the schema. */
+  schemaChanged(cpl: Lsn): void;
+  /** These two record that a connection has taken or released a read point. */
+  readPointTaken(file: VolumeFile): void;
+  readPointLeft(file: VolumeFile): void;
+}
+
+/** The callbacks of the connection that owns the file. */
+export interface VolumeFileOwner {
+  /** Returns the read point for the next xLock(SHARED). */
+  nextReadPoint(): Lsn;
+  holdsWriterLock(): boolean;
+  isInterrupted(): boolean;
+  /** Reports that the transaction became an MTR with this CPL and number of records. */
+  committed(cpl: Lsn, records: number): void;
+}
+
+export type LockResult = 'ok' | 'busy' | 'stale';
+
+export class VolumeFile implements Reader {
+  readonly readAhead: ReadAhead;
+  readonly #view: VolumeView;
+  readonly #owner: VolumeFileOwner;
+  readonly #maxOverlayPages: number;
+  readonly #overlay = new Map<number, Uint8Array>();
+  #lock: number = LOCK.none;
+  readonly #changeCounter: ChangeCounter;
+  #readPoint: Lsn;
+  /** The database's size at the read point, or null if it has not been read yet. */
+  #baseSizePages: number | null = null;
+  /** The header at the read point, valid once the size is known. SQLite reads it before each statement. */
+  readonly #header = new Uint8Array(HEADER_BYTES);
+  /** The file's size including the transaction's uncommitted writes, or null if there are none. */
+  #ownSizePages: number | null = null;
+  /** True after a write was refused. The transaction can then only be rolled back. */
+  #isDoomed = false;
+  knownSizePages = 0;
+  readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
+  /**
+   * The highest LSN of any page that this connection has ever read or committed. Everything in SQLite's page
+   * cache or cached schema is durable once this LSN is, so it never decreases.
+   */
+  #newestVersion = 0;
+
+  constructor(
+    view: VolumeView,
+    owner: VolumeFileOwner,
+    limits: { readonly maxOverlayPages: number; readonly maxReadAheadPages: number },
+  ) {
+    this.#view = view;
+    this.#owner = owner;
+    this.#maxOverlayPages = limits.maxOverlayPages;
+    this.#readPoint = view.vdl();
+    this.#changeCounter = new ChangeCounter(this.#readPoint);
+    this.readAhead = new ReadAhead(limits.maxReadAheadPages);
+  }
+
+  get lock(): number {
+    return this.#lock;
+  }
+
+  /** The read point of the open transaction, or else of the last one. */
+  get readPoint(): Lsn {
+    return this.#readPoint;
+  }
+
+  /** True if nothing has been committed after the read point. */
+  get isNewest(): boolean {
+    return this.#readPoint === this.#view.head();
+  }
+
+  get newestVersion(): number {
+    return this.#newestVersion;
+  }
+
+  noteVersion(lsn: number): void {
+    if (lsn > this.#newestVersion) this.#newestVersion = lsn;
+  }
+
+  isInterrupted(): boolean {
+    return this.#owner.isInterrupted();
+  }
+
+  lockTo(level: number): LockResult {
+    if (this.#lock === LOCK.none && level >= LOCK.shared) {
+      this.#takeReadPoint();
+      this.#lock = LOCK.shared;
+      this.#view.readPointTaken(this);
+    }
+    if (level >= LOCK.reserved && this.#lock < LOCK.reserved) {
+      if (!this.#owner.holdsWriterLock()) return 'busy';
+      if (!this.isNewest) return 'stale';
+    }
+    this.#lock = Math.max(this.#lock, level);
+    return 'ok';
+  }
+
+  unlockTo(level: number): void {
+    if (level < LOCK.reserved) this.#forgetOverlay();
+    if (level === LOCK.none && this.#lock !== LOCK.none) this.#view.readPointLeft(this);
+    this.#lock = Math.min(this.#lock, level);
+  }
+
+  /** Fills `into` from byte `offset` on. If the file ends first, pads it with zeros and returns false. */
+  read(into: Uint8Array, offset: number): boolean {
+    if (this.#lock === LOCK.none) {
+      // When SQLite opens a file, it reads the header before it takes a lock.
+      this.#takeReadPoint();
+    }
+    const sizeBytes = this.sizePages() * PAGE_SIZE_BYTES;
+    const isHeader = offset + into.length <= HEADER_BYTES && sizeBytes > 0;
+    if (isHeader && this.#baseSizePages !== null && !this.#overlay.has(1)) {
+      into.set(this.#header.subarray(offset, offset + into.length));
+      this.#changeCounter.putInto(into, offset);
+      return true;
+    }
+    let done = 0;
+    while (done < into.length) {
+      const at = offset + done;
+      if (at >= sizeBytes) {
+        into.fill(0, done);
+        return false;
+      }
+      const inPage = at % PAGE_SIZE_BYTES;
+      const length = Math.min(into.length - done, PAGE_SIZE_BYTES - inPage);
+      const data = this.#page(Math.floor(at / PAGE_SIZE_BYTES) + 1);
+      into.set(length === PAGE_SIZE_BYTES ? data : data.subarray(inPage, inPage + length), done);
+      done += length;
+    }
+    if (offset < HEADER_BYTES && !this.#overlay.has(1)) this.#changeCounter.putInto(into, offset);
+    return true;
+  }
+
+  /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's size limit. */
+  write(bytes: Uint8Array, offset: number): void {
+    assert(this.#lock >= LOCK.reserved, 'a write without the writer lock');
+    assert(
+      bytes.length === PAGE_SIZE_BYTES && offset % PAGE_SIZE_BYTES === 0,
+      'a write that is not one page',
+    );
+    const page = offset / PAGE_SIZE_BYTES + 1;
+    const ownSize = Math.max(this.#ownSizePages ?? this.sizePages(), page);
+    if (page !== LOCK_BYTE_PAGE) this.#putOverlay(page, bytes);
+    this.#ownSizePages = ownSize;
+  }
+
+  truncate(sizeBytes: number): void {
+    assert(this.#lock >= LOCK.reserved, 'a truncate without the writer lock');
+    const pages = Math.ceil(sizeBytes / PAGE_SIZE_BYTES);
+    this.#ownSizePages = pages;
+    for (const [page, frame] of this.#overlay) {
+      if (page <= pages) continue;
+      this.#overlay.delete(page);
+      this.#view.cache.giveFrame(frame);
+    }
+  }
+
+  /** Returns the file's size in pages, as xFileSize reports it. */
+  sizePages(): number {
+    if (this.#ownSizePages !== null) return this.#ownSizePages;
+    if (this.#baseSizePages === null) {
+      const first = this.#view.source.read(1, this.#readPoint, this);
+      this.#header.set(first.subarray(0, HEADER_BYTES));
+      this.#baseSizePages = databasePages(first);
+      this.knownSizePages = this.#baseSizePages;
+    }
+    return this.#baseSizePages;
+  }
+
+  /** Submits the overlay's changes as one MTR. The VFS calls this for FCNTL_COMMIT_PHASETWO. */
+  commit(): void {
+    if (this.#overlay.size === 0) return;
+    assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit without the writer lock');
+    assert(this.isNewest, 'a commit that is not based on the newest one');
+    assert(!this.#isDoomed, 'a commit of a transaction that was refused');
+
+    const baseSize = this.#baseSizePages ?? 0;
+    const first = this.#overlay.get(1) ?? this.#view.cache.peek(1, this.#readPoint);
+    assert(first !== null, 'a commit that does not know page 1');
+    const newSize = databasePages(first);
+    this.#header.set(first.subarray(0, HEADER_BYTES));
+    const writtenCounter = this.#overlay.has(1) ? changeCounterOf(first) : 0;
+    const before = this.#view.cache.peek(1, this.#readPoint);
+    // If the old page 1 was evicted, assume a change: an extra schema reload is harmless.
+    const changesSchema = before === null || u32(before, SCHEMA_COOKIE_AT) !== u32(first, SCHEMA_COOKIE_AT);
+
+    const changes: PageChange[] = [];
+    const frames: Uint8Array[] = [];
+    for (const page of [...this.#overlay.keys()].sort((a, b) => a - b)) {
+      const frame = this.#overlay.get(page) as Uint8Array;
+      const known = page <= baseSize ? this.#view.cache.peek(page, this.#readPoint) : null;
+      // A page within the file may never have been written, because SQLite skips free pages. Storage then has
+      // no base for a delta.
+      const base = known === ZERO_PAGE ? null : known;
+      if (page === 1 && base !== null) keepStoredCounter(frame, base);
+      const change = page <= newSize ? diffPage(toPageNumber(page), base, frame) : null;
+      if (change === null) {
+        this.#view.cache.giveFrame(frame);
+      } else {
+        changes.push(change);
+        frames.push(frame);
+      }
+    }
+    this.#overlay.clear();
+    this.#ownSizePages = null;
+    if (changes.length > 0) this.#readPoint = this.#view.handOver(changes, frames);
+    this.#changeCounter.committed(this.#readPoint, writtenCounter);
+    // Do this even if nothing changed: the written data already existed and is durable only with this LSN.
+    this.noteVersion(this.#readPoint);
+    if (changes.length === 0) return;
+    if (changesSchema) this.#view.schemaChanged(this.#readPoint);
+    this.#baseSizePages = newSize;
+    this.knownSizePages = newSize;
+    this.#owner.committed(this.#readPoint, changes.length);
+  }
+
+  #takeReadPoint(): void {
+    const readPoint = this.#owner.nextReadPoint();
+    this.#changeCounter.readFrom(readPoint);
+    if (readPoint === this.#readPoint) return;
+    this.#readPoint = readPoint;
+    this.#baseSizePages = null;
+  }
+
+  #page(page: number): Uint8Array {
+    const own = this.#overlay.size === 0 ? undefined : this.#overlay.get(page);
+    if (own !== undefined) return own;
+    if (page === LOCK_BYTE_PAGE) return ZERO_PAGE;
+    return this.#view.source.read(page, this.#readPoint, this);
+  }
+
+  #putOverlay(page: number, bytes: Uint8Array): void {
+    const own = this.#overlay.get(page);
+    if (own !== undefined) {
+      own.set(bytes);
+      return;
+    }
+    // SQLite writes the old pages back during a rollback. They equal the base, so ignore them.
+    if (this.#isDoomed) return;
+    if (this.#overlay.size >= this.#maxOverlayPages) {
+      this.#isDoomed = true;
+      const limitKib = (this.#maxOverlayPages * PAGE_SIZE_BYTES) / KIB;
+      throw new TidemarkError(
+        'TOO_LARGE',
+        `the transaction changes more than ${this.#maxOverlayPages} pages (${limitKib} KiB), the limit of one transaction; split it into smaller ones or raise the limit`,
+      );
+    }
+    const frame = this.#view.cache.takeFrame();
+    frame.set(bytes);
+    this.#overlay.set(page, frame);
+  }
+
+  #forgetOverlay(): void {
+    if (this.#overlay.size > 0) {
+      for (const frame of this.#overlay.values()) this.#view.cache.giveFrame(frame);
+      this.#overlay.clear();
+    }
+    this.#ownSizePages = null;
+    this.#isDoomed = false;
+  }
+}
