@@ -2,8 +2,8 @@
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { parseOrigins } from '../../compute-node/server/access/origins.ts';
-import { parseDefaultConsistencies } from '../../compute-node/server/http-consistency.ts';
-import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/routes.ts';
+import { parseDefaultConsistencies } from '../../compute-node/server/http/consistency.ts';
+import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
 import { governHeapGrowth, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
 import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices.ts';

@@ -10,7 +10,7 @@ import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
 import { isExpected } from '../session/errors.ts';
 import { ANYBODY, toldClient } from './access/caller.ts';
 import { adminHandler, type Identity } from './admin/admin.ts';
-import { replyError } from './http-reply.ts';
+import { replyError } from './transport/http-reply.ts';
 
 export async function servePeerAdmin(
   node: ComputeNode,

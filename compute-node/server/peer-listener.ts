@@ -7,9 +7,9 @@ import type { PeerDoor } from '../peers/door.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
-import { refuseSocket } from './ws-server.ts';
+import { refuseSocket } from './ws/server.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
-import { transportRefusal } from './require-tls.ts';
+import { transportRefusal } from './transport/require-tls.ts';
 import { acceptTls } from '../../src/adapters/tls/accept.ts';
 
 const LOOPBACK = '127.0.0.1';

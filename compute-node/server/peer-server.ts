@@ -5,7 +5,7 @@ import { WebSocketServer } from 'ws';
 import { rest } from '../../src/adapters/guest.ts';
 import type { PeerDoor } from '../peers/door.ts';
 import type { FromHolder, ToHolder } from '../peers/messages.ts';
-import { refuseSocket } from './ws-server.ts';
+import { refuseSocket } from './ws/server.ts';
 import { checkPeer } from '../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './peers/socket-channel.ts';
 

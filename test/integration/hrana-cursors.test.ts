@@ -1,7 +1,7 @@
 /** Cursors of Hrana over HTTP, and large results that nobody takes. */
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/limits.ts';
+import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { execute, integer, pipelinesTo } from '../support/hrana-requests.ts';
 import { postJson, settled, startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { ManualTimers } from '../support/manual-timers.ts';

@@ -1,6 +1,6 @@
 /** Which paths there are, who may ask for them, and when. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/limits.ts';
+import { DEFAULT_HRANA_LIMITS } from '../../compute-node/server/transport/limits.ts';
 import { execute } from '../support/hrana-requests.ts';
 import { postJson, startTestServer, type TestServer } from '../support/hrana-server.ts';
 

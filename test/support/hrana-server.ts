@@ -8,9 +8,9 @@ import {
   type HttpServerOptions,
   startHttpServer,
 } from '../../compute-node/server/http-server.ts';
-import type { AuditLog } from '../../compute-node/server/access/audit-log.ts';
+import type { AuditLog } from '../../compute-node/server/audit/audit-log.ts';
 import type { Tokens } from '../../compute-node/server/access/tokens.ts';
-import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../compute-node/server/limits.ts';
+import { DEFAULT_HRANA_LIMITS, type HranaLimits } from '../../compute-node/server/transport/limits.ts';
 import type { ClusterMember } from '../../compute-node/server/peers/member.ts';
 import { DEFAULT_SESSION_LIMITS, type SessionLimits } from '../../compute-node/session/limits.ts';
 import { idleTimers, type IdleTimers } from '../../compute-node/session/idle-timers.ts';

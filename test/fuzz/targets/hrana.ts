@@ -7,7 +7,7 @@ import { createConnection } from 'node:net';
 import { WebSocket } from 'ws';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { type HttpServer, startHttpServer } from '../../../compute-node/server/http-server.ts';
-import { DEFAULT_HRANA_LIMITS } from '../../../compute-node/server/limits.ts';
+import { DEFAULT_HRANA_LIMITS } from '../../../compute-node/server/transport/limits.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';

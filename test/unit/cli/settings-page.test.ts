@@ -14,7 +14,7 @@ import { addUpCommand } from '../../../cli/commands/up.ts';
 import { byteCount } from '../../../cli/process/settings.ts';
 import type { CliContext } from '../../../cli/terminal/context.ts';
 import { MAX_STORAGE_NODES, MIN_STORAGE_NODES } from '../../../client/local-cluster/layout.ts';
-import { DEFAULT_HRANA_LIMITS as HTTP } from '../../../compute-node/server/limits.ts';
+import { DEFAULT_HRANA_LIMITS as HTTP } from '../../../compute-node/server/transport/limits.ts';
 import { DEFAULT_MAX_OPEN_VOLUMES, engineLimits } from '../../../compute-node/server/start.ts';
 import { DEFAULT_SESSION_LIMITS as SESSIONS } from '../../../compute-node/session/limits.ts';
 import {

@@ -13,7 +13,7 @@ import { sendJson } from '../../../../compute-node/server/admin/admin-http.ts';
 import { readCall } from '../../../../compute-node/server/admin/admin-call.ts';
 import { answerTimelines } from '../../../../compute-node/server/admin/admin-timelines.ts';
 import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
-import { replyError } from '../../../../compute-node/server/http-reply.ts';
+import { replyError } from '../../../../compute-node/server/transport/http-reply.ts';
 import { MemoryTimelines } from '../../../support/memory-timelines.ts';
 
 let timelines: MemoryTimelines;

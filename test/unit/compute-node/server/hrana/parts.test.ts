@@ -1,13 +1,13 @@
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { Auth } from '../../../../../compute-node/server/access/auth.ts';
-import { Batons } from '../../../../../compute-node/server/baton.ts';
+import { Batons } from '../../../../../compute-node/server/http/baton.ts';
 import { failureOf, ResultCollector } from '../../../../../compute-node/server/hrana/collect-result.ts';
 import { JSON_ENCODING } from '../../../../../compute-node/server/hrana/json-encoding.ts';
 import { LegacyCollector } from '../../../../../compute-node/server/hrana/legacy.ts';
-import { HttpStreams } from '../../../../../compute-node/server/http-streams.ts';
+import { HttpStreams } from '../../../../../compute-node/server/http/streams.ts';
 import { loneMember } from '../../../../../compute-node/server/peers/member.ts';
 import { ResponseBudget } from '../../../../../compute-node/server/hrana/response-budget.ts';
-import { parseRoute } from '../../../../../compute-node/server/routes.ts';
+import { parseRoute } from '../../../../../compute-node/server/http/routes.ts';
 import { STRONG } from '../../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limits.ts';
 import { Sessions } from '../../../../../compute-node/session/sessions.ts';

@@ -1,0 +1,164 @@
+/** Wraps a client's connection, and writes each statement to the audit log when it has finished. */
+import type {
+  EngineConnection,
+  ProgramEvent,
+  ProgramResult,
+  RunOptions,
+  StatementDescription,
+  Step,
+} from '../../engine/api.ts';
+import { firstWords } from '../../engine/sql/words.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import { reportError } from '../../session/errors.ts';
+import type { ResolveVolume } from '../../session/volume-sessions.ts';
+import type { Act, AuditLog } from './audit-log.ts';
+
+/** After these keywords, the audit record also names the type of object. */
+const WITH_OBJECT = new Set(['CREATE', 'DROP', 'ALTER', 'SHOW']);
+/** These keywords are skipped before the type of object. */
+const MODIFIERS = new Set(['TEMP', 'TEMPORARY', 'UNIQUE', 'VIRTUAL']);
+const BEHIND_WITH = /^(?:SELECT|VALUES|INSERT|REPLACE|UPDATE|DELETE)$/i;
+/** Longer scripts are not split into statements. */
+const MAX_SCRIPT_LENGTH = 256 * 1024;
+const MAX_TEXT_LENGTH = 4_096;
+
+/** Wraps `resolve` so that every connection is audited. */
+export function auditing(resolve: ResolveVolume, log: AuditLog): ResolveVolume {
+  return async (name, how) => {
+    const sessions = await resolve(name, how);
+    const { name: client = 'anybody', from = null } = how.client ?? {};
+    const who = { client, from, volumes: [sessions.name] };
+    return {
+      name: sessions.name,
+      connect: async () => new AuditedConnection(await sessions.connect(), log, who),
+    };
+  };
+}
+
+class AuditedConnection implements EngineConnection {
+  readonly #inner: EngineConnection;
+  readonly #log: AuditLog;
+  readonly #who: Pick<Act, 'client' | 'from' | 'volumes'>;
+
+  constructor(inner: EngineConnection, log: AuditLog, who: Pick<Act, 'client' | 'from' | 'volumes'>) {
+    this.#inner = inner;
+    this.#log = log;
+    this.#who = who;
+  }
+
+  get isAutocommit(): boolean {
+    return this.#inner.isAutocommit;
+  }
+
+  get hasEnded(): boolean {
+    return this.#inner.hasEnded;
+  }
+
+  get hasState(): boolean {
+    return this.#inner.hasState;
+  }
+
+  get holdsWriterLock(): boolean {
+    return this.#inner.holdsWriterLock;
+  }
+
+  get holdsUpWriters(): boolean {
+    return this.#inner.holdsUpWriters;
+  }
+
+  async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+    const outcomes = new Map<number, string | null>();
+    const onEvent = (event: ProgramEvent): void | Promise<void> => {
+      if (event.kind === 'step-end') outcomes.set(event.step, 'ok');
+      if (event.kind === 'step-error') outcomes.set(event.step, event.error.code);
+      if (event.kind === 'step-skipped') outcomes.set(event.step, null);
+      return options.onEvent(event);
+    };
+    let failure: string | null = null;
+    try {
+      return await this.#inner.run(steps, { ...options, onEvent });
+    } catch (error) {
+      failure = reportError(error).code;
+      throw error;
+    } finally {
+      for (const [i, { statement }] of steps.entries()) {
+        const own = outcomes.get(i);
+        // If the batch fails, a step that reported success may not be durable.
+        const outcome = own === 'ok' || own === undefined ? (failure ?? own) : own;
+        if (outcome != null) this.#record(actOf(statement.sql), outcome, statement.sql);
+      }
+    }
+  }
+
+  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
+    let outcome = 'ok';
+    try {
+      return await this.#inner.runScript(sql, options);
+    } catch (error) {
+      outcome = reportError(error).code;
+      throw error;
+    } finally {
+      this.#record(scriptActs(sql), outcome, sql);
+    }
+  }
+
+  /** This executes nothing, so it is not audited. */
+  describe(sql: string): Promise<StatementDescription> {
+    return this.#inner.describe(sql);
+  }
+
+  renew(): void {
+    this.#inner.renew();
+  }
+
+  interrupt(): void {
+    this.#inner.interrupt();
+  }
+
+  close(): Promise<void> {
+    return this.#inner.close();
+  }
+
+  #record(act: string, outcome: string, sql: string): void {
+    const text = this.#log.hasTexts ? { sql: sql.slice(0, MAX_TEXT_LENGTH) } : {};
+    this.#log.record({ ...this.#who, act, outcome, ...text });
+  }
+}
+
+/** Returns the kind of statement, such as `CREATE TABLE` or `INSERT`, without names or values. */
+function actOf(sql: string): string {
+  const [first = '?', ...more] = firstWords(sql, 4);
+  if (first === 'WITH') return actBehindWith(sql);
+  if (!WITH_OBJECT.has(first)) return first;
+  const object = more.find((word) => !MODIFIERS.has(word));
+  return object === undefined ? first : `${first} ${object}`;
+}
+
+/** `WITH old AS (…) DELETE …` is a DELETE. */
+function actBehindWith(sql: string): string {
+  let depth = 0;
+  let isBehindBracket = false;
+  for (const { kind, text } of tokensOf(sql.slice(0, MAX_SCRIPT_LENGTH))) {
+    if (isBehindBracket && kind === 'word' && BEHIND_WITH.test(text)) return text.toUpperCase();
+    const step = kind !== 'other' ? 0 : text === '(' ? 1 : text === ')' ? -1 : 0;
+    depth += step;
+    isBehindBracket = step < 0 && depth === 0;
+  }
+  return 'WITH';
+}
+
+/** Lists the distinct kinds of statement in a script. */
+function scriptActs(sql: string): string {
+  if (sql.length > MAX_SCRIPT_LENGTH) return 'a script';
+  const acts = new Set<string>();
+  let from = 0;
+  for (const token of tokensOf(sql)) {
+    if (token.kind !== 'semicolon' && token.kind !== 'end') continue;
+    const statement = sql.slice(from, token.at);
+    if (firstWords(statement, 1).length > 0) acts.add(actOf(statement));
+    from = token.end;
+  }
+  // END closes a trigger's body and is not a statement of its own.
+  acts.delete('END');
+  return [...acts].join(', ') || '?';
+}

@@ -1,0 +1,65 @@
+/**
+ * Writes audit records for refused HTTP requests and for admin actions. SQL statements are audited in
+ * audited-connection.ts.
+ */
+import type { IncomingMessage } from 'node:http';
+import { isTidemarkError } from '../../../src/base/errors.ts';
+import type { AuditLog } from './audit-log.ts';
+import type { Caller } from '../access/caller.ts';
+import { type AdminCall, readCall } from '../admin/admin-call.ts';
+import { knownJson } from '../admin/admin-http.ts';
+
+/** What is known about a request so far. */
+export interface Asked {
+  /** The client, or null if it was not authenticated. */
+  client: Caller | null;
+  isAdmin: boolean;
+  /** The volume of an SQL request. */
+  volume: string | null;
+  /** `ok`, or the error code. */
+  outcome: string;
+}
+
+const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
+/** The only audited GET. The others only inspect the cluster, and some are polled every second. */
+const LOGGED_GET = 'GET volumes/NAME/database';
+
+export async function recordRequest(
+  audit: AuditLog,
+  request: IncomingMessage,
+  { client, isAdmin, volume, outcome }: Asked,
+): Promise<void> {
+  // The node that proxied the request audits it.
+  if (client?.isPassedOn === true) return;
+  const call = isAdmin ? tryReadCall(request) : null;
+  const isAct = call !== null && (request.method !== 'GET' || call.route === LOGGED_GET);
+  if (!isAct && !REFUSALS.has(outcome)) return;
+  audit.record({
+    client: client?.name ?? null,
+    from: client?.from ?? request.socket.remoteAddress ?? null,
+    volumes: call !== null ? await volumesOf(call, request) : volume === null ? [] : [volume],
+    act: `${request.method} ${(request.url ?? '').replace(/\?.*$/s, '')}`,
+    outcome,
+  });
+}
+
+function tryReadCall(request: IncomingMessage): AdminCall | null {
+  try {
+    return readCall(request);
+  } catch (error) {
+    if (isTidemarkError(error)) return null;
+    throw error;
+  }
+}
+
+async function volumesOf(
+  { need, name, search }: AdminCall,
+  request: IncomingMessage,
+): Promise<readonly string[]> {
+  if ('volume' in need) return [name];
+  if ('query' in need) return Object.keys(need.query).flatMap((field) => search.getAll(field));
+  if (!('body' in need)) return [];
+  const body = await knownJson(request)?.catch(() => null);
+  const fields = Object.keys({ ...need.body, ...need.optional });
+  return fields.map((field) => body?.[field]).filter((volume) => typeof volume === 'string');
+}

@@ -1,0 +1,71 @@
+/** Proxies requests for `/VOLUME~LABEL/` to a compute node that has the label. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { readBody } from '../hrana/http-body.ts';
+import type { ClusterMember } from '../peers/member.ts';
+import { NodeGone } from '../peers/pass-on.ts';
+import { passSocket } from '../peers/pass-socket.ts';
+import { NEARBY } from './routes.ts';
+import type { ServerContext } from './server-context.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+/** Returns the compute nodes with a label, or null if this node has it. */
+export type FindLabelled = (label: string) => Promise<readonly Pick<ClusterMember, 'life' | 'url'>[] | null>;
+
+/**
+ * Proxies a request to a labeled node, or returns false if this node should handle it. `body` is null if it
+ * has not been read yet. Rejects with UNAVAILABLE if no node with the label responds, or with
+ * OUTCOME_UNKNOWN.
+ */
+export async function passToLabel(
+  { findLabelled, passingOn, limits }: ServerContext,
+  { place, caller }: VolumeCall,
+  body: Uint8Array | null,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<boolean> {
+  if (place === null || place === NEARBY || caller.isPassedOn) return false;
+  const nodes = await findLabelled(place);
+  if (nodes === null) return false;
+  // Buffer the whole body, because the first node may not respond.
+  const whole = body ?? (await readBody(request, limits.maxRequestBytes));
+  return atOneOf(place, nodes, (to) =>
+    passingOn.pass({ to, client: caller, body: whole, request, response }),
+  );
+}
+
+/** Works like `passToLabel`, for a WebSocket upgrade. */
+export async function passSocketToLabel(
+  { findLabelled, member, tls }: ServerContext,
+  label: string,
+  request: IncomingMessage,
+  socket: Socket,
+  head: Buffer,
+): Promise<boolean> {
+  const { secret } = await member();
+  return atOneOf(label, await findLabelled(label), (to) =>
+    passSocket(to, secret, tls, request, socket, head),
+  );
+}
+
+async function atOneOf(
+  label: string,
+  nodes: Awaited<ReturnType<FindLabelled>>,
+  pass: (to: Pick<ClusterMember, 'life' | 'url'>) => Promise<void>,
+): Promise<boolean> {
+  if (nodes === null) return false;
+  const first = Math.floor(Math.random() * nodes.length);
+  for (const to of [...nodes.slice(first), ...nodes.slice(0, first)]) {
+    try {
+      await pass(to);
+      return true;
+    } catch (error) {
+      if (!(error instanceof NodeGone)) throw error;
+      if (error.mayHaveBegun) throw error.asUnknown();
+    }
+  }
+  throw new TidemarkError('UNAVAILABLE', `no compute node of the label '${label}' answers`, {
+    nextStep: `Start one with --label ${label}, or use /VOLUME~read/ to read at any.`,
+  });
+}

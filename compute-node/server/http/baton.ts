@@ -1,0 +1,84 @@
+/**
+ * A baton is the token with which a client continues an HTTP stream. It names the stream, one turn (request)
+ * of it, and the compute node that has it. An HMAC with a key shared by the cluster's compute nodes protects
+ * it, so any of them can route the request and no one else can forge it. A baton is valid for one request,
+ * and only for the subject that received it.
+ *
+ * The top bit of the turn says that the stream had nothing to lose. Older releases never set it, but still
+ * route such a baton.
+ *
+ * The layout, which is encoded in base64url:
+ *   stream (8 bytes) · turn (8 bytes) · incarnation, line feed, URL ·
+ *   HMAC-SHA256 of all that and the subject (32 bytes)
+ */
+import { createHmac, timingSafeEqual } from 'node:crypto';
+import { SessionError } from '../../session/errors.ts';
+import { type ClusterMember, keyFor } from '../peers/member.ts';
+
+const IDS_BYTES = 16;
+const MAC_BYTES = 32;
+const REPLACEABLE = 1n << 63n;
+
+export interface BatonClaim {
+  readonly stream: bigint;
+  readonly turn: bigint;
+  /** If the stream is gone, a new one may take its place. */
+  readonly isReplaceable: boolean;
+  /** The compute node that has the stream, or null if it is this one. */
+  readonly elsewhere: Pick<ClusterMember, 'life' | 'url'> | null;
+}
+
+export class Batons {
+  readonly #key: Uint8Array;
+  readonly #home: Buffer;
+
+  constructor(member: ClusterMember) {
+    this.#key = keyFor(member, 'batons');
+    this.#home = Buffer.from(`${member.life}\n${member.url}`);
+  }
+
+  write({ stream, turn, isReplaceable }: Omit<BatonClaim, 'elsewhere'>, subject: string): string {
+    const payload = Buffer.alloc(IDS_BYTES + this.#home.length);
+    payload.writeBigUInt64BE(stream, 0);
+    payload.writeBigUInt64BE(isReplaceable ? turn | REPLACEABLE : turn, 8);
+    payload.set(this.#home, IDS_BYTES);
+    return Buffer.concat([payload, this.#mac(payload, subject)]).toString('base64url');
+  }
+
+  /** Verifies and decodes a baton. Throws BATON_INVALID. */
+  read(baton: string, subject: string): BatonClaim {
+    const bytes = Buffer.from(baton, 'base64url');
+    const payload = bytes.subarray(0, -MAC_BYTES);
+    if (
+      payload.length < IDS_BYTES ||
+      !timingSafeEqual(bytes.subarray(-MAC_BYTES), this.#mac(payload, subject))
+    ) {
+      throw invalidBaton();
+    }
+    const home = payload.subarray(IDS_BYTES);
+    const turn = payload.readBigUInt64BE(8);
+    return {
+      stream: payload.readBigUInt64BE(0),
+      turn: turn & ~REPLACEABLE,
+      isReplaceable: turn >= REPLACEABLE,
+      elsewhere: home.equals(this.#home) ? null : memberIn(home.toString()),
+    };
+  }
+
+  #mac(payload: Uint8Array, subject: string): Buffer {
+    return createHmac('sha256', this.#key).update(payload).update(subject).digest();
+  }
+}
+
+function memberIn(home: string): Pick<ClusterMember, 'life' | 'url'> {
+  const [life = '', url = ''] = home.split('\n');
+  return { life, url };
+}
+
+export function invalidBaton(): SessionError {
+  return new SessionError(
+    'BATON_INVALID',
+    'the baton names no stream of yours',
+    'open a new stream by sending no baton, and begin the transaction again',
+  );
+}

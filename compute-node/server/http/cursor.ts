@@ -1,0 +1,102 @@
+/**
+ * `POST v3/cursor` and `v3-protobuf/cursor` run a batch and stream its entries as the engine produces them. A
+ * slow client slows the batch down. A client that stops reading is disconnected, and sooner if it holds the
+ * writer lock.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ProgramEvent, Step } from '../../engine/api.ts';
+import type { Consistency } from '../../session/consistency.ts';
+import { reportError } from '../../session/errors.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { decodeBatch } from '../hrana/decode-stmt.ts';
+import type { HttpEncoding, Part } from '../hrana/encoding.ts';
+import { readBody } from '../hrana/http-body.ts';
+import { consistencyOf } from './consistency.ts';
+import { writeBody } from '../transport/http-reply.ts';
+import { canSendTrailers } from '../transport/http-response.ts';
+import { endQuietly, takeStream } from './take-stream.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+export async function handleCursor<T extends Part>(
+  context: ServerContext,
+  encoding: HttpEncoding<T>,
+  call: VolumeCall,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const bytes = await readBody(request, context.limits.maxRequestBytes);
+  const body = encoding.readCursorRequest(bytes);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
+  const taken = await takeStream(context, call, { bytes, read: body }, request, response);
+  if (taken === null) return;
+  let steps: readonly Step[];
+  try {
+    steps = decodeBatch(body.batch, {
+      version: 3,
+      sqls: taken.sqls,
+      maxConditionDepth: context.limits.maxConditionDepth,
+    });
+    response.writeHead(200, {
+      'content-type': encoding.cursorType,
+      ...(canSendTrailers(response) ? { trailer: 'tidemark-lsn' } : {}),
+    });
+    response.write(encoding.cursorHead(context.httpStreams.baton(taken, steps)));
+  } catch (error) {
+    endQuietly(context, taken);
+    throw error;
+  }
+  // Queue the batch on the stream before the next baton can take the stream.
+  const done = streamProgram(context, encoding, taken.stream, steps, consistency, response);
+  context.httpStreams.rest(taken);
+  await done;
+}
+
+async function streamProgram<T extends Part>(
+  context: ServerContext,
+  encoding: HttpEncoding<T>,
+  stream: SessionStream,
+  steps: readonly Step[],
+  consistency: Consistency,
+  response: ServerResponse,
+): Promise<void> {
+  const stopper = new AbortController();
+  response.once('close', () => {
+    if (!response.writableFinished) stopper.abort();
+  });
+  if (response.destroyed) stopper.abort();
+  const onEvent = (event: ProgramEvent): void | Promise<void> => {
+    if (response.destroyed) return;
+    const entries: T[] = [];
+    encoding.entries(event, (entry) => entries.push(entry));
+    if (entries.length > 0 && !writeBody(response, encoding.cursorEntries(entries)))
+      return drained(context, stream, response);
+  };
+  try {
+    const { lsn } = await stream.run({ steps, onEvent, consistency, signal: stopper.signal });
+    response.addTrailers({ 'tidemark-lsn': `${lsn}` });
+  } catch (error) {
+    noteIfBug(context, error, 'a cursor');
+    writeBody(response, encoding.cursorEntries([encoding.lastEntry(reportError(error))]));
+  }
+  response.end();
+}
+
+/** Resolves when the response's buffer has drained or the client has disconnected. */
+export function drained(
+  context: ServerContext,
+  stream: SessionStream,
+  response: ServerResponse,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const stall = context.sessions.timers.after(stream.stallLimitMs, () => response.destroy());
+    const go = () => {
+      stall.cancel();
+      response.off('drain', go);
+      response.off('close', go);
+      resolve();
+    };
+    response.once('drain', go);
+    response.once('close', go);
+  });
+}

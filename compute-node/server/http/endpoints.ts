@@ -1,0 +1,120 @@
+/** Dispatches the HTTP requests for a volume to their endpoints. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { roleForPath, type VolumePath } from '../../../src/access/needs.ts';
+import { splitMoment } from '../../../src/timeline/moment.ts';
+import { SessionError } from '../../session/errors.ts';
+import { mayRead, requireVolume } from '../access/require.ts';
+import { passToLabel } from './at-label.ts';
+import { JSON_ENCODING } from '../hrana/json-encoding.ts';
+import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
+import { HttpError } from '../hrana/protocol-error.ts';
+import { handleCursor } from './cursor.ts';
+import { handleDump } from './dump.ts';
+import { handlePipeline } from './pipeline.ts';
+import { replyText } from '../transport/http-reply.ts';
+import { handleLegacy, handleV1 } from './stateless.ts';
+import { DEFAULT_VOLUME } from './routes.ts';
+import type { ServerContext } from './server-context.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+type Endpoint = (
+  context: ServerContext,
+  call: VolumeCall,
+  request: IncomingMessage,
+  response: ServerResponse,
+) => Promise<void> | void;
+
+const IN_JSON_2 = { version: 2, encoding: JSON_ENCODING } as const;
+const IN_JSON_3 = { version: 3, encoding: JSON_ENCODING } as const;
+const IN_PROTOBUF = { version: 3, encoding: PROTOBUF_ENCODING } as const;
+
+const POST: Readonly<Record<VolumePath<'POST'>, Endpoint>> = {
+  '': handleLegacy,
+  'v1/execute': (context, ...rest) => handleV1(context, 'execute', ...rest),
+  'v1/batch': (context, ...rest) => handleV1(context, 'batch', ...rest),
+  'v2/pipeline': (context, ...rest) => handlePipeline(context, IN_JSON_2, ...rest),
+  'v3/pipeline': (context, ...rest) => handlePipeline(context, IN_JSON_3, ...rest),
+  'v3/cursor': (context, ...rest) => handleCursor(context, JSON_ENCODING, ...rest),
+  'v3-protobuf/pipeline': (context, ...rest) => handlePipeline(context, IN_PROTOBUF, ...rest),
+  'v3-protobuf/cursor': (context, ...rest) => handleCursor(context, PROTOBUF_ENCODING, ...rest),
+};
+
+const GET: Readonly<Record<VolumePath<'GET'>, Endpoint>> = {
+  '': greet,
+  dump: handleDump,
+  v1: versionPage,
+  v2: versionPage,
+  v3: versionPage,
+  'v3-protobuf': versionPage,
+};
+
+/**
+ * A mistyped address must not look like success. A client without a role on the name learns nothing about it.
+ */
+async function greet(
+  { hasVolume }: ServerContext,
+  { volume, caller }: VolumeCall,
+  _request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { name } = splitMoment(volume);
+  if (name !== DEFAULT_VOLUME && mayRead(caller, name) && !(await hasVolume(name))) {
+    throw new SessionError(
+      'VOLUME_NOT_FOUND',
+      `there is no volume '${name}'`,
+      '`tidemark volumes` lists them',
+    );
+  }
+  replyText(response, 200, `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`);
+}
+
+/** Clients request this page to find out which protocol versions are supported. */
+function versionPage(
+  _context: ServerContext,
+  _call: VolumeCall,
+  _request: IncomingMessage,
+  response: ServerResponse,
+): void {
+  replyText(response, 200, 'Hello, this is Hrana over HTTP\n');
+}
+
+/** Returns true if the request may continue a stream. Its baton must be read before it can be proxied. */
+function mayGoOn(path: string): boolean {
+  return path.endsWith('/pipeline') || path.endsWith('/cursor');
+}
+
+export async function handleVolumeRequest(
+  context: ServerContext,
+  call: VolumeCall,
+  path: string,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const method = request.method ?? 'GET';
+  const table = method === 'POST' ? POST : method === 'GET' ? GET : null;
+  if (table !== null && Object.hasOwn(table, path)) {
+    const endpoint = (table as Readonly<Record<string, Endpoint>>)[path] as Endpoint;
+    const role = roleForPath(method, path);
+    if (role !== null) requireVolume(call.caller, role, call.volume);
+    const isWhole = role !== null && !mayGoOn(path);
+    if (isWhole && (await passToLabel(context, call, null, request, response))) return;
+    return endpoint(context, call, request, response);
+  }
+  throw noSuchEndpoint(method, path);
+}
+
+export function noSuchEndpoint(method: string, path: string): HttpError {
+  const allowed = [Object.hasOwn(GET, path) ? 'GET, HEAD' : '', Object.hasOwn(POST, path) ? 'POST' : ''];
+  const allow = allowed.filter((methods) => methods !== '').join(', ');
+  const nextStep =
+    'SQL goes to POST / or POST /v2/pipeline, of another volume to /VOLUME/v2/pipeline; libSQL clients need only the address';
+  if (allow === '') {
+    return new HttpError('UNSUPPORTED', `there is no ${method} /${path.slice(0, 80)}`, nextStep, {
+      status: 404,
+    });
+  }
+  return new HttpError('BAD_REQUEST', `${method} is not a method of /${path}`, nextStep, {
+    status: 405,
+    headers: { allow: `${allow}, OPTIONS` },
+  });
+}

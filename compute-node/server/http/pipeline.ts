@@ -1,0 +1,160 @@
+/**
+ * `POST v2/pipeline`, `v3/pipeline` and `v3-protobuf/pipeline` run the requests of one stream in order and
+ * return their results together. The whole body is decoded first, so that a malformed one has no effect. Once
+ * the stream has been taken, a response with status 400 or higher ends it.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import { reportError, SessionError } from '../../session/errors.ts';
+import type { DecodeContext } from '../hrana/decode-stmt.ts';
+import type { HttpEncoding, Part, PlainAnswer } from '../hrana/encoding.ts';
+import { releaseWhenTaken } from './account.ts';
+import { readBody } from '../hrana/http-body.ts';
+import { consistencyOf } from './consistency.ts';
+import { reply } from '../transport/http-reply.ts';
+import type { HttpStream } from './streams.ts';
+import { endQuietly, takeStream } from './take-stream.ts';
+import { asArray, asInt32, asObject, asText, type JsonObject } from '../hrana/json-read.ts';
+import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
+import {
+  decodeStreamRequest,
+  type Performed,
+  performStreamRequest,
+  type StreamRequest,
+} from '../hrana/stream-request.ts';
+import type { HranaVersion } from '../hrana/version.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+type PipelineRequest =
+  | { readonly kind: 'perform'; readonly request: StreamRequest }
+  /** The request is already handled, because it needs no database. */
+  | { readonly kind: 'answered'; readonly type: PlainAnswer }
+  | { readonly kind: 'refused'; readonly error: SessionError };
+
+interface Pipeline {
+  readonly requests: readonly PipelineRequest[];
+  readonly closes: boolean;
+}
+
+export async function handlePipeline<T extends Part>(
+  context: ServerContext,
+  { version, encoding }: { readonly version: HranaVersion; readonly encoding: HttpEncoding<T> },
+  call: VolumeCall,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const bytes = await readBody(request, context.limits.maxRequestBytes);
+  const body = encoding.readPipeline(bytes);
+  const consistency = consistencyOf(request, call, context.defaultConsistency);
+  const taken = await takeStream(context, call, { bytes, read: body }, request, response);
+  if (taken === null) return;
+  // Only this response carries the next baton, so the stream is useless if the client disconnects.
+  const onGone = () => {
+    if (!response.writableFinished) context.httpStreams.end(taken).catch(() => undefined);
+  };
+  response.once('close', onGone);
+  const account = context.budget.account();
+  try {
+    const decode = { version, sqls: taken.sqls, maxConditionDepth: context.limits.maxConditionDepth };
+    const { requests, closes } = decodePipeline(body.requests, decode);
+    const results: T[] = [];
+    let resultBytes = 0;
+    let lsn: Lsn = NO_LSN;
+    for (const entry of requests) {
+      let result: T;
+      try {
+        const performed = await performEntry<T>(entry, taken, (asked) =>
+          performStreamRequest(taken.stream, asked, {
+            encoding,
+            consistency,
+            account,
+            maxResponseBytes: context.limits.maxResponseBytes - resultBytes,
+          }),
+        );
+        if (performed.lsn > lsn) lsn = performed.lsn;
+        result = encoding.answered(performed.answer);
+      } catch (error) {
+        noteIfBug(context, error, 'a pipeline request');
+        result = encoding.failed(reportError(error));
+      }
+      results.push(result);
+      resultBytes += result.length;
+      account.keep(result.length);
+    }
+    let baton: string | null = null;
+    if (closes) {
+      endQuietly(context, taken);
+    } else {
+      baton = context.httpStreams.baton(taken);
+      context.httpStreams.rest(taken);
+    }
+    if (lsn !== NO_LSN) response.setHeader('tidemark-lsn', lsn);
+    releaseWhenTaken(context, response, account);
+    reply(response, 200, encoding.contentType, encoding.pipeline(baton, results, lsn));
+  } catch (error) {
+    account.release();
+    endQuietly(context, taken);
+    throw error;
+  }
+}
+
+async function performEntry<T>(
+  entry: PipelineRequest,
+  taken: HttpStream,
+  perform: (request: StreamRequest) => Promise<Performed<T>>,
+): Promise<Performed<T>> {
+  switch (entry.kind) {
+    case 'answered':
+      return { answer: { type: entry.type }, lsn: NO_LSN };
+    case 'refused':
+      throw entry.error;
+    case 'perform':
+      if (!taken.stream.isOpen) throw new SessionError('STREAM_CLOSED', 'the client is gone');
+      return perform(entry.request);
+  }
+}
+
+function decodePipeline(json: unknown, context: DecodeContext): Pipeline {
+  let closes = false;
+  const requests = asArray(json, 'requests').map((entry, i): PipelineRequest => {
+    if (closes) throw new MalformedError(`requests[${i}] follows the request that closes the stream`);
+    const object = asObject(entry, `requests[${i}]`);
+    if (object.type === 'close') {
+      closes = true;
+      return { kind: 'answered', type: 'close' };
+    }
+    try {
+      return decodeEntry(object, context);
+    } catch (error) {
+      if (error instanceof MalformedError) {
+        throw new MalformedError(`requests[${i}]: ${error.message}`, error.nextStep);
+      }
+      // The request is well-formed but cannot run (an unknown sql_id, for example), so only it fails.
+      if (error instanceof SessionError && !(error instanceof ProtocolError))
+        return { kind: 'refused', error };
+      throw error;
+    }
+  });
+  return { requests, closes };
+}
+
+function decodeEntry(object: JsonObject, context: DecodeContext): PipelineRequest {
+  switch (object.type) {
+    case 'store_sql': {
+      const id = asInt32(object.sql_id, 'sql_id');
+      if (context.sqls.has(id)) throw new ProtocolError(`sql_id ${id} is in use already`);
+      context.sqls.store(id, asText(object.sql, 'sql'));
+      return { kind: 'answered', type: 'store_sql' };
+    }
+    case 'close_sql':
+      context.sqls.close(asInt32(object.sql_id, 'sql_id'));
+      return { kind: 'answered', type: 'close_sql' };
+    default: {
+      const request = decodeStreamRequest(object.type, object, context);
+      if (request === null)
+        throw new MalformedError(`${JSON.stringify(object.type)} is not a type of request`);
+      return { kind: 'perform', request };
+    }
+  }
+}

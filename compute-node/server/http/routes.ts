@@ -1,0 +1,87 @@
+/**
+ * Maps a path to a volume and an endpoint. `/` and the protocol's own first segments mean the volume `main`.
+ * `/NAME/…` means the volume NAME, and `/NAME@WHEN/…` a point in time of it. `/NAME~read/…` reads on the
+ * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
+ */
+import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
+import { splitMoment } from '../../../src/timeline/moment.ts';
+import { SessionError } from '../../session/errors.ts';
+import { normalizeTarget } from '../transport/request-target.ts';
+
+export const DEFAULT_VOLUME = 'main';
+
+export type ServerPage = 'health' | 'livez' | 'readyz' | 'version' | 'metrics';
+
+export type Route =
+  /** Paths under `/-/`. */
+  | { readonly kind: 'admin' }
+  | { readonly kind: 'page'; readonly page: ServerPage }
+  /**
+   * `volume` is NAME or NAME@WHEN. `path` is what follows it, without surrounding slashes: '' for the volume
+   * itself, or for example 'v2/pipeline'.
+   */
+  | {
+      readonly kind: 'volume';
+      readonly volume: string;
+      readonly path: string;
+      /** The path names no volume. */
+      readonly isImplied: boolean;
+      /** Where to read: NEARBY, or the label of a compute node. If it is absent, any node will do. */
+      readonly place?: string;
+    };
+
+export const NEARBY = 'read';
+
+/** The labels that `--label` accepts. */
+export const LABEL_PATTERN = /^[a-z0-9][a-z0-9-]{0,31}$/;
+
+const PAGES: ReadonlySet<string> = new Set<ServerPage>(['health', 'livez', 'readyz', 'version', 'metrics']);
+
+/** Parses a request's target. Throws BAD_NAME or BAD_REQUEST. */
+export function parseRoute(url: string): Route {
+  const path = normalizeTarget(url).replace(/\?.*$/s, '');
+  const segments = path.split('/').filter((segment) => segment !== '');
+  const [first, ...rest] = segments;
+  if (first === undefined) return { kind: 'volume', volume: DEFAULT_VOLUME, path: '', isImplied: true };
+  if (first === '-') return { kind: 'admin' };
+  if (RESERVED_VOLUME_NAMES.has(first)) {
+    if (PAGES.has(first) && rest.length === 0) return { kind: 'page', page: first as ServerPage };
+    return { kind: 'volume', volume: DEFAULT_VOLUME, path: segments.join('/'), isImplied: true };
+  }
+  return { kind: 'volume', ...volumeAndPlace(first), path: rest.join('/'), isImplied: false };
+}
+
+function volumeAndPlace(segment: string): { readonly volume: string; readonly place?: string } {
+  const text = decoded(segment);
+  const parts = /^([^~@]*)~([^@]*)(.*)$/s.exec(text);
+  if (parts === null) return { volume: checkedName(text) };
+  const [, name = '', place = '', moment = ''] = parts;
+  if (!LABEL_PATTERN.test(place)) {
+    throw new SessionError(
+      'BAD_NAME',
+      `${JSON.stringify(place.slice(0, 80))} is no place to read at`,
+      'use /VOLUME~read/, or /VOLUME~LABEL/ with the label of a compute node',
+    );
+  }
+  return { volume: checkedName(name + moment), place };
+}
+
+function decoded(segment: string): string {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    throw new SessionError('BAD_REQUEST', 'the path is not valid percent-encoding');
+  }
+}
+
+function checkedName(text: string): string {
+  const { name } = splitMoment(text);
+  if (!VOLUME_NAME_PATTERN.test(name)) {
+    throw new SessionError(
+      'BAD_NAME',
+      `${JSON.stringify(name.slice(0, 80))} cannot be the name of a volume`,
+      'names have 1 to 63 lower-case letters, digits and hyphens, and do not begin with a hyphen',
+    );
+  }
+  return text;
+}

@@ -1,0 +1,43 @@
+/** What the endpoints of one server share. */
+import { noteRequestBug } from '../../../src/adapters/request-bugs.ts';
+import { isExpected } from '../../session/errors.ts';
+import type { Sessions } from '../../session/sessions.ts';
+import type { ResolveVolume } from '../../session/volume-sessions.ts';
+import type { AuditLog } from '../audit/audit-log.ts';
+import type { Auth } from '../access/auth.ts';
+import type { FindLabelled } from './at-label.ts';
+import type { DefaultConsistencies } from './consistency.ts';
+import type { HttpStreams } from './streams.ts';
+import type { HranaLimits } from '../transport/limits.ts';
+import type { Logger } from '../../../src/adapters/logger.ts';
+import type { Origins } from '../access/origins.ts';
+import type { ClusterMember } from '../peers/member.ts';
+import type { PassingOn } from '../peers/pass-on.ts';
+import type { ResponseBudget } from '../hrana/response-budget.ts';
+import type { HasVolume } from './volume-target.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+
+export interface ServerContext {
+  readonly sessions: Sessions;
+  readonly httpStreams: HttpStreams;
+  readonly member: () => Promise<ClusterMember>;
+  readonly findLabelled: FindLabelled;
+  readonly hasVolume: HasVolume;
+  readonly passingOn: PassingOn;
+  readonly resolveVolume: ResolveVolume;
+  /** Null if TLS is disabled. */
+  readonly tls: Tls | null;
+  readonly auth: Auth;
+  /** Null if auditing is disabled. */
+  readonly audit: AuditLog | null;
+  readonly origins: Origins;
+  readonly defaultConsistency: DefaultConsistencies;
+  readonly limits: HranaLimits;
+  readonly budget: ResponseBudget;
+  readonly logger: Logger;
+}
+
+/** Logs and counts an error that no client, network or disk can have caused. */
+export function noteIfBug(context: ServerContext, error: unknown, where: string): void {
+  if (!isExpected(error)) noteRequestBug(context.logger, error, where);
+}

@@ -1,0 +1,228 @@
+/**
+ * Keeps HTTP streams between requests. A stream is either resting, which means waiting for the next baton, or
+ * taken by one request. It has no connection that would show that its client is gone, so it expires when
+ * idle.
+ */
+import { randomBytes } from 'node:crypto';
+import { assert } from '../../../src/base/assert.ts';
+import type { EngineConnection, Step } from '../../engine/api.ts';
+import { firstWords } from '../../engine/sql/words.ts';
+import { isReadProgram } from '../../peers/program-words.ts';
+import { SessionError } from '../../session/errors.ts';
+import type { Timer } from '../../../src/env/env.ts';
+import type { Sessions } from '../../session/sessions.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { StoredSql } from '../../session/stored-sql.ts';
+import { type BatonClaim, Batons, invalidBaton } from './baton.ts';
+import type { ClusterMember } from '../peers/member.ts';
+
+/** How long an expired stream is remembered, so that its client gets STREAM_EXPIRED. */
+const REMEMBER_EXPIRED_MS = 10 * 60_000;
+const MAX_REMEMBERED = 10_000;
+/** Outside a transaction, these statements leave nothing on a connection but its write counts. */
+const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
+
+export interface HttpStream {
+  readonly id: bigint;
+  readonly volume: string;
+  /** The subject that opened the stream. No other subject may use it. */
+  readonly subject: string;
+  readonly stream: SessionStream;
+  readonly sqls: StoredSql;
+}
+
+interface KeptStream extends HttpStream {
+  turn: bigint;
+  status: 'resting' | 'taken';
+  timer: Timer | null;
+  hadReplaceableBaton: boolean;
+}
+
+export class HttpStreams {
+  readonly #sessions: Sessions;
+  readonly #member: () => Promise<ClusterMember>;
+  #batons: Batons | null = null;
+  /** The streams by id. Resting ones are in the order in which they became idle. */
+  readonly #entries = new Map<bigint, KeptStream>();
+  readonly #expired = new Map<bigint, Timer>();
+  /**
+   * Streams that a request has ended, oldest first. A repeat of that request must not run on a new stream.
+   */
+  readonly #ended = new Set<bigint>();
+
+  constructor(sessions: Sessions, member: () => Promise<ClusterMember>) {
+    this.#sessions = sessions;
+    this.#member = member;
+    sessions.makeRoom = () => this.#expireOne();
+  }
+
+  get count(): number {
+    return this.#entries.size;
+  }
+
+  /** Until this is true, only `count` and `close` may be used. */
+  get isReady(): boolean {
+    return this.#batons !== null;
+  }
+
+  /** Resolves once the key for batons is available. */
+  async getReady(): Promise<void> {
+    this.#batons ??= new Batons(await this.#member());
+  }
+
+  /** Opens a new stream, in the taken state. */
+  open(volume: string, subject: string, connect: () => Promise<EngineConnection>): HttpStream {
+    const stream = this.#sessions.open(connect);
+    const id = randomBytes(8).readBigUInt64BE();
+    const entry: KeptStream = {
+      id,
+      volume,
+      subject,
+      stream,
+      sqls: new StoredSql(this.#sessions.limits),
+      // A random first turn keeps batons distinct if a stream id is ever reused.
+      turn: randomBytes(8).readBigUInt64BE() >> 2n,
+      status: 'taken',
+      timer: null,
+      hadReplaceableBaton: false,
+    };
+    this.#entries.set(id, entry);
+    return entry;
+  }
+
+  /** Decodes a baton, whose stream may be on another compute node. Throws BATON_INVALID. */
+  claim(baton: string, subject: string): BatonClaim {
+    return this.#readyBatons.read(baton, subject);
+  }
+
+  /**
+   * Takes the claimed stream. Returns null if it is gone and a new one may replace it. Throws BATON_INVALID,
+   * BATON_REUSED or STREAM_EXPIRED.
+   */
+  take(volume: string, claim: BatonClaim): HttpStream | null {
+    const entry = this.#entries.get(claim.stream);
+    if (entry === undefined) {
+      // Refused only once: a client that missed the last response has no other baton to send.
+      if (claim.isReplaceable && !this.#ended.delete(claim.stream)) return null;
+      if (this.#expired.has(claim.stream)) throw this.#streamExpired();
+      throw invalidBaton();
+    }
+    if (entry.volume !== volume) throw invalidBaton();
+    if (entry.status === 'taken' || entry.turn !== claim.turn) {
+      throw new SessionError(
+        'BATON_REUSED',
+        'the baton was used before',
+        'each response brings the baton of the next request; wait for it',
+      );
+    }
+    entry.status = 'taken';
+    entry.turn += 1n;
+    entry.timer?.cancel();
+    entry.timer = null;
+    return entry;
+  }
+
+  has(claim: BatonClaim): boolean {
+    return this.#entries.has(claim.stream);
+  }
+
+  /**
+   * Returns the baton for the next request, which can take the stream after `rest`. `toRun` is a cursor's
+   * batch, which runs after the baton is sent.
+   */
+  baton(taken: HttpStream, toRun: readonly Step[] = []): string {
+    const entry = this.#entryOf(taken);
+    const { id, turn, volume, stream, sqls, subject } = entry;
+    // A new stream would resolve a point in time such as `main@-5m` again.
+    const isReplaceable =
+      stream.hasNothingToLose && sqls.isEmpty && !volume.includes('@') && isStateless(toRun);
+    entry.hadReplaceableBaton ||= isReplaceable;
+    return this.#readyBatons.write({ stream: id, turn, isReplaceable }, subject);
+  }
+
+  /** Releases a taken stream until its next request. */
+  rest(taken: HttpStream): void {
+    const entry = this.#entryOf(taken);
+    // The stream has ended meanwhile because its client disconnected.
+    if (!this.#entries.has(entry.id)) return;
+    entry.status = 'resting';
+    this.#entries.delete(entry.id);
+    this.#entries.set(entry.id, entry);
+    this.#watch(entry);
+  }
+
+  #watch(entry: KeptStream): void {
+    entry.timer = this.#sessions.timers.after(this.#sessions.limits.streamIdleMs, () =>
+      this.#expireIdle(entry),
+    );
+  }
+
+  /** Ends a taken stream. */
+  async end(taken: HttpStream): Promise<void> {
+    const { id, timer, hadReplaceableBaton } = this.#entryOf(taken);
+    this.#entries.delete(id);
+    timer?.cancel();
+    if (hadReplaceableBaton) this.#ended.add(id);
+    if (this.#ended.size > MAX_REMEMBERED) this.#ended.delete(this.#ended.values().next().value as bigint);
+    await taken.stream.close();
+  }
+
+  close(): void {
+    for (const entry of this.#entries.values()) entry.timer?.cancel();
+    for (const timer of this.#expired.values()) timer.cancel();
+    this.#entries.clear();
+    this.#expired.clear();
+  }
+
+  #expireIdle(entry: KeptStream): void {
+    // A cursor is still being read.
+    if (entry.stream.isBusy) this.#watch(entry);
+    else this.#expire(entry);
+  }
+
+  /** Evicts the longest-idle stream, so that clients that never close streams cannot lock others out. */
+  #expireOne(): boolean {
+    for (const entry of this.#entries.values()) {
+      if (entry.status !== 'resting' || !entry.stream.canBeSpared) continue;
+      entry.timer?.cancel();
+      this.#expire(entry);
+      return true;
+    }
+    return false;
+  }
+
+  #expire(entry: KeptStream): void {
+    this.#entries.delete(entry.id);
+    if (this.#expired.size < MAX_REMEMBERED) {
+      this.#expired.set(
+        entry.id,
+        this.#sessions.timers.after(REMEMBER_EXPIRED_MS, () => this.#expired.delete(entry.id)),
+      );
+    }
+    entry.stream.close().catch(() => undefined);
+  }
+
+  get #readyBatons(): Batons {
+    assert(this.#batons !== null, 'batons before there is a key');
+    return this.#batons;
+  }
+
+  #entryOf(taken: HttpStream): KeptStream {
+    return taken as KeptStream;
+  }
+
+  #streamExpired(): SessionError {
+    return new SessionError(
+      'STREAM_EXPIRED',
+      `the stream expired: nothing was asked of it for ${this.#sessions.limits.streamIdleMs} ms, or others needed its place`,
+      'open a new stream by sending no baton; a transaction that was open on it was rolled back',
+    );
+  }
+}
+
+function isStateless(steps: readonly Step[]): boolean {
+  return (
+    steps.every(({ statement }) => STATELESS.has(firstWords(statement.sql, 1)[0] ?? '')) ||
+    isReadProgram(steps)
+  );
+}

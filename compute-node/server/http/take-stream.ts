@@ -1,0 +1,111 @@
+/**
+ * Finds the stream for an HTTP request: the one that its baton names, on this or another compute node, or a
+ * new one. Behind a load balancer each request may reach a different node.
+ *
+ * A stream that is gone and had nothing to lose is replaced by a new one, because libSQL's native client
+ * keeps sending its last baton, even after an error. Any other stream that is gone is replaced when the
+ * client sends ROLLBACK, since that client has no other way to end its lost transaction.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { SessionError } from '../../session/errors.ts';
+import { transactionWord } from '../../session/transaction-word.ts';
+import { connector } from '../../session/volume-sessions.ts';
+import { passToLabel } from './at-label.ts';
+import type { BatonClaim } from './baton.ts';
+import { asString, type JsonObject } from '../hrana/json-read.ts';
+import type { HttpStream } from './streams.ts';
+import { NodeGone } from '../peers/pass-on.ts';
+import { noteIfBug, type ServerContext } from './server-context.ts';
+import type { VolumeCall } from './volume-call.ts';
+
+export interface StreamRequestBody {
+  /** The decompressed body, which is sent on if the request is proxied. */
+  readonly bytes: Uint8Array;
+  readonly read: JsonObject;
+}
+
+/** Returns null if the request was proxied. A new stream is already connected, so its volume exists. */
+export async function takeStream(
+  context: ServerContext,
+  call: VolumeCall,
+  { bytes, read }: StreamRequestBody,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<HttpStream | null> {
+  const { httpStreams } = context;
+  const { volume, caller, place } = call;
+  if (!httpStreams.isReady) await httpStreams.getReady();
+  const claim = read.baton == null ? null : httpStreams.claim(asString(read.baton, 'baton'), caller.subject);
+  const endsTransaction = claim?.isReplaceable === false && beginsWithRollback(read);
+  if (claim?.elsewhere === null) {
+    const taken = endsTransaction && !httpStreams.has(claim) ? null : httpStreams.take(volume, claim);
+    // The baton came with the last response, so the client has received that response.
+    taken?.stream.acknowledge();
+    if (taken !== null) return taken;
+  } else if (claim !== null) {
+    if (!caller.isPassedOn && (await passOn(context, call, claim.elsewhere, bytes, request, response)))
+      return null;
+    // A request is forwarded with another node's baton only to replace its stream at a labeled node.
+    if (!(claim.isReplaceable || endsTransaction) || (caller.isPassedOn && place === null))
+      throw streamLost();
+  }
+  if (await passToLabel(context, call, bytes, request, response)) return null;
+  const connect = connector(context.resolveVolume, volume, {
+    isNearby: place !== null,
+    grants: caller.grants,
+    client: caller,
+  });
+  const taken = httpStreams.open(volume, caller.subject, connect);
+  if (claim !== null) taken.stream.replaceAnother({ hadTransaction: endsTransaction });
+  try {
+    await taken.stream.open();
+  } catch (error) {
+    endQuietly(context, taken);
+    throw error;
+  }
+  return taken;
+}
+
+export function endQuietly(context: ServerContext, taken: HttpStream): void {
+  context.httpStreams.end(taken).catch((error: unknown) => noteIfBug(context, error, 'closing a stream'));
+}
+
+/** Proxies the request. Returns false if the node is gone and has not received it. */
+async function passOn(
+  { passingOn, logger }: ServerContext,
+  { caller }: VolumeCall,
+  to: NonNullable<BatonClaim['elsewhere']>,
+  body: Uint8Array,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<boolean> {
+  try {
+    await passingOn.pass({ to, client: caller, body, request, response });
+    return true;
+  } catch (error) {
+    if (!(error instanceof NodeGone)) throw error;
+    logger.log('info', 'the compute node that had a stream does not answer', { error });
+    if (error.mayHaveBegun) throw error.asUnknown();
+    return false;
+  }
+}
+
+/** Looks at the first statement of a cursor or a pipeline. The body has not been validated yet. */
+function beginsWithRollback(body: JsonObject): boolean {
+  type Statement = { readonly sql?: unknown };
+  type Request = Statement & {
+    readonly stmt?: Statement;
+    readonly batch?: { readonly steps?: readonly { readonly stmt?: Statement }[] };
+  };
+  const first = (Array.isArray(body.requests) ? body.requests[0] : body) as Request | null | undefined;
+  const sql = (first?.batch?.steps?.[0]?.stmt ?? first?.stmt ?? first)?.sql;
+  return typeof sql === 'string' && transactionWord(sql) === 'rollback';
+}
+
+function streamLost(): SessionError {
+  return new SessionError(
+    'STREAM_EXPIRED',
+    'the stream ended with the compute node that had it; a transaction that was open on it was rolled back',
+    'open a new stream by sending no baton, and begin the transaction again',
+  );
+}

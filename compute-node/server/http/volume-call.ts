@@ -1,0 +1,10 @@
+/** The target and caller of a request to a volume, as known before its body is read. */
+import type { Caller } from '../access/caller.ts';
+
+export interface VolumeCall {
+  /** NAME or NAME@WHEN. */
+  readonly volume: string;
+  readonly caller: Caller;
+  /** See routes.ts. */
+  readonly place: string | null;
+}

@@ -1,0 +1,101 @@
+/** Writes HTTP responses: JSON bodies, errors with their status, and CORS headers. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { finished } from 'node:stream';
+import { reportError } from '../../session/errors.ts';
+import { statusOf } from './error-codes.ts';
+import { encodeError } from '../hrana/encode-result.ts';
+import type { Body } from '../hrana/encoding.ts';
+import { HttpError } from '../hrana/protocol-error.ts';
+
+/** Do not add a charset: clients would then not read the error's code. */
+export const JSON_TYPE = 'application/json';
+
+export function replyJson(response: ServerResponse, status: number, body: Body): void {
+  reply(response, status, JSON_TYPE, body);
+}
+
+export function replyText(response: ServerResponse, status: number, body: string): void {
+  reply(response, status, 'text/plain; charset=utf-8', body);
+}
+
+/**
+ * Sends an error response. If the client is still sending, the response is written at once, but the
+ * connection stays open until the request ends. Most clients read the response only after sending everything,
+ * and would otherwise see just a closed connection.
+ */
+export function replyError(response: ServerResponse, error: unknown): void {
+  // The response has already reported the error.
+  if (response.writableEnded) return;
+  if (response.headersSent) {
+    // A partial response cannot be taken back, so the client must see that it is incomplete.
+    response.destroy();
+    return;
+  }
+  const report = reportError(error);
+  const status = error instanceof HttpError ? error.status : statusOf(report.code);
+  if (status === 401) response.setHeader('www-authenticate', 'Bearer');
+  if (error instanceof HttpError) {
+    for (const [name, value] of Object.entries(error.headers)) response.setHeader(name, value);
+  }
+  const { req: request } = response;
+  if (!isStillSending(request)) {
+    replyJson(response, status, encodeError(report));
+    return;
+  }
+  const body = Buffer.from(encodeError(report));
+  response.writeHead(status, {
+    'content-type': JSON_TYPE,
+    'content-length': body.length,
+    connection: 'close',
+  });
+  response.write(body);
+  request.resume();
+  finished(request, () => response.end());
+}
+
+function isStillSending({ complete, headers }: IncomingMessage): boolean {
+  return !complete && (headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > 0);
+}
+
+export function reply(response: ServerResponse, status: number, contentType: string, body: Body): void {
+  if (response.headersSent || response.destroyed) return;
+  const isWhole = typeof body === 'string' || body instanceof Uint8Array;
+  const bytes = isWhole
+    ? Buffer.byteLength(body)
+    : body.pieces.reduce((sum, piece) => sum + piece.byteLength, 0);
+  response.writeHead(status, { 'content-type': contentType, 'content-length': bytes });
+  if (isWhole) {
+    response.end(body);
+  } else {
+    writeBody(response, body);
+    response.end();
+  }
+}
+
+/** Returns false if the response's buffer is full and the caller should wait for it to drain. */
+export function writeBody(response: ServerResponse, body: Body): boolean {
+  if (typeof body === 'string' || body instanceof Uint8Array) return response.write(body);
+  let isTaken = true;
+  for (const piece of body.pieces) isTaken = response.write(piece);
+  return isTaken;
+}
+
+/**
+ * Lets any web page read the response, including errors. access/origins.ts decides which pages may send
+ * requests. The admin API does not use this, because it is same-origin only.
+ */
+export function allowAnyOrigin(response: ServerResponse): void {
+  response.setHeader('access-control-allow-origin', '*');
+  response.setHeader('access-control-expose-headers', 'tidemark-lsn');
+}
+
+export function replyPreflight(request: IncomingMessage, response: ServerResponse): void {
+  const asked = request.headers['access-control-request-headers'];
+  response.writeHead(204, {
+    'access-control-allow-methods': 'GET, POST, OPTIONS',
+    'access-control-allow-headers':
+      asked !== undefined && /^[\w\-, ]+$/.test(asked) ? asked : 'authorization, content-type',
+    'access-control-max-age': '86400',
+  });
+  response.end();
+}

@@ -1,0 +1,522 @@
+/**
+ * One WebSocket that speaks Hrana 1 to 3. It owns the streams, cursors and stored SQL that its client opened,
+ * and they all end with it.
+ *
+ * 1. The requests of one stream run in arrival order. Responses are sent as they become ready.
+ * 2. Only `hello` is handled until a hello is accepted, and nothing is handled after a fatal error. Messages
+ *    that arrive while a token is being verified wait for the result.
+ * 3. The socket is not read while too many requests are pending or too much output is unsent, so memory
+ *    stays bounded.
+ * 4. The connection ends when its token expires, unless the client has presented a newer one with the same
+ *    subject and rights. It also ends when the key that signed the token is removed.
+ */
+import type { Socket } from 'node:net';
+import { WebSocket } from 'ws';
+import { ROUTES } from '../../../src/access/needs.ts';
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import type { EngineConnection } from '../../engine/api.ts';
+import { type Consistency, parseConsistency } from '../../session/consistency.ts';
+import { reportError, SessionError } from '../../session/errors.ts';
+import type { Timer } from '../../../src/env/env.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { StoredSql } from '../../session/stored-sql.ts';
+import { connector } from '../../session/volume-sessions.ts';
+import type { AccessClient } from '../access/caller.ts';
+import { requireVolume } from '../access/require.ts';
+import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
+import type { Body, Part, PlainAnswer, WsEncoding } from '../hrana/encoding.ts';
+import { asInt32, asObject, asText, asUint32, type JsonObject } from '../hrana/json-read.ts';
+import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
+import type { ResponseAccount } from '../hrana/response-budget.ts';
+import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { decodeStreamRequest, type Performed, performStreamRequest } from '../hrana/stream-request.ts';
+import { type HranaVersion, requireVersion } from '../hrana/version.ts';
+import { WsCursor } from './cursor.ts';
+import { WsFlow } from './flow.ts';
+
+/** How long a new connection may take to say hello. */
+const HELLO_TIMEOUT_MS = 60_000;
+/** The longest timer that is set at once. A token can outlive the maximum delay of setTimeout. */
+const MAX_TIMER_MS = 24 * 3_600_000;
+/** A larger message is sent as several frames instead of being concatenated. */
+const MAX_FRAME_BYTES = 1024 * 1024;
+/** Longest close reason the protocol allows, in bytes. */
+const MAX_CLOSE_REASON_BYTES = 123;
+
+export interface WsConnectionOptions<T extends Part> {
+  readonly context: ServerContext;
+  readonly webSocket: WebSocket;
+  /** The socket under the WebSocket. */
+  readonly socket: Socket;
+  /** The client's own address, even if another compute node proxies the connection. */
+  readonly from: string | null;
+  readonly version: HranaVersion;
+  readonly encoding: WsEncoding<T>;
+  readonly volume: string;
+  /** See routes.ts. */
+  readonly place: string | null;
+  /** The level from the URL, which a hello may override. */
+  readonly consistency: Consistency;
+  readonly onClosed: () => void;
+}
+
+interface Held {
+  readonly data: Buffer;
+  readonly isBinary: boolean;
+}
+
+interface StreamEntry {
+  readonly stream: SessionStream;
+  cursorId: number | null;
+}
+
+/** `cursor` is null if its open_cursor request failed. */
+type CursorEntry<T extends Part> = { readonly cursor: WsCursor<T> | null; readonly streamId: number };
+
+export class WsConnection<T extends Part> {
+  readonly #context: ServerContext;
+  readonly #options: WsConnectionOptions<T>;
+  readonly #encoding: WsEncoding<T>;
+  readonly #webSocket: WebSocket;
+  readonly #decode: DecodeContext;
+  readonly #sqls: StoredSql;
+  readonly #streams = new Map<number, StreamEntry | null>();
+  readonly #cursors = new Map<number, CursorEntry<T>>();
+  readonly #helloTimer: Timer;
+  readonly #flow: WsFlow;
+  /** The authenticated client, or null before its hello. */
+  #client: AccessClient | null = null;
+  /** All streams share this, so the first one pins the point in time and the client sees a single state. */
+  #connect: () => Promise<EngineConnection> = () => Promise.reject(new ProtocolError('no hello came'));
+  #expiry: Timer | null = null;
+  #stopWatchingKey: (() => void) | null = null;
+  /** The messages that arrived while a token is being verified, or null if none is being verified. */
+  #held: Held[] | null = null;
+  #isGathering = false;
+  #status: 'new' | 'greeted' | 'broken' | 'closed' = 'new';
+  #consistency: Consistency;
+  #seenLsn: Lsn = NO_LSN;
+
+  constructor(options: WsConnectionOptions<T>) {
+    const { context, webSocket, version, consistency } = options;
+    this.#options = options;
+    this.#encoding = options.encoding;
+    this.#context = context;
+    this.#webSocket = webSocket;
+    this.#consistency = consistency;
+    this.#flow = new WsFlow({
+      webSocket,
+      socket: options.socket,
+      limits: context.limits,
+      timers: context.sessions.timers,
+    });
+    this.#sqls = new StoredSql(context.sessions.limits);
+    this.#decode = { version, sqls: this.#sqls, maxConditionDepth: context.limits.maxConditionDepth };
+    this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {
+      if (this.#status === 'new') this.#break(new ProtocolError('no hello came'));
+    });
+    webSocket.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary));
+    webSocket.on('close', () => this.#onClose());
+    // The library closes the socket itself on a bad frame, bad UTF-8 or excess size. 'close' follows.
+    webSocket.on('error', (error) => context.logger.log('info', 'a WebSocket failed', { error }));
+  }
+
+  /** Called every `pingIntervalMs`. */
+  ping(): void {
+    this.#flow.ping();
+  }
+
+  /**
+   * Waits for running requests until `late` is aborted, sends a "going away" close frame, and waits at most
+   * `handshakeMs` for the socket to close.
+   */
+  async goAway(late: AbortSignal, handshakeMs: number): Promise<void> {
+    if (this.#status === 'closed') return;
+    await this.#flow.quiet(late);
+    if (this.#webSocket.readyState === WebSocket.CLOSED) return;
+    this.#status = 'broken';
+    const closed = new Promise<void>((resolve) => this.#webSocket.once('close', () => resolve()));
+    const handshake = this.#context.sessions.timers.after(handshakeMs, () => this.#webSocket.terminate());
+    this.#webSocket.resume();
+    this.#webSocket.close(1001, 'the server goes away');
+    await closed;
+    handshake.cancel();
+  }
+
+  #onMessage(data: Buffer, isBinary: boolean): void {
+    if (this.#status === 'broken' || this.#status === 'closed') return;
+    if (this.#held !== null) {
+      this.#held.push({ data, isBinary });
+      return;
+    }
+    try {
+      if (isBinary !== this.#encoding.isBinary) {
+        throw new ProtocolError(
+          isBinary ? 'binary frames carry no JSON' : 'text frames carry no Protobuf',
+          1003,
+        );
+      }
+      const message = this.#read(data);
+      switch (message.type) {
+        case 'request':
+          this.#onRequest(message, data.length);
+          break;
+        case 'hello':
+          this.#onHello(message);
+          break;
+        default:
+          throw new ProtocolError(
+            `${JSON.stringify(message.type)?.slice(0, 40)} is not a type of message`,
+            1007,
+          );
+      }
+    } catch (error) {
+      this.#break(error);
+    }
+  }
+
+  #read(data: Buffer): JsonObject {
+    try {
+      return this.#encoding.readMessage(data);
+    } catch (error) {
+      throw new ProtocolError((error as Error).message, 1007);
+    }
+  }
+
+  #onHello(message: JsonObject): void {
+    if (this.#status === 'greeted') requireVersion(this.#decode.version, 2, 'a second hello');
+    try {
+      if (message.jwt != null && typeof message.jwt !== 'string')
+        throw new MalformedError('jwt must be a string');
+      const client = this.#context.auth.checkToken(message.jwt as string | null | undefined);
+      if (client instanceof Promise) this.#greetLater(client, message).catch((error) => this.#break(error));
+      else this.#greet(client, message);
+    } catch (error) {
+      this.#refuseHello(error);
+    }
+  }
+
+  async #greetLater(checking: Promise<AccessClient>, message: JsonObject): Promise<void> {
+    const held: Held[] = [];
+    this.#held = held;
+    this.#webSocket.pause();
+    try {
+      const client = await checking;
+      if (this.#status !== 'closed' && this.#status !== 'broken') this.#greet(client, message);
+    } catch (error) {
+      this.#refuseHello(error);
+    }
+    this.#held = null;
+    this.#webSocket.resume();
+    for (const { data, isBinary } of held) this.#onMessage(data, isBinary);
+  }
+
+  #greet(client: AccessClient, { consistency, min_lsn: minLsn }: JsonObject): void {
+    const { volume, place } = this.#options;
+    if (this.#client === null) {
+      requireVolume(client, ROUTES['WebSocket /VOLUME/'].volume, volume);
+      this.#connect = connector(this.#context.resolveVolume, volume, {
+        isNearby: place !== null,
+        grants: client.grants,
+        client: { name: client.name, from: this.#options.from },
+      });
+    } else if (client.subject !== this.#client.subject) {
+      throw new SessionError(
+        'FORBIDDEN',
+        'the new token is of another subject, or gives other rights, than the one that this WebSocket began with',
+        'open another WebSocket with it',
+      );
+    }
+    if (consistency != null || minLsn != null) this.#consistency = parseConsistency(consistency, minLsn);
+    this.#stopWatchingKey?.();
+    this.#stopWatchingKey = this.#context.auth.watchKey(client, (error) => this.#break(error));
+    this.#client = client;
+    this.#watchExpiry(client);
+    this.#status = 'greeted';
+    this.#helloTimer.cancel();
+    this.#send(this.#encoding.helloOk());
+  }
+
+  #refuseHello(error: unknown): void {
+    if (this.#status === 'closed') return;
+    noteIfBug(this.#context, error, 'a hello');
+    const report = reportError(error);
+    this.#context.audit?.record({
+      client: null,
+      from: this.#options.from,
+      volumes: [this.#options.volume],
+      act: 'hello',
+      outcome: report.code,
+    });
+    this.#send(this.#encoding.helloError(report));
+    this.#status = 'broken';
+    this.#webSocket.close(1008, closeReason(report.message));
+    this.#endStreams();
+  }
+
+  #watchExpiry({ expiresAtMs }: Pick<AccessClient, 'expiresAtMs'>): void {
+    this.#expiry?.cancel();
+    if (expiresAtMs === null) return;
+    const leftMs = expiresAtMs - Date.now();
+    this.#expiry = this.#context.sessions.timers.after(Math.max(0, Math.min(leftMs, MAX_TIMER_MS)), () => {
+      if (leftMs > MAX_TIMER_MS) this.#watchExpiry({ expiresAtMs });
+      else this.#break(new SessionError('UNAUTHORIZED', 'the token has expired', 'connect with a new one'));
+    });
+  }
+
+  #onRequest(message: JsonObject, bytes: number): void {
+    if (this.#status !== 'greeted') throw new ProtocolError('a request came before hello');
+    const requestId = message.request_id;
+    if (typeof requestId !== 'number' || (requestId | 0) !== requestId) {
+      throw new ProtocolError('request_id must be a 32-bit integer', 1007);
+    }
+    this.#flow.requestBegins(bytes);
+    const account = this.#context.budget.account();
+    this.#perform(message.request, account)
+      .then(({ answer, lsn }) => {
+        if (lsn > this.#seenLsn) this.#seenLsn = lsn;
+        this.#send(this.#encoding.responseOk(requestId, answer, lsn), account);
+        this.#flow.requestEnds(bytes);
+      })
+      .catch((error: unknown) => this.#failRequest(requestId, bytes, account, error));
+  }
+
+  #failRequest(requestId: number, bytes: number, account: ResponseAccount, error: unknown): void {
+    try {
+      account.release();
+      if (error instanceof ProtocolError) throw error;
+      noteIfBug(this.#context, error, 'a WebSocket request');
+      this.#send(this.#encoding.responseError(requestId, reportError(error)));
+    } catch (fatal) {
+      this.#break(fatal);
+    }
+    this.#flow.requestEnds(bytes);
+  }
+
+  /** Decodes the request and queues it on its stream before the first await, which preserves the order. */
+  async #perform(body: unknown, account: ResponseAccount): Promise<Performed<T>> {
+    const request = asObject(body, 'request');
+    const { type } = request;
+    switch (type) {
+      case 'open_stream':
+        return this.#openStream(asInt32(request.stream_id, 'stream_id'));
+      case 'close_stream':
+        return this.#closeStream(asInt32(request.stream_id, 'stream_id'));
+      case 'store_sql':
+        requireVersion(this.#decode.version, 2, 'the request store_sql');
+        return this.#storeSql(asInt32(request.sql_id, 'sql_id'), asText(request.sql, 'sql'));
+      case 'close_sql':
+        requireVersion(this.#decode.version, 2, 'the request close_sql');
+        this.#sqls.close(asInt32(request.sql_id, 'sql_id'));
+        return done('close_sql');
+      case 'open_cursor':
+        requireVersion(this.#decode.version, 3, 'the request open_cursor');
+        return this.#openCursor(
+          asInt32(request.stream_id, 'stream_id'),
+          asInt32(request.cursor_id, 'cursor_id'),
+          request.batch,
+        );
+      case 'fetch_cursor':
+        requireVersion(this.#decode.version, 3, 'the request fetch_cursor');
+        return this.#fetchCursor(
+          asInt32(request.cursor_id, 'cursor_id'),
+          asUint32(request.max_count, 'max_count'),
+        );
+      case 'close_cursor':
+        requireVersion(this.#decode.version, 3, 'the request close_cursor');
+        return this.#closeCursor(asInt32(request.cursor_id, 'cursor_id'));
+    }
+    const decoded = decodeStreamRequest(type, request, this.#decode);
+    if (decoded === null) {
+      throw new ProtocolError(`${JSON.stringify(type)?.slice(0, 40)} is not a type of request`, 1007);
+    }
+    const { stream } = this.#openedStream(asInt32(request.stream_id, 'stream_id'));
+    return performStreamRequest(stream, decoded, {
+      encoding: this.#encoding,
+      consistency: this.#currentConsistency(),
+      account,
+      maxResponseBytes: this.#context.limits.maxResponseBytes,
+      // A batch starts only while the client keeps up with the responses.
+      beforeStart: () => this.#flow.untilTaken(stream.stallLimitMs),
+    });
+  }
+
+  /** The `session` level spans the whole connection: it includes what any of its streams has seen. */
+  #currentConsistency(): Consistency {
+    const consistency = this.#consistency;
+    if (consistency.level !== 'session' || this.#seenLsn <= consistency.minLsn) return consistency;
+    this.#consistency = { ...consistency, minLsn: this.#seenLsn };
+    return this.#consistency;
+  }
+
+  // Streams.
+
+  async #openStream(id: number): Promise<Performed<T>> {
+    if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is in use already`);
+    // The id stays reserved until close_stream, even if opening fails.
+    this.#streams.set(id, null);
+    const stream = this.#context.sessions.open(this.#connect);
+    this.#streams.set(id, { stream, cursorId: null });
+    await stream.open();
+    return done('open_stream');
+  }
+
+  async #closeStream(id: number): Promise<Performed<T>> {
+    const entry = this.#streams.get(id);
+    if (entry === undefined) throw new ProtocolError(`there is no stream ${id}`);
+    this.#streams.delete(id);
+    if (entry !== null) {
+      if (entry.cursorId !== null) this.#dropCursor(entry.cursorId);
+      await entry.stream.closeInOrder();
+    }
+    return done('close_stream');
+  }
+
+  #openedStream(id: number): StreamEntry {
+    const entry = this.#streams.get(id);
+    if (entry === undefined) throw new ProtocolError(`there is no stream ${id}`);
+    if (entry === null) {
+      throw new SessionError('STREAM_CLOSED', `stream ${id} failed to open`, 'close it and open another one');
+    }
+    return entry;
+  }
+
+  // Stored SQL.
+
+  #storeSql(id: number, sql: string): Performed<never> {
+    if (this.#sqls.has(id)) throw new ProtocolError(`sql_id ${id} is in use already`);
+    this.#sqls.store(id, sql);
+    return done('store_sql');
+  }
+
+  // Cursors.
+
+  async #openCursor(streamId: number, cursorId: number, batch: unknown): Promise<Performed<T>> {
+    if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is in use already`);
+    // The id stays reserved until close_cursor, even if opening fails, because fetches may be in flight.
+    this.#cursors.set(cursorId, { cursor: null, streamId });
+    const entry = this.#openedStream(streamId);
+    if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} has an open cursor already`);
+    const steps = decodeBatch(batch, this.#decode);
+    const cursor = new WsCursor({
+      encoding: this.#encoding,
+      stream: entry.stream,
+      timers: this.#context.sessions.timers,
+      bufferBytes: this.#context.limits.cursorBufferBytes,
+      onBug: (error) => noteIfBug(this.#context, error, 'a cursor'),
+    });
+    this.#cursors.set(cursorId, { cursor, streamId });
+    entry.cursorId = cursorId;
+    await cursor.open(steps, this.#currentConsistency());
+    return done('open_cursor');
+  }
+
+  async #fetchCursor(cursorId: number, maxCount: number): Promise<Performed<T>> {
+    const entry = this.#cursors.get(cursorId);
+    if (entry === undefined) throw new ProtocolError(`there is no cursor ${cursorId}`);
+    if (entry.cursor === null) {
+      throw new SessionError(
+        'STREAM_CLOSED',
+        `cursor ${cursorId} failed to open`,
+        'close it and open another one',
+      );
+    }
+    const { lsn, ...fetched } = await entry.cursor.fetch(maxCount);
+    return { answer: { type: 'fetch_cursor', ...fetched }, lsn };
+  }
+
+  #closeCursor(cursorId: number): Performed<never> {
+    if (!this.#cursors.has(cursorId)) throw new ProtocolError(`there is no cursor ${cursorId}`);
+    this.#dropCursor(cursorId);
+    return done('close_cursor');
+  }
+
+  #dropCursor(cursorId: number): void {
+    const entry = this.#cursors.get(cursorId);
+    if (entry === undefined) return;
+    this.#cursors.delete(cursorId);
+    entry.cursor?.close();
+    const owner = this.#streams.get(entry.streamId);
+    if (owner != null && owner.cursorId === cursorId) owner.cursorId = null;
+  }
+
+  // The socket.
+
+  #send(message: Body, account?: ResponseAccount): void {
+    if (this.#webSocket.readyState !== WebSocket.OPEN) {
+      account?.release();
+      return;
+    }
+    this.#gather();
+    const onTaken = account?.isCharged === true ? () => account.release() : undefined;
+    if (typeof message === 'string' || message instanceof Uint8Array) this.#webSocket.send(message, onTaken);
+    else this.#sendPieces(message.pieces, onTaken);
+    this.#flow.sent();
+  }
+
+  /** Sends a large message as several consecutive frames. */
+  #sendPieces(pieces: readonly Uint8Array[], onTaken: (() => void) | undefined): void {
+    const binary = this.#encoding.isBinary;
+    const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
+    if (bytes <= MAX_FRAME_BYTES) {
+      this.#webSocket.send(Buffer.concat(pieces, bytes), { binary }, onTaken);
+      return;
+    }
+    const last = pieces.length - 1;
+    for (const [i, piece] of pieces.entries()) {
+      this.#webSocket.send(piece, { binary, fin: i === last }, i === last ? onTaken : undefined);
+    }
+  }
+
+  /** Coalesces the responses of one tick, because the socket write is the main cost of a small response. */
+  #gather(): void {
+    if (this.#isGathering) return;
+    this.#isGathering = true;
+    const { socket } = this.#options;
+    socket.cork();
+    process.nextTick(() => {
+      this.#isGathering = false;
+      socket.uncork();
+    });
+  }
+
+  /** Closes the connection after a fatal error (invariant 2). */
+  #break(error: unknown): void {
+    if (this.#status === 'broken' || this.#status === 'closed') return;
+    noteIfBug(this.#context, error, 'a WebSocket message');
+    this.#status = 'broken';
+    const code =
+      error instanceof ProtocolError ? error.closeCode : error instanceof SessionError ? 1008 : 1011;
+    this.#webSocket.close(code, closeReason(reportError(error).message));
+    this.#endStreams();
+  }
+
+  #onClose(): void {
+    this.#status = 'closed';
+    this.#helloTimer.cancel();
+    this.#expiry?.cancel();
+    this.#stopWatchingKey?.();
+    this.#flow.end();
+    this.#endStreams();
+    this.#options.onClosed();
+  }
+
+  #endStreams(): void {
+    for (const { cursor } of this.#cursors.values()) cursor?.close();
+    this.#cursors.clear();
+    for (const entry of this.#streams.values()) {
+      entry?.stream.close().catch((error: unknown) => noteIfBug(this.#context, error, 'closing a stream'));
+    }
+    this.#streams.clear();
+  }
+}
+
+function done(type: PlainAnswer): Performed<never> {
+  return { answer: { type }, lsn: NO_LSN };
+}
+
+function closeReason(message: string): string {
+  let reason = message.slice(0, MAX_CLOSE_REASON_BYTES);
+  while (Buffer.byteLength(reason) > MAX_CLOSE_REASON_BYTES) reason = reason.slice(0, -1);
+  return reason;
+}

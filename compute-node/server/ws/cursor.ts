@@ -1,0 +1,169 @@
+/**
+ * A WebSocket cursor. Its batch runs ahead of the client's fetches by a bounded number of bytes and then
+ * waits. If the client stops fetching, the cursor times out, and sooner if it holds the writer lock.
+ */
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import type { ProgramEvent, Step } from '../../engine/api.ts';
+import type { Consistency } from '../../session/consistency.ts';
+import { reportError, SessionError } from '../../session/errors.ts';
+import type { Timer } from '../../../src/env/env.ts';
+import type { IdleTimers } from '../../session/idle-timers.ts';
+import type { SessionStream } from '../../session/session-stream.ts';
+import { failureOf } from '../hrana/collect-result.ts';
+import type { Part, ResultEncoding } from '../hrana/encoding.ts';
+import type { WaitingEntries } from '../hrana/waiting-entries.ts';
+
+export interface WsCursorOptions<T extends Part> {
+  readonly encoding: ResultEncoding<T>;
+  readonly stream: SessionStream;
+  readonly timers: IdleTimers;
+  readonly bufferBytes: number;
+  readonly onBug: (error: unknown) => void;
+}
+
+export interface Fetched<T> {
+  readonly entries: readonly T[];
+  readonly done: boolean;
+  readonly lsn: Lsn;
+}
+
+export class WsCursor<T extends Part> {
+  readonly #options: WsCursorOptions<T>;
+  readonly #stopper = new AbortController();
+  /** The entries not yet fetched, grouped by event. */
+  #waiting: WaitingEntries<T>[] = [];
+  #bufferedBytes = 0;
+  #status: 'running' | 'ended' | 'closed' = 'running';
+  #lsn: Lsn = NO_LSN;
+  #stall: SessionError | null = null;
+  #stallTimer: Timer | null = null;
+  #fetches: Promise<unknown> = Promise.resolve();
+  /** These wake the fetch that waits for entries, and the batch that waits for fetches. */
+  #wakeFetch: (() => void) | null = null;
+  #wakeProgram: (() => void) | null = null;
+
+  constructor(options: WsCursorOptions<T>) {
+    this.#options = options;
+  }
+
+  /**
+   * Resolves when the batch starts. The stream is occupied until the batch ends, not until `close`, so that a
+   * client that forgets to close the cursor does not keep its transaction open.
+   */
+  open(steps: readonly Step[], consistency: Consistency): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#options.stream
+        .exclusively(async () => {
+          resolve();
+          await this.#run(steps, consistency);
+        })
+        .catch(reject);
+    });
+  }
+
+  /** Fetches are served in their order. */
+  fetch(maxCount: number): Promise<Fetched<T>> {
+    const result = this.#fetches.then(() => this.#fetch(maxCount));
+    const over = (): void => {};
+    this.#fetches = result.then(over, over);
+    return result;
+  }
+
+  close(): void {
+    if (this.#status === 'closed') return;
+    this.#status = 'closed';
+    this.#stopper.abort();
+    this.#waiting = [];
+    this.#wakeProgram?.();
+    this.#wakeFetch?.();
+  }
+
+  async #run(steps: readonly Step[], consistency: Consistency): Promise<void> {
+    if (this.#status === 'closed') return;
+    try {
+      const { lsn } = await this.#options.stream.runNow({
+        steps,
+        consistency,
+        onEvent: (event) => this.#take(event),
+        signal: this.#stopper.signal,
+      });
+      this.#lsn = lsn;
+    } catch (error) {
+      this.#options.onBug(error);
+      this.#push([this.#options.encoding.lastEntry(reportError(failureOf(this.#stall, error)))]);
+    }
+    if (this.#status === 'running') this.#status = 'ended';
+    this.#wakeFetch?.();
+  }
+
+  #take(event: ProgramEvent): void | Promise<void> {
+    if (this.#status === 'closed') return;
+    const entries: T[] = [];
+    this.#options.encoding.entries(event, (entry) => entries.push(entry));
+    this.#push(entries);
+    this.#wakeFetch?.();
+    if (this.#bufferedBytes > this.#options.bufferBytes) return this.#untilFetched();
+  }
+
+  #push(entries: readonly T[]): void {
+    if (entries.length === 0) return;
+    const waiting = this.#options.encoding.waiting(entries);
+    this.#waiting.push(waiting);
+    this.#bufferedBytes += waiting.length;
+  }
+
+  #untilFetched(): Promise<void> {
+    this.#watchStall();
+    return new Promise((resolve) => {
+      this.#wakeProgram = () => {
+        this.#stallTimer?.cancel();
+        this.#wakeProgram = null;
+        resolve();
+      };
+    });
+  }
+
+  #watchStall(): void {
+    const limitMs = this.#options.stream.stallLimitMs;
+    this.#stallTimer?.cancel();
+    this.#stallTimer = this.#options.timers.after(limitMs, () => {
+      this.#stall = new SessionError(
+        'TIMEOUT',
+        `the cursor was ended: nothing was fetched from it for ${limitMs} ms`,
+        'fetch sooner, or read in parts with LIMIT',
+      );
+      this.#stopper.abort();
+      this.#wakeProgram?.();
+    });
+  }
+
+  async #fetch(maxCount: number): Promise<Fetched<T>> {
+    while (this.#status === 'running' && this.#waiting.length === 0 && maxCount > 0) {
+      await new Promise<void>((resolve) => {
+        this.#wakeFetch = resolve;
+      });
+      this.#wakeFetch = null;
+    }
+    if (this.#status === 'closed') {
+      throw new SessionError('STREAM_CLOSED', 'the cursor was closed while it was being fetched from');
+    }
+    const entries: T[] = [];
+    const before = this.#bufferedBytes;
+    let wanted = maxCount;
+    // One response may take a full buffer, but not more.
+    while (wanted > 0 && before - this.#bufferedBytes <= this.#options.bufferBytes) {
+      const next = this.#waiting[0];
+      if (next === undefined) break;
+      const { count, length } = next;
+      entries.push(...next.take(wanted));
+      wanted -= count - next.count;
+      this.#bufferedBytes -= length - next.length;
+      if (next.count === 0) this.#waiting.shift();
+    }
+    if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#wakeProgram?.();
+    else if (this.#wakeProgram !== null) this.#watchStall();
+    this.#options.stream.keepAwake();
+    const done = this.#status === 'ended' && this.#waiting.length === 0;
+    return { entries, done, lsn: done ? this.#lsn : NO_LSN };
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * Flow control for a WebSocket. It limits the pending requests and the unsent responses. Above the limits the
+ * socket is not read, and while too much is unsent no batch starts. A client that is gone, or reads nothing
+ * for too long, is disconnected.
+ */
+import type { Socket } from 'node:net';
+import type { WebSocket } from 'ws';
+import type { IdleTimers } from '../../session/idle-timers.ts';
+import type { HranaLimits } from '../transport/limits.ts';
+
+/** How many ping intervals may pass while the socket is paused with unsent output. */
+const MAX_STALLED_PINGS = 6;
+/** The memory that a pending request uses in addition to its text. */
+const REQUEST_OVERHEAD_BYTES = 1024;
+
+export interface WsFlowOptions {
+  readonly webSocket: WebSocket;
+  /** The socket under the WebSocket. Only its 'drain' event and its byte count are used. */
+  readonly socket: Socket;
+  readonly limits: HranaLimits;
+  readonly timers: IdleTimers;
+}
+
+export class WsFlow {
+  readonly #options: WsFlowOptions;
+  readonly #webSocket: WebSocket;
+  #outstanding = 0;
+  #outstandingBytes = 0;
+  #isDraining = false;
+  #isLeaving = false;
+  #untilDrained: (() => void)[] = [];
+  #onQuiet: (() => void) | null = null;
+  /** The socket's byte count when the last ping was sent, or null if no ping is outstanding. */
+  #bytesReadAtPing: number | null = null;
+  #stalledPings = 0;
+
+  constructor(options: WsFlowOptions) {
+    this.#options = options;
+    this.#webSocket = options.webSocket;
+  }
+
+  requestBegins(bytes: number): void {
+    this.#outstanding += 1;
+    this.#outstandingBytes += bytes + REQUEST_OVERHEAD_BYTES;
+    if (this.#hasTooMuch()) this.#webSocket.pause();
+  }
+
+  requestEnds(bytes: number): void {
+    this.#outstanding -= 1;
+    this.#outstandingBytes -= bytes + REQUEST_OVERHEAD_BYTES;
+    if (this.#outstanding === 0) this.#onQuiet?.();
+    this.#readOn();
+  }
+
+  /** Call it after every send. It pauses the socket if too much output is buffered. */
+  sent(): void {
+    if (this.#isDraining || this.#webSocket.bufferedAmount <= this.#options.limits.maxSocketBufferBytes)
+      return;
+    this.#isDraining = true;
+    this.#webSocket.pause();
+    this.#options.socket.once('drain', () => this.#endDraining());
+  }
+
+  /** Waits for the output to drain, or returns null if there is no need. Disconnects after `limitMs`. */
+  untilTaken(limitMs: number): Promise<void> | null {
+    if (!this.#isDraining) return null;
+    return new Promise((resolve) => {
+      const stall = this.#options.timers.after(limitMs, () => this.#webSocket.terminate());
+      this.#untilDrained.push(() => {
+        stall.cancel();
+        resolve();
+      });
+    });
+  }
+
+  /** Stops reading requests. Resolves when none is pending, or when `late` is aborted. */
+  async quiet(late: AbortSignal): Promise<void> {
+    this.#isLeaving = true;
+    this.#webSocket.pause();
+    if (this.#outstanding === 0 || late.aborted) return;
+    await new Promise<void>((resolve) => {
+      this.#onQuiet = resolve;
+      late.addEventListener('abort', () => resolve(), { once: true });
+    });
+  }
+
+  /**
+   * Called every `pingIntervalMs`. A client that has sent no bytes since the last ping is considered gone.
+   * Any bytes count, because the pong may be queued behind a large message.
+   */
+  ping(): void {
+    if (this.#webSocket.isPaused) {
+      // Pongs cannot be seen while the socket is paused.
+      this.#bytesReadAtPing = null;
+      this.#stalledPings = this.#webSocket.bufferedAmount > 0 ? this.#stalledPings + 1 : 0;
+      if (this.#stalledPings > MAX_STALLED_PINGS) this.#webSocket.terminate();
+      return;
+    }
+    this.#stalledPings = 0;
+    const { bytesRead } = this.#options.socket;
+    if (bytesRead === this.#bytesReadAtPing) {
+      this.#webSocket.terminate();
+    } else {
+      this.#bytesReadAtPing = bytesRead;
+      this.#webSocket.ping();
+    }
+  }
+
+  /** Releases all waiters when the connection has ended. */
+  end(): void {
+    this.#onQuiet?.();
+    this.#endDraining();
+  }
+
+  #endDraining(): void {
+    this.#isDraining = false;
+    const waiting = this.#untilDrained;
+    this.#untilDrained = [];
+    for (const go of waiting) go();
+    this.#readOn();
+  }
+
+  #hasTooMuch(): boolean {
+    const { maxOutstandingRequestBytes } = this.#options.limits;
+    return this.#isLeaving || this.#isDraining || this.#outstandingBytes >= maxOutstandingRequestBytes;
+  }
+
+  #readOn(): void {
+    if (this.#webSocket.isPaused && !this.#hasTooMuch()) this.#webSocket.resume();
+  }
+}

@@ -1,0 +1,185 @@
+/** Manages a server's WebSockets: the upgrade, subprotocol negotiation, pings and shutdown. */
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { WebSocket, WebSocketServer } from 'ws';
+import { sizeText } from '../../../src/base/limits.ts';
+import type { Consistency } from '../../session/consistency.ts';
+import { reportError, SessionError } from '../../session/errors.ts';
+import { passSocketToLabel } from '../http/at-label.ts';
+import { encodeError } from '../hrana/encode-result.ts';
+import { statusOf } from '../transport/error-codes.ts';
+import type { Part } from '../hrana/encoding.ts';
+import { JSON_ENCODING } from '../hrana/json-encoding.ts';
+import { PROTOBUF_ENCODING } from '../hrana/protobuf/encoding.ts';
+import { chooseConsistency, type DefaultConsistencies } from '../http/consistency.ts';
+import { JSON_TYPE } from '../transport/http-reply.ts';
+import { checkPeer, claimsToBePeer, CLIENT_ADDRESS } from '../../peers/peer-key.ts';
+import { queryOf } from '../transport/request-target.ts';
+import { NEARBY, parseRoute } from '../http/routes.ts';
+import { noteIfBug, type ServerContext } from '../http/server-context.ts';
+import { type HranaVersion, speechOf, WEB_SOCKET_PROTOCOLS } from '../hrana/version.ts';
+import { needsVolumeInTarget, targetWithVolume } from '../http/volume-target.ts';
+import { WsConnection } from './connection.ts';
+import { recordRequest } from '../audit/audited-requests.ts';
+
+/** WebSocket close code: a message is too big. */
+const TOO_BIG = 1009;
+
+export class WsServer {
+  readonly #context: ServerContext;
+  readonly #server: WebSocketServer;
+  readonly #connections = new Set<Pick<WsConnection<Part>, 'ping' | 'goAway'>>();
+  /** The sockets that are proxied to other compute nodes. */
+  readonly #passedOn = new Set<Socket>();
+  readonly #pings: NodeJS.Timeout;
+
+  constructor(context: ServerContext) {
+    this.#context = context;
+    const { maxRequestBytes } = context.limits;
+    /** Adds a reason when the library closes the socket for an oversized message, since it gives none. */
+    class TellingWebSocket extends WebSocket {
+      override close(code?: number, reason?: string | Buffer): void {
+        const limit = `a message is larger than ${sizeText(maxRequestBytes)}, the limit of one; send the statements in several`;
+        super.close(code, reason ?? (code === TOO_BIG ? limit : undefined));
+      }
+    }
+    this.#server = new WebSocketServer({
+      WebSocket: TellingWebSocket,
+      noServer: true,
+      // On a point select, compression costs more than it saves.
+      perMessageDeflate: false,
+      maxPayload: maxRequestBytes,
+      clientTracking: false,
+      handleProtocols: (offered) => choose(offered) ?? false,
+    });
+    this.#pings = setInterval(() => {
+      for (const connection of this.#connections) connection.ping();
+    }, context.limits.pingIntervalMs);
+    this.#pings.unref();
+  }
+
+  get count(): number {
+    return this.#connections.size;
+  }
+
+  async upgrade(request: IncomingMessage, socket: Socket, head: Buffer): Promise<void> {
+    let target: Target;
+    try {
+      this.#context.origins.checkVolumeRequest(request);
+      if (needsVolumeInTarget(request, parseRoute(request.url ?? '/')))
+        request.url = await targetWithVolume(request, this.#context.hasVolume);
+      target = upgradeTarget(request, this.#context.defaultConsistency);
+      const { place } = target;
+      if (claimsToBePeer(request.headers)) {
+        const { secret, life } = await this.#context.member();
+        checkPeer(request.headers, secret, life);
+      } else if (place !== null && place !== NEARBY) {
+        if (await passSocketToLabel(this.#context, place, request, socket, head))
+          return this.#keepPassedOn(socket);
+      }
+    } catch (error) {
+      noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
+      return this.refuse(request, socket, error);
+    }
+    this.#accept(target, request, socket, head);
+  }
+
+  refuse(request: IncomingMessage, socket: Duplex, error: unknown): void {
+    const { audit } = this.#context;
+    const asked = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
+    if (audit !== null)
+      recordRequest(audit, request, asked).catch((bug: unknown) =>
+        noteIfBug(this.#context, bug, 'an audit record'),
+      );
+    refuseSocket(socket, error);
+  }
+
+  #accept(target: Target, request: IncomingMessage, socket: Socket, head: Buffer): void {
+    // The claim to be a compute node has already been verified.
+    const told = claimsToBePeer(request.headers) ? request.headers[CLIENT_ADDRESS] : undefined;
+    const from = typeof told === 'string' ? told : (socket.remoteAddress ?? null);
+    // The header may list several protocols, but the library accepts only this exact value.
+    request.headers.upgrade = 'websocket';
+    this.#server.handleUpgrade(request, socket, head, (webSocket) => {
+      const { isProtobuf, ...rest } = target;
+      const options = {
+        ...rest,
+        context: this.#context,
+        webSocket,
+        socket,
+        from,
+        onClosed: () => this.#connections.delete(connection),
+      };
+      const connection = isProtobuf
+        ? new WsConnection({ ...options, encoding: PROTOBUF_ENCODING })
+        : new WsConnection({ ...options, encoding: JSON_ENCODING });
+      this.#connections.add(connection);
+    });
+  }
+
+  #keepPassedOn(socket: Socket): void {
+    if (socket.destroyed) return;
+    this.#passedOn.add(socket);
+    socket.once('close', () => this.#passedOn.delete(socket));
+  }
+
+  async close(late: AbortSignal, handshakeMs: number): Promise<void> {
+    clearInterval(this.#pings);
+    await Promise.all([...this.#connections].map((connection) => connection.goAway(late, handshakeMs)));
+    for (const socket of this.#passedOn) socket.destroy();
+    this.#server.close();
+  }
+}
+
+/** Writes an error response directly to a socket that has no ServerResponse. */
+export function refuseSocket(socket: Duplex, error: unknown): void {
+  const report = reportError(error);
+  const body = encodeError(report);
+  // The socket may already be closed, which leaves no client to notify.
+  socket.on('error', () => undefined);
+  socket.end(
+    `HTTP/1.1 ${statusOf(report.code)} Refused\r\nconnection: close\r\ncontent-type: ${JSON_TYPE}\r\n` +
+      `content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+  );
+}
+
+interface Target {
+  readonly volume: string;
+  /** See routes.ts. */
+  readonly place: string | null;
+  readonly consistency: Consistency;
+  readonly version: HranaVersion;
+  readonly isProtobuf: boolean;
+}
+
+function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies): Target {
+  const url = request.url ?? '/';
+  const route = parseRoute(url);
+  if (route.kind !== 'volume' || route.path !== '') {
+    throw new SessionError('BAD_REQUEST', 'there is no WebSocket here', 'connect to /, or to /VOLUME');
+  }
+  const query = queryOf(url);
+  const { volume, place = null } = route;
+  const consistency = chooseConsistency((name) => query.get(name), { volume, place }, defaults);
+  const header = request.headers['sec-websocket-protocol'];
+  // As libSQL's server does: a client that names no subprotocol speaks the first version.
+  if (header === undefined) return { volume, place, consistency, version: 1, isProtobuf: false };
+  const chosen = choose(new Set(header.split(',').map((protocol) => protocol.trim())));
+  if (chosen === null) {
+    throw new SessionError(
+      'UNSUPPORTED',
+      'none of the offered WebSocket subprotocols is spoken here',
+      `offer one of ${WEB_SOCKET_PROTOCOLS.join(', ')}`,
+    );
+  }
+  return { volume, place, consistency, ...speechOf(chosen.toLowerCase()) };
+}
+
+/** Returns the subprotocol in the client's own spelling, because the client looks for it in its offer. */
+function choose(offered: ReadonlySet<string>): string | null {
+  for (const ours of WEB_SOCKET_PROTOCOLS) {
+    for (const theirs of offered) if (theirs.toLowerCase() === ours) return theirs;
+  }
+  return null;
+}

@@ -1,0 +1,33 @@
+import type { Socket } from 'node:net';
+import { expect, it } from 'vitest';
+import type { WebSocket } from 'ws';
+import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transport/limits.ts';
+import { WsFlow } from '../../../../../compute-node/server/ws/flow.ts';
+import { ManualTimers } from '../../../../support/manual-timers.ts';
+
+it('takes a client for gone from which nothing came since the last ping, be it a pong or part of a message', () => {
+  const socket = { bytesRead: 200 };
+  const webSocket = { isPaused: false, bufferedAmount: 0, pings: 0, isTerminated: false };
+  const flow = new WsFlow({
+    webSocket: {
+      ...webSocket,
+      ping: () => {
+        webSocket.pings += 1;
+      },
+      terminate: () => {
+        webSocket.isTerminated = true;
+      },
+    } as unknown as WebSocket,
+    socket: socket as Socket,
+    limits: DEFAULT_HRANA_LIMITS,
+    timers: new ManualTimers(),
+  });
+  for (let at = 0; at < 5; at++) {
+    flow.ping();
+    socket.bytesRead += 1;
+  }
+  expect(webSocket).toMatchObject({ pings: 5, isTerminated: false });
+  flow.ping();
+  flow.ping();
+  expect(webSocket).toMatchObject({ pings: 6, isTerminated: true });
+});
