@@ -6,7 +6,7 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Agent, IncomingMessage } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ComputeNodeStatus } from '../../compute-node/status.ts';
+import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { WsTarget } from './ws.ts';

@@ -3,7 +3,7 @@
  * page cache to a hundred times that. Half of the clients read, half write: commits make SQLite forget the
  * pages that each connection keeps for itself, so that the page cache is what counts.
  */
-import type { ComputeNodeStatus } from '../../compute-node/status.ts';
+import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { EngineStatus } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';

@@ -14,7 +14,7 @@ import type { HistoryWindow } from '../../compute-node/volumes/timelines/api.ts'
 import type { KilledStatement } from '../../compute-node/server/admin/admin-statements.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
-import type { TopologyNode } from '../../compute-node/topology.ts';
+import type { TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { StatusReply } from '../../src/messages/status.ts';

@@ -69,7 +69,7 @@ export interface VolumeLog {
    * client must be informed that the outcome is unknown.
    *
    * `isPatient` means that the wait blocks only the caller, so the records may be delayed for a group commit
-   * (write/writer-turns.ts).
+   * (write/pacing/writer-turns.ts).
    */
   whenDurable(lsn: Lsn, isPatient?: boolean): Promise<void>;
 

@@ -4,7 +4,7 @@ import { counter, gauge, histogram, prometheusText, type Sample } from '../../sr
 import type { VolumeBackup } from '../backup/upload/volume-backup.ts';
 import type { VolumeInsights } from '../insights/insights.ts';
 import type { ComputeNode } from '../node.ts';
-import type { StorageProbe } from '../storage-probe.ts';
+import type { StorageProbe } from '../monitoring/storage-probe.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 
 export function metricsText(

@@ -4,12 +4,12 @@ import type { InsightsReport, StatementReport } from '../../compute-node/insight
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { OperationStatus } from '../../compute-node/operations/under-way.ts';
-import type { Pulse } from '../../compute-node/pulse.ts';
+import type { Pulse } from '../../compute-node/monitoring/pulse.ts';
 import type { ToldRights } from '../../compute-node/server/admin/admin-access.ts';
 import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
-import type { Topology, TopologyNode } from '../../compute-node/topology.ts';
-import type { RestOfTable } from '../../compute-node/volumes/diff/first-rows.ts';
-import type { ToldDiffEvent } from '../../compute-node/volumes/diff/told.ts';
+import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
+import type { RestOfTable } from '../../compute-node/diff/first-rows.ts';
+import type { ToldDiffEvent } from '../../compute-node/diff/told.ts';
 import type {
   Backtracked,
   HistoryWindow,

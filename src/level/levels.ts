@@ -10,7 +10,7 @@ export const LEVELS = {
   sealedRuns: 2,
   /** Storage nodes keep the log in a separate store (storage-node/driver/divided-store.ts). */
   dividedStores: 3,
-  /** New volumes can be bulk-loaded with pages (compute-node/volumes/filling). */
+  /** New volumes can be bulk-loaded with pages (compute-node/bulk-load). */
   filling: 4,
   /** Storage nodes store a page of zeros without its bytes (storage-node/core/seam/values.ts). */
   zeroPages: 5,

@@ -1,7 +1,7 @@
 /** What people do with the console, in a browser. */
 import { createClient } from '@libsql/client';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import type { Topology } from '../../compute-node/topology.ts';
+import type { Topology } from '../../compute-node/monitoring/topology.ts';
 import {
   button,
   closeBrowser,

@@ -1,5 +1,5 @@
 /** Values of registers, and what an acceptor keeps of one. */
-import { filledManifest, filledRetention } from '../../compute-node/volumes/filling/first-values.ts';
+import { filledManifest, filledRetention } from '../../compute-node/bulk-load/first-values.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn } from '../../src/log/lsn.ts';
 import { decodeAcceptor, encodeAcceptor } from '../../src/register/acceptor.ts';

@@ -17,7 +17,7 @@ import { BoxcarBuffer } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
 import type { Term } from './writer-term.ts';
 import type { WriterLimits } from './writer-types.ts';
-import { BoxcarWindow } from './writer-window.ts';
+import { BoxcarWindow } from './pacing/writer-window.ts';
 
 export class PgStream {
   readonly pg: PgIndex;

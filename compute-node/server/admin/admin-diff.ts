@@ -1,6 +1,6 @@
 /**
  * The admin routes for diffs, merges and restoring rows. A diff is sent as one JSON object per line
- * (volumes/diff/told.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
+ * (diff/told.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
  * extension.
  */
 import type { ServerResponse } from 'node:http';
@@ -8,11 +8,11 @@ import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import { bad, countField, isFlagSet, sendLines, textField } from './admin-http.ts';
-import { ChangesetWriter } from '../../volumes/diff/changeset.ts';
-import type { DiffWish } from '../../volumes/diff/differences.ts';
-import { firstRows, type RestOfTable } from '../../volumes/diff/first-rows.ts';
-import type { MergeOutcome } from '../../volumes/diff/merge.ts';
-import type { RestoreOutcome } from '../../volumes/diff/restore-rows.ts';
+import { ChangesetWriter } from '../../diff/changeset.ts';
+import type { DiffWish } from '../../diff/differences.ts';
+import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
+import type { MergeOutcome } from '../../diff/merge.ts';
+import type { RestoreOutcome } from '../../diff/restore-rows.ts';
 import {
   type ToldDiffEvent,
   type ToldRow,
@@ -20,7 +20,7 @@ import {
   toldDiffEvent,
   toldNumber,
   toldRow,
-} from '../../volumes/diff/told.ts';
+} from '../../diff/told.ts';
 import type { ConflictPolicy } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 

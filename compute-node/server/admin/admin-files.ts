@@ -14,8 +14,8 @@ import { splitMoment } from '../../../src/timeline/moment.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
-import { runQueries } from '../../volumes/diff/engine-side.ts';
-import { fillWithDatabase } from '../../volumes/filling/fill-database.ts';
+import { runQueries } from '../../diff/engine-side.ts';
+import { fillWithDatabase } from '../../bulk-load/fill-database.ts';
 import type { OperationUnderWay } from '../../operations/under-way.ts';
 import { drained, errorBody, flagParameter } from './admin-http.ts';
 

@@ -33,12 +33,12 @@ import { ServedFeeds, ServedLink } from '../../../compute-node/peers/served-link
 import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
-import { VolumeFillerOnNode } from '../../../compute-node/volumes/filling/filler.ts';
-import { FollowedVolumes } from '../../../compute-node/volumes/followed-volumes.ts';
-import { HandOvers } from '../../../compute-node/volumes/hand-overs.ts';
+import { VolumeFillerOnNode } from '../../../compute-node/bulk-load/filler.ts';
+import { FollowedVolumes } from '../../../compute-node/volumes/routing/followed-volumes.ts';
+import { HandOvers } from '../../../compute-node/volumes/routing/hand-overs.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../compute-node/volumes/open.ts';
-import { VolumePlaces } from '../../../compute-node/volumes/places.ts';
-import { RoutedConnection } from '../../../compute-node/volumes/routed-connection.ts';
+import { VolumePlaces } from '../../../compute-node/volumes/routing/places.ts';
+import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
 import type { TimelineContext } from '../../../compute-node/volumes/timelines/context.ts';
 import type { HolderAccess } from '../../../compute-node/volumes/timelines/holder-access.ts';
 import { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';

@@ -4,7 +4,7 @@
  */
 import type { FollowedLog } from '../../../../compute-node/log/follow/io/followed-log.ts';
 import type { FollowedFeed } from '../../../../compute-node/peers/link.ts';
-import { FollowedVolume } from '../../../../compute-node/volumes/followed-volumes.ts';
+import { FollowedVolume } from '../../../../compute-node/volumes/routing/followed-volumes.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';

@@ -43,7 +43,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     hint: UNDER_FAULTS,
     edits: [
       {
-        file: 'compute-node/volumes/filling/filled-group.ts',
+        file: 'compute-node/bulk-load/filled-group.ts',
         find: 'COPIES - failures.length < WRITE_QUORUM',
         replace: 'COPIES - failures.length < WRITE_QUORUM - 1',
       },
@@ -78,7 +78,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     hint: UNDER_FAULTS,
     edits: [
       {
-        file: 'compute-node/volumes/filling/filling.ts',
+        file: 'compute-node/bulk-load/filling.ts',
         find: 'for (const group of this.#groups) await group.install({ manifest, retention });',
         replace: '',
       },

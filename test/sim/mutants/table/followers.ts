@@ -2,13 +2,13 @@
 import type { Mutant } from '../mutant.ts';
 import { FOLLOWERS, FOLLOWERS_IN_PEACE, NEWCOMERS, RIVALS } from './biases.ts';
 
-const FOLLOWED_VOLUMES = 'compute-node/volumes/followed-volumes.ts';
+const FOLLOWED_VOLUMES = 'compute-node/volumes/routing/followed-volumes.ts';
 const FOLLOWED_LOG = 'compute-node/log/follow/io/followed-log.ts';
 const FEED = 'compute-node/log/follow/feed.ts';
 const SERVED_FEED = 'compute-node/peers/served-feed.ts';
 const LINK = 'compute-node/peers/link.ts';
 const REMOTE_CONNECTION = 'compute-node/peers/remote-connection.ts';
-const ROUTED_CONNECTION = 'compute-node/volumes/routed-connection.ts';
+const ROUTED_CONNECTION = 'compute-node/volumes/routing/routed-connection.ts';
 const TAKE_OVER = 'compute-node/log/take-over/io/run.ts';
 const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 

@@ -7,7 +7,7 @@ import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../..
 import { digestWith } from '../../../../../src/log/page-digest.ts';
 import { encodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
 import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../../../src/register/filled.ts';
-import { filledManifest, filledRetention } from '../../../../../compute-node/volumes/filling/first-values.ts';
+import { filledManifest, filledRetention } from '../../../../../compute-node/bulk-load/first-values.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 
 const VOLUME = 'filled000000001' as VolumeId;

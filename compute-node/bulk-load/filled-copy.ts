@@ -1,0 +1,128 @@
+/**
+ * Bulk-loads one storage node's copy of a protection group. The copy is abandoned if a request fails or times
+ * out. That node is then hydrated from its peers once the volume exists.
+ */
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { NodeId, PageNumber } from '../../src/log/lsn.ts';
+import type { StorageNodeMethods } from '../../src/messages/methods.ts';
+import type { Refusal } from '../../src/messages/refusal.ts';
+import type { StorageNodeClient } from '../../src/messages/transport.ts';
+
+/** The limit on batches in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
+const MAX_UNDER_WAY = 10;
+/** These requests wait only for the journal's next sync. */
+const BEGIN_TIMEOUT_MS = 5_000;
+/** This is long so that a compaction or a slow disk does not force a node to copy everything again. */
+const PAGES_TIMEOUT_MS = 30_000;
+/** The first check request waits until all received pages are flushed. */
+const CHECK_TIMEOUT_MS = 120_000;
+
+type FillingMethod = 'beginFilling' | 'fillPages' | 'checkFilling' | 'install';
+export type RequestOf<M extends FillingMethod> = StorageNodeMethods[M]['request'];
+
+/** A range of pages that is read back and verified in one request. */
+export interface Stretch {
+  readonly firstPage: PageNumber;
+  readonly lastPage: PageNumber;
+  readonly digest: number;
+}
+
+export class FilledCopy {
+  readonly #node: NodeId;
+  readonly #client: StorageNodeClient | undefined;
+  readonly #of: RequestOf<'beginFilling'>;
+  readonly #maxCallMs: number;
+  readonly #underWay = new Set<Promise<void>>();
+  #failure: TidemarkError | null = null;
+
+  /** `client` is undefined if the node belongs to the cluster but this process does not know it yet. */
+  constructor(
+    node: NodeId,
+    client: StorageNodeClient | undefined,
+    of: RequestOf<'beginFilling'>,
+    maxCallMs = CHECK_TIMEOUT_MS,
+  ) {
+    this.#node = node;
+    this.#client = client;
+    this.#of = of;
+    this.#maxCallMs = maxCallMs;
+  }
+
+  /** The error for which this copy was abandoned, or null if it is still being loaded. */
+  get failure(): TidemarkError | null {
+    return this.#failure;
+  }
+
+  begin(): Promise<void> {
+    return this.#attempt('beginFilling', this.#of, BEGIN_TIMEOUT_MS);
+  }
+
+  /** Sends a batch without waiting. All copies get the same object, so that it is serialized only once. */
+  send(batch: RequestOf<'fillPages'>): void {
+    if (this.#failure !== null) return;
+    const sent = this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS).finally(() =>
+      this.#underWay.delete(sent),
+    );
+    this.#underWay.add(sent);
+  }
+
+  /** Resolves when the copy can accept another batch or has been abandoned. */
+  async whenReady(): Promise<void> {
+    while (this.#underWay.size >= MAX_UNDER_WAY) await Promise.race(this.#underWay);
+  }
+
+  /** Resolves when no batch is in flight. */
+  async whenIdle(): Promise<void> {
+    await Promise.all(this.#underWay);
+  }
+
+  /** Makes the node flush all received pages and read them back, and compares the digests. */
+  async check(stretches: readonly Stretch[], committedAtMicros: number): Promise<void> {
+    const nothing = { firstPage: 0, lastPage: 0, digest: 0 };
+    for (const { firstPage, lastPage, digest } of [nothing, ...stretches]) {
+      if (this.#failure !== null) return;
+      const request = { ...this.#of, committedAtMicros, firstPage, lastPage };
+      await this.#attempt('checkFilling', request, CHECK_TIMEOUT_MS, (reply) => {
+        if (reply.digest === digest) return;
+        throw new TidemarkError(
+          'CORRUPT',
+          `storage node ${this.#node} has other bytes on pages ${firstPage} to ${lastPage} than it was sent`,
+        );
+      });
+    }
+  }
+
+  /** Installs the volume's first committed manifest. The copy is then complete and counts towards quorums. */
+  install(values: Pick<RequestOf<'install'>, 'manifest' | 'retention'>): Promise<void> {
+    return this.#attempt('install', { ...this.#of, ...values }, BEGIN_TIMEOUT_MS, ({ hydrated }) => {
+      if (hydrated) return;
+      throw new TidemarkError('BEHIND', `storage node ${this.#node} copies its pages from the others`);
+    });
+  }
+
+  /** Sends one request. A TidemarkError is recorded as the copy's failure instead of being thrown. */
+  async #attempt<M extends FillingMethod>(
+    method: M,
+    request: RequestOf<M>,
+    timeoutMs: number,
+    look: (reply: StorageNodeMethods[M]['reply']) => void = () => undefined,
+  ): Promise<void> {
+    if (this.#failure !== null) return;
+    try {
+      const reply = await this.#client?.call(method, request, {
+        timeoutMs: Math.min(timeoutMs, this.#maxCallMs),
+      });
+      if (reply === undefined)
+        throw new TidemarkError('UNAVAILABLE', `storage node ${this.#node} is not known here yet`);
+      if (reply.refusal !== null) throw errorOf(reply.refusal);
+      look(reply);
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      this.#failure ??= error;
+    }
+  }
+}
+
+function errorOf({ code, message }: Refusal): TidemarkError {
+  return new TidemarkError(code, message);
+}

@@ -1,0 +1,238 @@
+/**
+ * Computes the row and schema changes that turn the left read point into the right one. The cost grows with
+ * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
+ */
+import type { SqlValue } from '../engine/api.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
+import { type Affinity, affinityOf } from '../engine/worker/sqlite/table-layout.ts';
+import {
+  type ChangedKeys,
+  type FindOptions,
+  MAX_CHANGED_KEYS,
+  MAX_HELD_BYTES,
+  type TreePair,
+  findChangedKeys,
+} from './changed-keys.ts';
+import { noSuchTable } from './missing-table.ts';
+import { type NumberChange, numberChanges } from './numbers.ts';
+import { PagePair, type SideIndex } from './pages.ts';
+import { type ComparedTable, type RowChange, changedRows } from './rows.ts';
+import {
+  type Schema,
+  type SchemaChange,
+  type TableShape,
+  readIndexes,
+  readSchema,
+  schemaChanges,
+} from './schema.ts';
+import { type DiffSide, queryOne } from './side.ts';
+import type { Tree } from './trees.ts';
+
+export type DiffEvent =
+  | { readonly kind: 'schema'; readonly change: SchemaChange }
+  | { readonly kind: 'number'; readonly change: NumberChange }
+  | { readonly kind: 'table'; readonly table: ComparedTable }
+  | { readonly kind: 'row'; readonly table: ComparedTable; readonly change: RowChange }
+  | {
+      readonly kind: 'end';
+      /** The number of pages that may differ. `pagesRead` counts the pages read on both sides together. */
+      readonly changedPages: number;
+      readonly pagesRead: number;
+      /** The tables whose rows were all compared, instead of only those found through changed pages. */
+      readonly comparedInFull: readonly string[];
+    };
+
+export interface DiffRequest {
+  readonly sides: readonly [DiffSide, DiffSide];
+  /** A superset of the pages that differ. */
+  readonly changedPages: ReadonlySet<number>;
+  /** The only table to compare, or null for all tables. */
+  readonly table: string | null;
+  /** Above this many changed rows in one table, all of its rows are compared. */
+  readonly maxKeys?: number;
+  /** The memory limit for rows that were found in changed pages and have not been queried yet. */
+  readonly maxHeldBytes?: number;
+}
+
+export async function* diff({
+  sides,
+  changedPages,
+  table: only,
+  maxKeys = MAX_CHANGED_KEYS,
+  maxHeldBytes = MAX_HELD_BYTES,
+}: DiffRequest): AsyncGenerator<DiffEvent> {
+  const pages = new PagePair(sides, changedPages);
+  const comparedInFull: string[] = [];
+  if (changedPages.size > 0 || only !== null) {
+    const [left, right] = await Promise.all([readSchema(sides[0]), readSchema(sides[1])]);
+    if (only !== null) refuseUnknown(only, left, right);
+    const wanted = (name: string) => only === null || name.toLowerCase() === only.toLowerCase();
+    for (const change of schemaChanges(left, right)) {
+      if (only === null || wanted(change.object.table)) yield { kind: 'schema', change };
+    }
+    for (const change of await numberChanges(sides, [left, right])) {
+      if (only === null || (change.table !== null && wanted(change.table))) yield { kind: 'number', change };
+    }
+    const tables = await comparedTables(sides, left, right);
+    const keys = await keysOf(sides, pages, [left, right], tables, { maxKeys, maxHeldBytes });
+    for (const [index, table] of tables.entries()) {
+      if (!wanted(table.name)) continue;
+      const changed = keys[index] ?? 'all';
+      if (changed === 'all') comparedInFull.push(table.name);
+      let isFirst = true;
+      for await (const change of changedRows(sides, table, changed)) {
+        if (isFirst) yield { kind: 'table', table };
+        isFirst = false;
+        yield { kind: 'row', table, change };
+      }
+    }
+  }
+  yield { kind: 'end', changedPages: changedPages.size, pagesRead: pages.pagesRead, comparedInFull };
+}
+
+/** Throws BAD_REQUEST unless the table exists on at least one side. */
+function refuseUnknown(name: string, ...schemas: readonly Schema[]): void {
+  const names = new Set(
+    schemas.flatMap(({ tables, objects }) => [...tables.keys(), ...objects.map(({ table }) => table)]),
+  );
+  if ([...names].some((known) => known.toLowerCase() === name.toLowerCase())) return;
+  throw noSuchTable(name, names, 'either of the two');
+}
+
+/** Returns the changed keys of each table, in the order of `tables`. */
+async function keysOf(
+  sides: readonly [DiffSide, DiffSide],
+  pages: PagePair,
+  schemas: readonly [Schema, Schema],
+  tables: readonly ComparedTable[],
+  limits: Pick<FindOptions, 'maxKeys' | 'maxHeldBytes'>,
+): Promise<readonly ChangedKeys[]> {
+  const treeOn = (shape: TableShape | null | undefined): Tree | null =>
+    shape === null || shape === undefined ? null : treeOf(shape);
+  const pairs = tables.map(({ shapes }, index): TreePair => {
+    return { id: `${index}`, sides: [treeOn(shapes[0]), treeOn(shapes[1])] };
+  });
+  // SQLite's internal tables are included only to account for their overflow pages.
+  const internal = new Set(schemas.flatMap((schema) => [...schema.tables.keys()].filter(isInternal)));
+  for (const name of internal) {
+    const [left, right] = schemas.map((schema) => schema.tables.get(name));
+    pairs.push({ id: name, sides: [treeOn(left), treeOn(right)] });
+  }
+  const schemaTree: Tree = { kind: 'rowid', rootPage: 1 };
+  pairs.push({ id: 'sqlite_schema', sides: [schemaTree, schemaTree] });
+  const indexes = async (side: SideIndex): Promise<readonly Tree[]> =>
+    (await readIndexes(sides[side])).map(({ rootPage, columns }) => ({
+      kind: 'key',
+      rootPage,
+      columns,
+    }));
+  const found = await findChangedKeys({ pages, tables: pairs, indexes, ...limits });
+  return tables.map((_, index) => found.get(`${index}`) ?? 'all');
+}
+
+function treeOf({ tree, rootPage }: TableShape): Tree {
+  return tree.kind === 'rowid'
+    ? { kind: 'rowid', rootPage }
+    : { kind: 'key', rootPage, columns: tree.columns };
+}
+
+/**
+ * Returns the tables of both sides. A table whose key differs counts as one dropped and one created table.
+ */
+async function comparedTables(
+  sides: readonly [DiffSide, DiffSide],
+  left: Schema,
+  right: Schema,
+): Promise<readonly ComparedTable[]> {
+  const tables: ComparedTable[] = [];
+  const single = (shape: TableShape, side: SideIndex): ComparedTable => ({
+    name: shape.name,
+    shapes: side === 0 ? [shape, null] : [null, shape],
+    columns: shape.columns.map(({ name }) => name),
+    keyColumns: shape.keyColumns,
+    defaults: new Map(),
+  });
+  for (const name of [...new Set([...left.tables.keys(), ...right.tables.keys()])].sort()) {
+    if (isInternal(name)) continue;
+    const before = left.tables.get(name);
+    const after = right.tables.get(name);
+    if (before === undefined || after === undefined || !areAlike(before, after)) {
+      if (before !== undefined) tables.push(single(before, 0));
+      if (after !== undefined) tables.push(single(after, 1));
+      continue;
+    }
+    tables.push({
+      name,
+      shapes: [before, after],
+      columns: after.columns.map((column) => column.name),
+      keyColumns: after.keyColumns,
+      defaults: await defaultsOf(sides[1], before, after),
+    });
+  }
+  return tables;
+}
+
+function isInternal(name: string): boolean {
+  return name.toLowerCase().startsWith('sqlite_');
+}
+
+function areAlike(before: TableShape, after: TableShape): boolean {
+  const form = ({ tree, keyColumns }: TableShape) =>
+    JSON.stringify([tree.kind, keyColumns, tree.kind === 'key' ? tree.columns : null]);
+  return form(before) === form(after);
+}
+
+/** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
+const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
+/** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
+const REAL_LITERAL = /^-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?$/i;
+const CONSTANT_WORDS: ReadonlySet<string> = new Set([
+  'TRUE',
+  'FALSE',
+  'NULL',
+  'CURRENT_DATE',
+  'CURRENT_TIME',
+  'CURRENT_TIMESTAMP',
+]);
+
+async function defaultsOf(
+  side: DiffSide,
+  before: TableShape,
+  after: TableShape,
+): Promise<ReadonlyMap<string, SqlValue>> {
+  const known = new Set(before.columns.map(({ name }) => name));
+  const added = after.columns.filter(({ name, defaultSql }) => !known.has(name) && defaultSql !== null);
+  const defaults = new Map<string, SqlValue>();
+  for (const { name, defaultSql, declaredType } of added) {
+    if (defaultSql === null) continue;
+    // SQLite applies no affinity to TRUE and FALSE in existing rows.
+    const affinity = /^(?:true|false)$/i.test(defaultSql) ? 'none' : affinityOf(declaredType, after.isStrict);
+    const text = textOfDefault(defaultSql, affinity);
+    // An expression may end in a comment.
+    const value = text === null ? `(${defaultSql}\n)` : '?1';
+    const [row] = await queryOne(side, `SELECT ${stored(value, affinity)}`, text === null ? [] : [text]);
+    defaults.set(name, row?.[0] ?? null);
+  }
+  return defaults;
+}
+
+/** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
+function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
+  if (BARE_WORD.test(defaultSql)) return CONSTANT_WORDS.has(defaultSql.toUpperCase()) ? null : defaultSql;
+  if (affinity === 'text' && REAL_LITERAL.test(defaultSql)) return defaultSql;
+  const [first, second] = tokensOf(defaultSql);
+  return first?.kind === 'quoted' && second?.kind === 'end' ? first.text : null;
+}
+
+/** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */
+function stored(value: string, affinity: Affinity): string {
+  if (affinity === 'none') return value;
+  if (affinity === 'text')
+    return `iif(typeof(${value}) IN ('integer', 'real'), CAST(${value} AS TEXT), ${value})`;
+  const number = `CAST(${value} AS NUMERIC)`;
+  const whole = `CAST(${number} AS INTEGER)`;
+  const converted =
+    affinity === 'real' ? `CAST(${value} AS REAL)` : `iif(${number} = ${whole}, ${whole}, ${number})`;
+  // The comparison applies numeric affinity to the value, so it holds only for a well-formed number.
+  return `iif(${value} = ${number}, ${converted}, ${value})`;
+}

@@ -1,0 +1,109 @@
+/**
+ * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
+ * merges (merge.ts) and row restores (restore-rows.ts).
+ */
+import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
+import { splitMoment } from '../../src/timeline/moment.ts';
+import { changedPages } from '../log/read/io/changed-pages.ts';
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../volumes/timelines/moment-resolver.ts';
+import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import { type DiffEvent, diff } from './diff.ts';
+import { EngineSide } from './engine-side.ts';
+import { Lineage } from './lineage.ts';
+import { type MergeOutcome, type MergeRequest, merge } from './merge.ts';
+import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
+
+/** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
+export interface DiffWish {
+  readonly from: string;
+  readonly to: string;
+  /** The only table to compare, or null for all tables. */
+  readonly table: string | null;
+}
+
+export class Differences {
+  readonly context: TimelineContext;
+  readonly #timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>;
+
+  constructor(context: TimelineContext, timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>) {
+    this.context = context;
+    this.#timelines = timelines;
+  }
+
+  /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
+  async *compare({ from, to, table }: DiffWish): AsyncGenerator<DiffEvent> {
+    const [left, right] = await Promise.all([this.resolve(from), this.resolve(to)]);
+    yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
+  }
+
+  async resolve(text: string): Promise<ResolvedPoint> {
+    const { name, moment } = splitMoment(text);
+    return this.#timelines.resolve(name, moment);
+  }
+
+  async *comparePoints(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    table: string | null,
+  ): AsyncGenerator<DiffEvent> {
+    const points = [left, right] as const;
+    const [pages, ...opened] = await Promise.all([
+      this.#changedPages(lineage, left, right),
+      ...points.map((point) => this.openSide(point)),
+    ]);
+    const [a, b] = opened;
+    if (a === undefined || b === undefined) return;
+    try {
+      yield* diff({ sides: [a.side, b.side], changedPages: pages, table });
+    } finally {
+      await Promise.all(opened.map(({ close }) => close()));
+    }
+  }
+
+  async openSide(
+    point: ResolvedPoint,
+  ): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }> {
+    const { engine, log, release } = await this.#timelines.openPoint(point);
+    try {
+      const side = await EngineSide.open(log, engine);
+      const close = async (): Promise<void> => {
+        await side.close();
+        release();
+      };
+      return { side, close };
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  merge(request: MergeRequest): Promise<MergeOutcome> {
+    return this.context.volumes.keepOpen(request.into, () => merge(this, request));
+  }
+
+  async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
+    return this.context.volumes.keepOpen(splitMoment(request.from).name, () => restoreRows(this, request));
+  }
+
+  /** Returns the pages that have a record visible at only one of the two read points. */
+  async #changedPages(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+  ): Promise<ReadonlySet<number>> {
+    const { clients, clock, timers, directory } = this.context;
+    const options = { clients, clock, timers, clusterId: directory.cluster.clusterId };
+    const [path, other] = [await lineage.pathOf(left), await lineage.pathOf(right)];
+    const [ofLeft, ofRight] = await Promise.all([
+      changedPages(options, left.manifest, seenOnlyBy(path, other), (pg, stretch) =>
+        lineage.requiredScl(left, pg, stretch),
+      ),
+      changedPages(options, right.manifest, seenOnlyBy(other, path), (pg, stretch) =>
+        lineage.requiredScl(right, pg, stretch),
+      ),
+    ]);
+    return new Set<number>([...ofLeft, ...ofRight]);
+  }
+}

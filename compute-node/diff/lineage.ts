@@ -1,0 +1,119 @@
+/**
+ * Traces the ancestry of read points through the parents of clones. It reads the registers, which outlive the
+ * name of a dropped parent.
+ */
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
+import type { LsnStretch } from '../../src/timeline/ancestry.ts';
+import { isKept } from '../../src/timeline/kept.ts';
+import type { ReadPoint, Run } from '../../src/log/run.ts';
+import {
+  type VisibleStretch,
+  closingTail,
+  runById,
+  visiblePathAcross,
+} from '../../src/timeline/visibility.ts';
+import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
+import type { ResolvedPoint } from '../volumes/timelines/moment-resolver.ts';
+import { samePoint } from '../volumes/timelines/pins.ts';
+import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
+
+export class Lineage {
+  readonly #directory: VolumeDirectory;
+  /** The cached runs of each volume. Lookups in parents concern only closed runs, so they cannot be stale. */
+  readonly #runs = new Map<VolumeId, readonly Run[]>();
+
+  constructor(directory: VolumeDirectory) {
+    this.#directory = directory;
+  }
+
+  async pathOf({ point, manifest }: ResolvedPoint): Promise<readonly VisibleStretch[]> {
+    this.#runs.set(manifest.volume, manifest.runs);
+    await this.#learnParents(manifest.runs);
+    const path = visiblePathAcross((volume) => this.#runs.get(volume) ?? null, point);
+    if (path !== null) return path;
+    throw new TidemarkError('CORRUPT', `volume '${manifest.volume}' goes on from a run that does not exist`);
+  }
+
+  /** Returns the SCL that a segment of `pg` needs to cover `stretch`, an LSN range on the point's path. */
+  requiredScl({ point, requiredScls }: ResolvedPoint, pg: PgIndex, stretch: LsnStretch): Lsn {
+    const isEnd =
+      stretch.volume === point.volume && stretch.run === point.run && stretch.throughLsn === point.lsn;
+    if (isEnd) return Math.min(stretch.throughLsn, requiredScls[pg] ?? stretch.throughLsn) as Lsn;
+    const run = runById(this.#runs.get(stretch.volume) ?? [], stretch.run);
+    const tail = run === null ? null : closingTail(run, pg);
+    return Math.min(stretch.throughLsn, tail ?? stretch.throughLsn) as Lsn;
+  }
+
+  /**
+   * Resolves a read point by its volume id. Rejects with GONE if the point is no longer retained, or with
+   * VOLUME_DROPPED if its volume was dropped.
+   */
+  async resolve(point: ReadPoint): Promise<ResolvedPoint> {
+    const named = await this.#named(point.volume);
+    const { registers } = this.#directory;
+    const [manifest, retention] = await Promise.all([
+      readManifest(registers, named),
+      readRetention(registers, named),
+    ]);
+    if (retention.dropped) {
+      throw new TidemarkError('VOLUME_DROPPED', 'the volume that both descend from was dropped', {
+        nextStep: 'Their common past cannot be opened any more.',
+      });
+    }
+    if (!isKept(manifest.runs, retention, point)) throw gone(point);
+    const run = runById(manifest.runs, point.run);
+    const requiredScls = manifest.pgs.map(({ pg }) => {
+      const tail = run === null ? null : closingTail(run, pg);
+      return Math.min(point.lsn, tail ?? point.lsn) as Lsn;
+    });
+    return { name: named.name, named, point, manifest, retention, requiredScls, committedAtMicros: null };
+  }
+
+  /**
+   * Resolves a point of a dropped parent as the start of a clone that branched there: the clone's first run,
+   * before its first record. Returns null if the parent still exists or no clone retains that point.
+   */
+  async asBranchOf(clones: readonly ResolvedPoint[], point: ReadPoint): Promise<ResolvedPoint | null> {
+    const named = await this.#named(point.volume).catch(() => null);
+    const isThere = named !== null && !(await readRetention(this.#directory.registers, named)).dropped;
+    if (isThere) return null;
+    for (const clone of clones) {
+      const [first] = clone.manifest.runs;
+      const parent = first?.parent;
+      if (first === undefined || parent === null || parent === undefined) continue;
+      if (!samePoint(parent, point)) continue;
+      const start = {
+        volume: clone.manifest.volume,
+        run: first.id,
+        lsn: (first.firstLsn - 1) as Lsn,
+      };
+      if (!isKept(clone.manifest.runs, clone.retention, start)) continue;
+      const requiredScls = clone.manifest.pgs.map(() => start.lsn);
+      return { ...clone, point: start, requiredScls, committedAtMicros: null };
+    }
+    return null;
+  }
+
+  async #learnParents(runs: readonly Run[]): Promise<void> {
+    for (const { parent } of runs) {
+      if (parent === null || this.#runs.has(parent.volume)) continue;
+      const manifest = await readManifest(this.#directory.registers, await this.#named(parent.volume));
+      this.#runs.set(parent.volume, manifest.runs);
+      await this.#learnParents(manifest.runs);
+    }
+  }
+
+  async #named(volume: VolumeId): Promise<NamedVolume> {
+    const named = await this.#directory.records.read(volume);
+    if (named !== null) return named;
+    throw new TidemarkError('VOLUME_DROPPED', `there is no volume ${volume} any more`);
+  }
+}
+
+/** The message omits the volume's name, because it may be a parent on which the client has no role. */
+function gone({ lsn }: ReadPoint): TidemarkError {
+  return new TidemarkError('GONE', `LSN ${lsn}, where the two volumes diverged, is not kept any more`, {
+    nextStep: 'See with `tidemark volumes` how far back each volume reaches.',
+  });
+}

@@ -1,0 +1,51 @@
+/** Merges a database's metadata numbers (numbers.ts) in the open transaction. */
+import type { ConflictPolicy } from '../engine/api.ts';
+import type { NumberChange } from './numbers.ts';
+import type { Schema } from './schema.ts';
+import { type DiffSide, queryOne } from './side.ts';
+
+export interface MergedNumbers {
+  /** The numbers that the merge set. */
+  readonly set: readonly NumberChange[];
+  /** The numbers that the two sides changed to different values. `before` is the target's current value. */
+  readonly conflicts: readonly NumberChange[];
+}
+
+export async function mergeNumbers(
+  side: DiffSide,
+  { tables }: Schema,
+  changes: readonly NumberChange[],
+  policy: ConflictPolicy,
+): Promise<MergedNumbers> {
+  const set: NumberChange[] = [];
+  const conflicts: NumberChange[] = [];
+  for (const change of changes) {
+    const { name, table, before, after } = change;
+    if (after === null) continue;
+    if (name === 'autoincrement') {
+      if (table !== null && tables.has(table) && tables.has('sqlite_sequence'))
+        await raise(side, table, after, set);
+      continue;
+    }
+    const present = BigInt(Number((await queryOne(side, `PRAGMA ${name}`))[0]?.[0] ?? 0));
+    if (present === after) continue;
+    if (present !== before) conflicts.push({ ...change, before: present });
+    if (present !== before && policy !== 'theirs') continue;
+    await side.query([{ sql: `PRAGMA ${name} = ${after}`, args: [] }]);
+    set.push({ ...change, before: present });
+  }
+  return { set, conflicts };
+}
+
+/** Raises the AUTOINCREMENT counter, so that no key allocated on either side is reused. */
+async function raise(side: DiffSide, table: string, to: bigint, set: NumberChange[]): Promise<void> {
+  const [row] = await queryOne(side, 'SELECT seq FROM sqlite_sequence WHERE name = ?1', [table]);
+  const present = typeof row?.[0] === 'bigint' ? row[0] : null;
+  if (present !== null && present >= to) return;
+  const sql =
+    row === undefined
+      ? 'INSERT INTO sqlite_sequence(name, seq) VALUES (?1, ?2)'
+      : 'UPDATE sqlite_sequence SET seq = ?2 WHERE name = ?1';
+  await side.query([{ sql, args: [table, to] }]);
+  set.push({ name: 'autoincrement', table, before: present, after: to });
+}

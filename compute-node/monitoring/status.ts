@@ -1,0 +1,87 @@
+/** A compute node's status report: its volumes, and the current response of every storage node. */
+import { type StartProgress, startProgressOf } from '../../src/adapters/grpc/starting-server.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
+import type { StatusReply } from '../../src/messages/status.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
+import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import type { LevelReport } from '../cluster/level-report.ts';
+import type { EngineStatus } from '../engine/api.ts';
+import type { VolumeLogStatus } from '../log/volume-log.ts';
+import type { Remembered } from './remembered.ts';
+import type { OpenedVolume } from '../volumes/registry.ts';
+
+export interface ComputeNodeStatus {
+  readonly clusterId: string;
+  readonly level: LevelReport;
+  readonly nodes: readonly StorageNodeStatus[];
+  readonly volumes: readonly {
+    readonly name: string;
+    readonly open: boolean;
+    readonly status: VolumeLogStatus | null;
+    readonly engine: EngineStatus | null;
+  }[];
+}
+
+interface StorageNodeStatus {
+  readonly nodeId: NodeId;
+  readonly az: string;
+  readonly address: string;
+  readonly reachable: boolean;
+  readonly error: string | null;
+  /** Set while the node is loading its store and cannot serve other requests yet. */
+  readonly starting: StartProgress | null;
+  readonly status: StatusReply | null;
+}
+
+const STATUS_TIMEOUT_MS = 1_500;
+
+/** Reads the status. Without a quorum it lists only the volumes that are open here. */
+export async function readStatus(
+  directory: VolumeDirectory,
+  clients: StorageNodeClients,
+  openVolumes: readonly OpenedVolume[],
+  remembered: Remembered,
+): Promise<ComputeNodeStatus> {
+  const opened = new Map(openVolumes.map((volume) => [volume.name, volume]));
+  const { clusterId, nodes: members } = directory.cluster;
+  const [nodes, listed] = await Promise.all([
+    Promise.all(
+      members.map((node) => remembered.ask(`storage ${node.nodeId}`, () => askStorageNode(clients, node))),
+    ),
+    remembered.ask('volumes', () => directory.list().catch(() => null)),
+  ]);
+  const names = listed?.map(({ name }) => name) ?? [...opened.keys()];
+  return {
+    clusterId,
+    level: directory.level.reportBy(new Map(nodes.map(({ nodeId, status }) => [nodeId, status]))),
+    nodes,
+    volumes: names.map((name) => {
+      const volume = opened.get(name);
+      return {
+        name,
+        open: volume !== undefined,
+        status: volume?.log.status() ?? null,
+        engine: volume?.engine.status() ?? null,
+      };
+    }),
+  };
+}
+
+async function askStorageNode(
+  clients: StorageNodeClients,
+  { nodeId, az, address }: ClusterNode,
+): Promise<StorageNodeStatus> {
+  try {
+    const client = clients.get(nodeId);
+    if (client === undefined) throw new TidemarkError('UNAVAILABLE', 'it is not connected yet');
+    const status = await client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+    const error = status.refusal?.message ?? null;
+    return { nodeId, az, address, reachable: true, error, starting: null, status };
+  } catch (error) {
+    const { message } = error as Error;
+    const starting = startProgressOf(error);
+    return { nodeId, az, address, reachable: false, error: message, starting, status: null };
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * How many of the six storage nodes that keep the cluster's registers respond. No volume can be opened
+ * without their quorum. Heartbeats cover only open volumes, so an idle compute node would otherwise not
+ * notice an outage.
+ */
+import type { Timer, Timers } from '../../src/env/env.ts';
+import type { NodeId } from '../../src/log/lsn.ts';
+import { READ_QUORUM, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+
+const PROBE_INTERVAL_MS = 2_000;
+/** One slow response on a busy machine is not an outage. */
+const MAX_FAILURES = 2;
+/** No volume has this id, so the reply lists no segments. */
+const NO_VOLUME = '-';
+
+export class StorageProbe {
+  /** Consecutive failures, by node. */
+  readonly #failures: Map<NodeId, number>;
+  readonly #timer: Timer;
+
+  constructor(clients: StorageNodeClients, clusterId: string, members: readonly NodeId[], timers: Timers) {
+    this.#failures = new Map(members.map((node) => [node, 0]));
+    const ask = async (node: NodeId) =>
+      clients
+        .get(node)
+        ?.call('status', { clusterId, onlyVolume: NO_VOLUME }, { timeoutMs: PROBE_INTERVAL_MS });
+    const probe = async (node: NodeId): Promise<void> => {
+      const reply = await ask(node).catch(() => undefined);
+      this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
+    };
+    this.#timer = timers.every(PROBE_INTERVAL_MS, () => {
+      for (const node of members) void probe(node);
+    });
+  }
+
+  get reachable(): number {
+    return [...this.#failures.values()].filter((failures) => failures < MAX_FAILURES).length;
+  }
+
+  get hasWriteQuorum(): boolean {
+    return this.reachable >= WRITE_QUORUM;
+  }
+
+  /** Why a load balancer should avoid this compute node; null while open volumes can at least be read. */
+  get outage(): string | null {
+    const { reachable } = this;
+    return reachable >= READ_QUORUM
+      ? null
+      : `only ${reachable} of ${this.#failures.size} storage nodes respond`;
+  }
+
+  close(): void {
+    this.#timer.cancel();
+  }
+}

@@ -1,0 +1,59 @@
+/** Lists the compute nodes, and the volumes for which each is the primary or a read replica. */
+import { nodeTimers } from '../../src/adapters/timers.ts';
+import { isTidemarkError } from '../../src/base/errors.ts';
+import type { Lsn } from '../../src/log/lsn.ts';
+import { askComputeNode, type Credentials } from '../cluster/io/ask-compute-node.ts';
+import { nameOfLife } from '../cluster/compute-life.ts';
+import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
+import { pause } from '../cluster/io/pause.ts';
+
+const ASK_TIMEOUT_MS = 1_000;
+
+export interface VolumeAtNode {
+  readonly name: string;
+  readonly role: 'holder' | 'follower';
+  /** The volume's VDL as that compute node knows it. */
+  readonly vdl: Lsn;
+}
+
+/** What a compute node reports about itself. */
+export interface OwnTopology {
+  readonly computeId: string;
+  readonly url: string;
+  readonly label: string | null;
+  readonly volumes: readonly VolumeAtNode[];
+}
+
+export interface TopologyNode extends OwnTopology {
+  /** False if the node is registered in the cluster but does not respond. */
+  readonly reachable: boolean;
+}
+
+export interface Topology {
+  /** The node that received the request comes first. */
+  readonly nodes: readonly TopologyNode[];
+}
+
+export async function readTopology(
+  own: OwnTopology,
+  others: ComputeNodes,
+  credentials: Credentials,
+): Promise<Topology> {
+  // Without a quorum this node can still report on itself, and the caller needs a quick response.
+  const late = pause(nodeTimers, ASK_TIMEOUT_MS).then(() => []);
+  const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
+    if (!isTidemarkError(error)) throw error;
+    return [];
+  });
+  const asked = listed.map(async ({ life, url, label }): Promise<TopologyNode> => {
+    const question = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: ASK_TIMEOUT_MS };
+    try {
+      const said = (await askComputeNode({ computeId: life, url }, question)) as OwnTopology;
+      return { ...said, reachable: true };
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      return { computeId: nameOfLife(life), url, label, volumes: [], reachable: false };
+    }
+  });
+  return { nodes: [{ ...own, reachable: true }, ...(await Promise.all(asked))] };
+}

@@ -1,0 +1,86 @@
+/** Planned failovers move one volume at an operator's request, or all volumes when this node stops. */
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { nameOfLife } from '../../cluster/compute-life.ts';
+import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
+import { KeyedTurns } from '../../cluster/io/turns.ts';
+import type { HandOvers } from './hand-overs.ts';
+import type { OpenVolumes } from '../open.ts';
+import type { VolumePlaces } from './places.ts';
+
+export interface PlannedFailoversOptions {
+  readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;
+  readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
+  readonly handOvers: Pick<HandOvers, 'handOver'>;
+  readonly places: Pick<VolumePlaces, 'leaveTo'>;
+  readonly logger: Logger;
+}
+
+export interface MovedVolume {
+  readonly name: string;
+  readonly to: string;
+  readonly url: string;
+}
+
+export class PlannedFailovers {
+  readonly #options: PlannedFailoversOptions;
+  /** A second failover of a volume waits for the first, whose outcome it would otherwise report as its own. */
+  readonly #turns = new KeyedTurns();
+
+  constructor(options: PlannedFailoversOptions) {
+    this.#options = options;
+  }
+
+  /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
+  move(name: string, to: string | null): Promise<MovedVolume> {
+    return this.#turns.take(name, () => this.#move(name, to));
+  }
+
+  async #move(name: string, to: string | null): Promise<MovedVolume> {
+    const { volumes, computeNodes, handOvers } = this.#options;
+    await volumes.get(name);
+    const others = await computeNodes.others();
+    const called = (id: string | null) =>
+      others.filter(({ life }) => id === null || life === id || nameOfLife(life) === id);
+    const wanted = to === null || called(to).length > 0 ? called(to) : called(currentNameOf(to));
+    let failure: unknown = null;
+    for (const { life, url } of wanted) {
+      try {
+        await handOvers.handOver(name, { computeId: life, url });
+        return { name, to: nameOfLife(life), url };
+      } catch (error) {
+        if (!isTidemarkError(error)) throw error;
+        failure = error;
+      }
+    }
+    if (failure !== null) throw failure;
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      to === null ? 'there is no other compute node' : `there is no other compute node '${to}'`,
+      { nextStep: 'List them with `tidemark status`.' },
+    );
+  }
+
+  async leave(): Promise<void> {
+    const { volumes, computeNodes, places, logger } = this.#options;
+    // If the departure cannot be recorded, no other node could take a volume over either.
+    if (!(await computeNodes.leave())) return;
+    const next = await computeNodes.others().catch(() => []);
+    if (next.length === 0) return;
+    places.leaveTo(next.map(({ life, url }) => ({ computeId: life, url })));
+    const moves = volumes.opened().map(({ name }) => this.move(name, null));
+    const results = await Promise.allSettled(moves);
+    for (const result of results) {
+      if (result.status === 'rejected') {
+        logger.log('warn', 'a volume is closed without a next holder', {
+          error: result.reason,
+        });
+      }
+    }
+  }
+}
+
+/** `tidemark up` names its compute nodes compute, compute-2, …; earlier releases named them local, local-2, …. */
+function currentNameOf(id: string): string {
+  return id.replace(/^local(?=$|-\d+$)|^compute-1$/, 'compute');
+}

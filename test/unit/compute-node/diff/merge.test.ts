@@ -1,0 +1,252 @@
+/** Merges, diffs and restore-rows through real SQL threads, over volumes in memory. */
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { ConflictPolicy, Engine } from '../../../../compute-node/engine/api.ts';
+import { openEngine } from '../../../../compute-node/engine/engine.ts';
+import { decodeExactText, encodeExactText } from '../../../../compute-node/engine/exact-text.ts';
+import { type DiffEvent, diff } from '../../../../compute-node/diff/diff.ts';
+import type { Differences } from '../../../../compute-node/diff/differences.ts';
+import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
+import { type MergeOutcome, merge } from '../../../../compute-node/diff/merge.ts';
+import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
+import type { Row } from '../../../../compute-node/diff/side.ts';
+import { toldDiffEvent } from '../../../../compute-node/diff/told.ts';
+import { testLimits } from '../../../support/core-harness.ts';
+import { engineWorkerUrl } from '../../../support/engine-worker.ts';
+import { MemoryVolume } from '../../../support/memory-volume.ts';
+
+const NAMES = ['base', 'ours', 'theirs'] as const;
+type Name = (typeof NAMES)[number];
+const volumes = new Map<string, { readonly log: MemoryVolume; readonly engine: Engine }>();
+
+beforeAll(async () => {
+  for (const name of NAMES) {
+    const log = new MemoryVolume();
+    volumes.set(name, {
+      log,
+      engine: await openEngine({ volume: log, workerUrl: engineWorkerUrl, limits: testLimits }),
+    });
+  }
+});
+afterAll(() => Promise.all([...volumes.values()].map(({ engine }) => engine.close())));
+afterEach(async () => {
+  for (const name of NAMES) {
+    const tables = await rowsOf(name, "SELECT name FROM sqlite_schema WHERE type = 'table'");
+    await run(name, `PRAGMA foreign_keys = OFF; ${tables.map(([table]) => `DROP TABLE ${table};`).join('')}`);
+  }
+});
+
+async function run(name: Name, sql: string): Promise<void> {
+  const connection = await volumes.get(name)!.engine.connect({ readonly: false });
+  await connection.runScript(sql, { consistency: 'strong' }).finally(() => connection.close());
+}
+
+async function rowsOf(name: Name, sql: string): Promise<readonly Row[]> {
+  const connection = await volumes.get(name)!.engine.connect({ readonly: true });
+  return (await runQueries(connection, [{ sql, args: [] }]).finally(() => connection.close()))[0] ?? [];
+}
+
+async function branch(base: string, ours: string, theirs: string): Promise<void> {
+  await Promise.all([
+    run('base', base),
+    run('ours', `${base}; ${ours}`),
+    run('theirs', `${base}; ${theirs}`),
+  ]);
+}
+
+async function openSide({
+  name,
+}: {
+  name: string;
+}): Promise<{ side: EngineSide; close: () => Promise<void> }> {
+  const { log, engine } = volumes.get(name)!;
+  const side = await EngineSide.open(log, engine);
+  return { side, close: () => side.close() };
+}
+
+/** `maxKeys` 0: tables are compared in key order, not by the keys in their pages. */
+async function* compare(
+  left: { name: string },
+  right: { name: string },
+  maxKeys = 1_000,
+): AsyncGenerator<DiffEvent> {
+  const [a, b] = [await openSide(left), await openSide(right)];
+  const changedPages = new Set(Array.from({ length: 60 }, (_, i) => i + 1));
+  try {
+    yield* diff({ sides: [a.side, b.side], changedPages, table: null, maxKeys });
+  } finally {
+    await Promise.all([a.close(), b.close()]);
+  }
+}
+
+/** `ours@…` is the base. */
+const differences = {
+  context: { volumes: { get: async (name: string) => volumes.get(name) } },
+  resolve: async (text: string) => ({ name: text.includes('@') ? 'base' : text, point: { lsn: 0 } }),
+  comparePoints: (_: unknown, left: { name: string }, right: { name: string }) => compare(left, right),
+  openSide,
+} as unknown as Differences;
+
+function merged(policy: ConflictPolicy): Promise<MergeOutcome> {
+  return merge(differences, { from: 'theirs', into: 'ours', base: 'base', policy, dryRun: false });
+}
+
+const reassignedIn = ({ conflicts }: MergeOutcome): unknown[] =>
+  conflicts.filter(({ isReassigned }) => isReassigned).map(({ table, key, parent }) => [table, key, parent]);
+
+describe('one key for different parents on the two sides', () => {
+  const ORDERS = 'CREATE TABLE orders (id INTEGER PRIMARY KEY, customer)';
+  const LINES = 'CREATE TABLE line (item PRIMARY KEY, order_id REFERENCES Orders ON DELETE CASCADE)';
+  const order = (customer: string, ...items: string[]): string =>
+    [
+      `INSERT INTO orders VALUES (1, '${customer}')`,
+      ...items.map((item) => `INSERT INTO line VALUES ('${item}', 1)`),
+    ].join(';');
+
+  it('is a conflict under every policy, and names the rows that would move', async () => {
+    await branch(`${ORDERS}; ${LINES}`, order('Ana', 'lamp'), order('Bo', 'piano'));
+    expect(await merged('abort')).toMatchObject({ applied: false });
+    for (const [policy, item] of [
+      ['ours', 'piano'],
+      ['theirs', 'lamp'],
+    ] as const) {
+      const outcome = await merged(policy);
+      expect(outcome).toMatchObject({ applied: false, unsettled: 1, conflictCount: 2 });
+      expect(reassignedIn(outcome)).toEqual([['line', [item], 'orders']]);
+    }
+    expect(await rowsOf('ours', 'SELECT customer, item FROM orders, line')).toEqual([['Ana', 'lamp']]);
+  });
+
+  it('is settled by the policy when the discarded row has no children', async () => {
+    await branch(`${ORDERS}; ${LINES}`, order('Ana'), order('Bo', 'piano'));
+    expect(await merged('ours')).toMatchObject({ applied: false });
+    expect(await merged('theirs')).toMatchObject({ applied: true });
+    expect(await rowsOf('ours', 'SELECT customer, item FROM orders, line')).toEqual([['Bo', 'piano']]);
+  });
+
+  it.each(['ours', 'theirs'] as const)('does not stop a repeated merge with %s', async (policy) => {
+    await branch(`${ORDERS}; ${LINES}`, '', order('Bo', 'piano'));
+    expect(await merged('abort')).toMatchObject({ applied: true });
+    await run(policy, "UPDATE orders SET customer = 'Bo Li'");
+    expect(await merged(policy)).toMatchObject({ applied: true, conflictCount: 1 });
+    expect(await rowsOf('ours', 'SELECT customer, item FROM orders, line')).toEqual([['Bo Li', 'piano']]);
+  });
+
+  it.each([
+    {
+      what: 'an existing row that was pointed at the new parent',
+      base: `${ORDERS}; ${LINES}; INSERT INTO line VALUES ('lamp', NULL)`,
+      ours: order('Ana'),
+      theirs: `${order('Bo')}; UPDATE line SET order_id = 1`,
+      moved: ['line', ['lamp'], 'orders'],
+    },
+    {
+      what: 'a table that only the merged side has',
+      base: ORDERS,
+      ours: order('Ana'),
+      theirs: `${LINES}; ${order('Bo', 'piano')}`,
+      moved: ['line', ['piano'], 'orders'],
+    },
+    {
+      what: 'a composite key, and a child without a primary key',
+      base: 'CREATE TABLE p (a, b, v, PRIMARY KEY (b, a)) WITHOUT ROWID; CREATE TABLE c (x, y, FOREIGN KEY (x, y) REFERENCES p)',
+      ours: "INSERT INTO p VALUES (1, 2, 'ours')",
+      theirs: "INSERT INTO p VALUES (1, 2, 'theirs'); INSERT INTO c VALUES (2, 1)",
+      moved: ['c', [1n], 'p'],
+    },
+    {
+      what: 'a table that refers to itself',
+      base: 'CREATE TABLE p (id INTEGER PRIMARY KEY, v, boss REFERENCES p)',
+      ours: "INSERT INTO p VALUES (1, 'ours', NULL)",
+      theirs: "INSERT INTO p VALUES (1, 'theirs', 1), (2, 'clerk', 1)",
+      moved: ['p', [2n], 'p'],
+    },
+    {
+      what: 'keys that differ in case only',
+      base: 'CREATE TABLE p (id TEXT COLLATE NOCASE PRIMARY KEY, v); CREATE TABLE c (id REFERENCES p)',
+      ours: "INSERT INTO p VALUES ('a', 'ours')",
+      theirs: "INSERT INTO p VALUES ('A', 'theirs'); INSERT INTO c VALUES ('A')",
+      moved: ['c', [1n], 'p'],
+    },
+    {
+      what: 'a UNIQUE value that both inserted',
+      base: 'CREATE TABLE p (id INTEGER PRIMARY KEY, code UNIQUE); CREATE TABLE c (code REFERENCES p (code))',
+      ours: "INSERT INTO p VALUES (1, 'x')",
+      theirs: "INSERT INTO p VALUES (2, 'x'); INSERT INTO c VALUES ('x')",
+      moved: ['c', [1n], 'p'],
+    },
+    {
+      what: 'a UNIQUE value that both set',
+      base: 'CREATE TABLE p (id INTEGER PRIMARY KEY, code UNIQUE); CREATE TABLE c (code REFERENCES p (code)); INSERT INTO p (id) VALUES (1), (2)',
+      ours: "UPDATE p SET code = 'x' WHERE id = 1",
+      theirs: "UPDATE p SET code = 'x' WHERE id = 2; INSERT INTO c VALUES ('x')",
+      moved: ['c', [1n], 'p'],
+    },
+  ])('is found for $what', async ({ base, ours, theirs, moved }) => {
+    await branch(base, ours, theirs);
+    const outcome = await merged('ours');
+    expect([outcome.applied, reassignedIn(outcome)]).toEqual([false, [moved]]);
+  });
+});
+
+describe('text that is not UTF-8', () => {
+  const text = (hex: string): string => `CAST(x'${hex}' AS TEXT)`;
+  const TABLE = `CREATE TABLE t (k TEXT PRIMARY KEY, v) WITHOUT ROWID;
+    INSERT INTO t VALUES (${text('e9')}, ${text('61e9')}), (${text('e8')}, ${text('eda0bd')}), ('z', 0)`;
+  const BYTES = 'SELECT hex(k), typeof(v), hex(v) FROM t';
+
+  it('has a string for any bytes', () => {
+    for (const hex of [
+      '',
+      'c3a9',
+      'e9c3a9e9',
+      'f09f9280ff',
+      'eda0bdedb280',
+      'c080',
+      'f4908080',
+      'e28200',
+      'efbbbfefbfbd80',
+    ]) {
+      expect(Buffer.from(encodeExactText(decodeExactText(Buffer.from(hex, 'hex')))).toString('hex')).toBe(
+        hex,
+      );
+    }
+  });
+
+  it.each([0, 1_000])('is reported by a diff with its bytes (%i keys at most)', async (maxKeys) => {
+    await branch(TABLE, '', `UPDATE t SET v = ${text('61e8')} WHERE k = ${text('e9')}`);
+    const told = [];
+    for await (const event of compare({ name: 'base' }, { name: 'theirs' }, maxKeys))
+      if (event.kind === 'row') told.push(toldDiffEvent(event));
+    const [key, before, after] = ['6Q==', 'Yek=', 'Yeg='].map((blob) => ({ blob, isText: true }));
+    expect(told).toEqual([
+      { kind: 'update', table: 't', key: [key], before: [key, before], after: [key, after] },
+    ]);
+  });
+
+  it('is merged byte for byte, and different bytes are a conflict', async () => {
+    const change = (hex: string): string => `UPDATE t SET v = ${text(hex)} WHERE k = ${text('e9')}`;
+    await branch(
+      TABLE,
+      `${change('fc')}; DELETE FROM t WHERE k = ${text('e8')}`,
+      `${change('f6')}; UPDATE t SET v = ${text('eda0be')} WHERE k = ${text('e8')}; INSERT INTO t VALUES (${text('ff')}, ${text('00ff')})`,
+    );
+    expect(await merged('abort')).toMatchObject({ applied: false, conflictCount: 2 });
+    expect(await merged('theirs')).toMatchObject({ applied: true });
+    expect(await rowsOf('ours', BYTES)).toEqual(await rowsOf('theirs', BYTES));
+  });
+
+  it('is restored byte for byte', async () => {
+    await branch(
+      TABLE,
+      `DELETE FROM t WHERE k = ${text('e8')}; UPDATE t SET v = ${text('61e8')} WHERE k <> 'z'`,
+      '',
+    );
+    const request = { from: 'ours@-5m', select: 'SELECT * FROM t', overwrite: true, dryRun: false };
+    expect(await restoreRows(differences, request)).toMatchObject({
+      inserted: 1,
+      overwritten: 1,
+      unchanged: 1,
+    });
+    expect(await rowsOf('ours', BYTES)).toEqual(await rowsOf('base', BYTES));
+  });
+});

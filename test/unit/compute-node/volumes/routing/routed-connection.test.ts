@@ -1,0 +1,258 @@
+/**
+ * A connection whose volume changes hands whenever it likes: a write is done once, or told as what it is, and
+ * nobody goes back behind what they have seen.
+ */
+import fc from 'fast-check';
+import { describe, expect, it, vi } from 'vitest';
+import type { ProgramResult, RunOptions, Step } from '../../../../../compute-node/engine/api.ts';
+import { outcomeUnknown } from '../../../../../compute-node/engine/outcome.ts';
+import type { Peer } from '../../../../../compute-node/peers/messages.ts';
+import { NotBegun } from '../../../../../compute-node/peers/remote-connection.ts';
+import type { FollowedVolume } from '../../../../../compute-node/volumes/routing/followed-volumes.ts';
+import type { HolderConnection, VolumePlaces } from '../../../../../compute-node/volumes/routing/places.ts';
+import { RoutedConnection } from '../../../../../compute-node/volumes/routing/routed-connection.ts';
+import { isTidemarkError, TidemarkError } from '../../../../../src/base/errors.ts';
+import type { Lsn } from '../../../../../src/log/lsn.ts';
+import { ManualClock } from '../../../../support/manual-clock.ts';
+
+/** What becomes of a program at a holder. */
+type Fate = 'done' | 'refused' | 'deposed' | 'lost before' | 'lost after';
+const FATES: readonly Fate[] = ['done', 'done', 'refused', 'deposed', 'lost before', 'lost after'];
+
+const GONE = new TidemarkError('UNAVAILABLE', 'the compute node that holds the volume is gone');
+
+/** Each value that was written, by its place in the log. */
+class Volume implements Pick<VolumePlaces, 'connect' | 'hasMoved' | 'rest' | 'follower'> {
+  readonly written: string[] = [];
+  readonly fates: Fate[];
+  /** So many of the newest are not at the follower yet; null: there is none. */
+  lag: number | null = null;
+  readonly shown: number[] = [];
+
+  constructor(fates: readonly Fate[]) {
+    this.fates = [...fates];
+  }
+
+  async connect(): Promise<HolderConnection> {
+    const connection = {
+      isAutocommit: true,
+      hasEnded: false,
+      hasState: false,
+      holdsWriterLock: false,
+      holdsUpWriters: false,
+      run: async ([step]: readonly Step[], { onEvent }: RunOptions): Promise<ProgramResult> => {
+        const { sql } = (step as Step).statement;
+        const fate = connection.hasEnded ? 'refused' : (this.fates.shift() ?? 'done');
+        if (fate !== 'done') connection.hasEnded = true;
+        if (fate === 'refused') throw new NotBegun(GONE);
+        if (fate === 'deposed') throw new TidemarkError('DEPOSED', 'another one has it');
+        const isWrite = sql.startsWith('INSERT');
+        if (isWrite && fate !== 'lost before') this.written.push(sql);
+        if (fate !== 'done') throw isWrite ? outcomeUnknown(GONE) : GONE;
+        return this.#answer(this.written.length, onEvent);
+      },
+      close: async () => undefined,
+      renew: () => undefined,
+      interrupt: () => undefined,
+    };
+    return { connection: connection as unknown as HolderConnection['connection'], isHere: false };
+  }
+
+  hasMoved(): void {}
+
+  async rest(): Promise<void> {}
+
+  follower(): FollowedVolume | null {
+    const { lag } = this;
+    if (lag === null) return null;
+    const at = Math.max(0, this.written.length - lag);
+    const connection = {
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => this.#answer(at, onEvent),
+      close: async () => undefined,
+    };
+    return {
+      log: { reaches: async (lsn: Lsn) => lsn <= at },
+      askRecent: async () => this.written.length,
+      connect: async () => connection,
+    } as unknown as FollowedVolume;
+  }
+
+  async #answer(lsn: number, onEvent: RunOptions['onEvent']): Promise<ProgramResult> {
+    await onEvent({ kind: 'rows', rows: [[BigInt(lsn)]] });
+    return { lsn: lsn as Lsn, isAutocommit: true };
+  }
+}
+
+function open(volume: Volume): Promise<RoutedConnection> {
+  return RoutedConnection.open(volume as unknown as VolumePlaces, new ManualClock(), 'app');
+}
+
+function steps(sql: string): readonly Step[] {
+  return [{ statement: { sql, args: [], namedArgs: [], wantRows: true }, condition: null }];
+}
+
+const NOBODY = (): void => undefined;
+
+describe('a connection to a volume that changes hands', () => {
+  it('does each write once, or tells what is known of it', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(fc.constantFrom(...FATES), { maxLength: 30 }), async (fates) => {
+        const volume = new Volume(fates);
+        const connection = await open(volume);
+        for (let i = 0; i < 8; i += 1) {
+          const sql = `INSERT ${i}`;
+          const told = await connection.run(steps(sql), { consistency: 'strong', onEvent: NOBODY }).then(
+            () => 'done',
+            (error: unknown) => (isTidemarkError(error, 'OUTCOME_UNKNOWN') ? 'unknown' : 'failed'),
+          );
+          const times = volume.written.filter((each) => each === sql).length;
+          expect([told, times]).toBeOneOf([
+            ['done', 1],
+            ['failed', 0],
+            ['unknown', 0],
+            ['unknown', 1],
+          ]);
+        }
+      }),
+    );
+  });
+
+  it('repeats reads until somebody answers, and gives each row once', async () => {
+    await fc.assert(
+      fc.asyncProperty(fc.array(fc.constantFrom(...FATES), { maxLength: 12 }), async (fates) => {
+        const connection = await open(new Volume(fates));
+        const rows: number[] = [];
+        await connection.run(steps('SELECT 1'), { consistency: 'strong', onEvent: () => void rows.push(1) });
+        expect(rows).toHaveLength(1);
+      }),
+    );
+  });
+
+  it('never goes back, wherever it reads and however little it asks for', async () => {
+    const act = fc.record({
+      sql: fc.constantFrom('INSERT 1', 'SELECT 1'),
+      lag: fc.option(fc.integer({ min: 0, max: 3 })),
+      consistency: fc.constantFrom('strong' as const, 'session' as const, 'snapshot' as const),
+    });
+    await fc.assert(
+      fc.asyncProperty(fc.array(act, { maxLength: 20 }), async (acts) => {
+        const volume = new Volume([]);
+        const connection = await open(volume);
+        let seen = 0;
+        for (const { sql, lag, consistency } of acts) {
+          volume.lag = lag;
+          const { lsn } = await connection.run(steps(sql), { consistency, onEvent: NOBODY });
+          expect(lsn).toBeGreaterThanOrEqual(consistency === 'strong' ? volume.written.length : seen);
+          seen = lsn;
+        }
+      }),
+    );
+  });
+
+  it('has the holder answer a read batch that a follower gives up halfway, and leaves no transaction there', async () => {
+    const volume = new Volume([]);
+    let closed = 0;
+    const failing = {
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => {
+        await onEvent({ kind: 'rows', rows: [['of the follower']] });
+        throw GONE;
+      },
+      close: async () => {
+        closed += 1;
+      },
+    };
+    volume.follower = () =>
+      ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+    const given: unknown[] = [];
+    const batch = ['BEGIN TRANSACTION READONLY', 'SELECT 1', 'COMMIT'].flatMap(steps);
+    await (await open(volume)).run(batch, {
+      consistency: 'snapshot',
+      onEvent: (event) => void given.push(event),
+    });
+    expect(given).toEqual([{ kind: 'rows', rows: [[0n]] }]);
+    expect(closed).toBe(1);
+  });
+
+  it('sees again what a script of its own has written', async () => {
+    const volume = new Volume([]);
+    const { connection } = await volume.connect();
+    connection.runScript = async () => {
+      volume.written.push('INSERT 1');
+      return { lsn: 1 as Lsn, isAutocommit: true };
+    };
+    volume.connect = async () => ({ connection, isHere: false });
+    const routed = await open(volume);
+    await routed.runScript('INSERT 1', { consistency: 'strong' });
+    volume.lag = 1;
+    const { lsn } = await routed.run(steps('SELECT 1'), { consistency: 'snapshot', onEvent: NOBODY });
+    expect(lsn).toBe(1);
+  });
+});
+
+describe('hints about the next primary', () => {
+  it('are followed once, so that two outdated nodes cannot send a request in circles', async () => {
+    const volume = new Volume([]);
+    const outdated = { computeId: 'compute-2~1', url: 'http://two' };
+    let hint: Peer | null = outdated;
+    let refusals = 0;
+    const refusing = {
+      isAutocommit: true,
+      close: async () => undefined,
+      run: async () => {
+        refusals += 1;
+        throw refusals > 10 ? new Error('the request goes in circles') : new NotBegun(GONE, outdated);
+      },
+    } as unknown as HolderConnection['connection'];
+    const places = {
+      connect: async () => (hint === null ? volume.connect() : { connection: refusing, isHere: false }),
+      hasMoved: (_name: string, next: Peer | null) => {
+        hint = next;
+      },
+      rest: async () => undefined,
+    };
+    const routed = await RoutedConnection.open(places as unknown as VolumePlaces, new ManualClock(), 'app');
+    await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NOBODY });
+    expect([refusals, volume.written]).toEqual([2, ['INSERT 1']]);
+  });
+});
+
+describe.each(['read replica', 'primary'])('a read that the %s gives up after its first rows', (place) => {
+  async function interrupted(): Promise<RoutedConnection> {
+    const volume = new Volume([]);
+    const failing = {
+      isAutocommit: true,
+      close: async () => undefined,
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => {
+        await onEvent({ kind: 'rows', rows: [['first attempt']] });
+        throw new TidemarkError('DEPOSED', 'the volume has moved');
+      },
+    } as unknown as HolderConnection['connection'];
+    if (place === 'primary') {
+      vi.spyOn(volume, 'connect').mockResolvedValueOnce({ connection: failing, isHere: true });
+    } else {
+      volume.follower = () =>
+        ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+    }
+    return open(volume);
+  }
+
+  it('runs again if the rows were only buffered', async () => {
+    let events: unknown[] = [];
+    await (await interrupted()).run(steps('SELECT 1'), {
+      consistency: 'snapshot',
+      onEvent: (event) => void events.push(event),
+      onRestart: () => {
+        events = [];
+      },
+    });
+    expect(events).toEqual([{ kind: 'rows', rows: [[0n]] }]);
+  });
+
+  it('fails if they were sent', async () => {
+    const running = (await interrupted()).run(steps('SELECT 1'), {
+      consistency: 'snapshot',
+      onEvent: NOBODY,
+    });
+    await expect(running).rejects.toMatchObject({ code: 'DEPOSED' });
+  });
+});
