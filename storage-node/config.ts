@@ -9,7 +9,7 @@ import type { NodeId } from '../src/log/lsn.ts';
 import type { DiskSpace } from '../src/messages/status.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import { DEFAULT_JOURNAL_BYTES } from './adapters/journal.ts';
-import type { CoreLimits } from './core/seam/limits.ts';
+import type { CoreLimits } from './core/api/limits.ts';
 import type { Tls } from '../src/adapters/tls/tls.ts';
 
 export interface StorageNodeConfig {

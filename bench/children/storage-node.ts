@@ -2,7 +2,7 @@
  * A storage node as the product runs it, but for bounds of its core: `node children/storage-node.js
  * SETTINGS`, as JSON. What background work costs shows only beside a node that puts it off.
  */
-import type { CoreLimits } from '../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../storage-node/core/api/limits.ts';
 import { startStorageNode } from '../../storage-node/start.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import type { ClusterNode } from '../../src/register/values.ts';

@@ -6,7 +6,7 @@ import { GIB } from '../../src/base/limits.ts';
 import { formatHostPort } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import type { CoreLimits } from '../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../storage-node/core/api/limits.ts';
 import { startChild } from '../children/child.ts';
 import type { StorageNodeSettings } from '../children/storage-node.ts';
 import type { SuiteContext } from '../suite.ts';

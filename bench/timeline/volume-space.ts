@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import type { KvOp } from '../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import { LevelStore } from '../../storage-node/adapters/level-store.ts';
-import { SegmentKeys, after, parseKey } from '../../storage-node/core/seam/keys.ts';
+import { SegmentKeys, after, parseKey } from '../../storage-node/core/api/keys.ts';
 import type { OwnCluster } from '../suite.ts';
 import { STORES } from './storage-use.ts';
 

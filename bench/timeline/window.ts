@@ -6,7 +6,7 @@
  * (storage-node/core/pages/collect.ts): so much is not counted against the window. What is left of the log
  * beyond that is.
  */
-import { DEFAULT_CORE_LIMITS } from '../../storage-node/core/seam/limits.ts';
+import { DEFAULT_CORE_LIMITS } from '../../storage-node/core/api/limits.ts';
 import { atMost, type Part } from './part.ts';
 import { cloneOf, commitUpdates, connect, sleep } from './setting.ts';
 import { mostGrown, storageUse } from './storage-use.ts';

@@ -12,7 +12,7 @@ export const LEVELS = {
   dividedStores: 3,
   /** New volumes can be bulk-loaded with pages (compute-node/bulk-load). */
   filling: 4,
-  /** Storage nodes store a page of zeros without its bytes (storage-node/core/seam/values.ts). */
+  /** Storage nodes store a page of zeros without its bytes (storage-node/core/api/values.ts). */
   zeroPages: 5,
 } as const satisfies Readonly<Record<string, number>>;
 

@@ -20,7 +20,7 @@ import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { assert } from '../../src/base/assert.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
-import type { DurableOp } from '../core/seam/effects.ts';
+import type { DurableOp } from '../core/api/effects.ts';
 import { SECTOR_BYTES } from './journal-disk.ts';
 
 export const ENTRY_HEADER_BYTES = 56;

@@ -15,7 +15,7 @@
  */
 import type { Sealer } from '../../src/adapters/encryption/vault.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
-import type { DurableOp, JournalRecovery } from '../core/seam/effects.ts';
+import type { DurableOp, JournalRecovery } from '../core/api/effects.ts';
 import { GUARD_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
 import {
   decodeOps,

@@ -12,7 +12,7 @@ import { type CollectEnv, collect, isCollectionDue, reclaimAllPages } from './pa
 import { freshenPages } from './pages/freshen.ts';
 import { isFlushDue, makeLasting } from './pages/lasting.ts';
 import { isRepairDue, repairPages } from './scrub/repair.ts';
-import type { Program } from './seam/program.ts';
+import type { Program } from './api/program.ts';
 import type { Work } from './segment/background-work.ts';
 import type { NodeContext } from './segment/context.ts';
 import type { Segment } from './segment/segment.ts';

@@ -3,7 +3,7 @@
  * old one may still serve strong reads.
  */
 import { compareEpochs } from '../../src/log/epoch.ts';
-import type { ReplyTo } from './seam/effects.ts';
+import type { ReplyTo } from './api/effects.ts';
 import type { Hold, NodeContext, Reply } from './segment/context.ts';
 
 interface HeldReply {

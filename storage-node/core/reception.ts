@@ -3,7 +3,7 @@
  * once it is full.
  */
 import { assertNever } from '../../src/base/assert.ts';
-import type { NodeRequest, ReplyTo } from './seam/effects.ts';
+import type { NodeRequest, ReplyTo } from './api/effects.ts';
 
 /**
  * In phase `loaded`, the store is read and the journal replayed. The node then waits briefly for its peers'

@@ -1,12 +1,12 @@
 /** Checks that a request is meant for this node's cluster and dispatches it to its handler. */
 import { assertNever } from '../../src/base/assert.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
-import { onAppend } from './members/append.ts';
+import { onAppend } from './writes/append.ts';
 import { onTellRetention } from './members/drops.ts';
-import { onBeginFilling, onCheckFilling, onFillPages } from './members/filling.ts';
+import { onBeginFilling, onCheckFilling, onFillPages } from './writes/filling.ts';
 import { onPullRecords } from './members/gossip.ts';
-import { onHeartbeat } from './members/heartbeats.ts';
-import { onFence, onInstall, onInventory } from './members/take-over.ts';
+import { onHeartbeat } from './writes/heartbeats.ts';
+import { onFence, onInstall, onInventory } from './writes/take-over.ts';
 import { onChangedPages } from './pages/change-index.ts';
 import { onFindCommit } from './pages/commit-index.ts';
 import { onDigestPages } from './pages/digests.ts';
@@ -21,10 +21,10 @@ import {
   onRegisterList,
   onRegisterPrepare,
   onRegisterScan,
-} from './recovery/registers.ts';
+} from './registers/acceptor.ts';
 import { type Scrub, onScrub } from './scrub/scrub.ts';
-import type { NodeRequest, ReplyTo } from './seam/effects.ts';
-import { refusal, refuse } from './seam/refusals.ts';
+import type { NodeRequest, ReplyTo } from './api/effects.ts';
+import { refusal, refuse } from './api/refusals.ts';
 import type { NodeContext } from './segment/context.ts';
 import { statusOf } from './status.ts';
 

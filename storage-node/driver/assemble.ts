@@ -9,7 +9,7 @@ import type { Crc32 } from '../../src/base/crc32.ts';
 import type { Clock, KvRange, KvStore, Timers } from '../../src/env/env.ts';
 import { Journal } from '../adapters/journal.ts';
 import type { JournalDisk } from '../adapters/journal-disk.ts';
-import type { JournalRecovery, NodeRecovery } from '../core/seam/effects.ts';
+import type { JournalRecovery, NodeRecovery } from '../core/api/effects.ts';
 import { StorageNodeCore } from '../core/node.ts';
 import type { NodeOptions } from '../core/segment/context.ts';
 import { StorageNodeDriver, type DriverOptions, type StoreFaults, type TableChecks } from './driver.ts';

@@ -17,7 +17,7 @@
  */
 import { MIB } from '../../src/base/limits.ts';
 import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
-import { LOG_KINDS, after, allOfKind, compareKeys, isOfLog } from '../core/seam/keys.ts';
+import { LOG_KINDS, after, allOfKind, compareKeys, isOfLog } from '../core/api/keys.ts';
 import type { FlushableStore, NodeStore } from './assemble.ts';
 import { MARKER_KEY } from './journal-marker.ts';
 

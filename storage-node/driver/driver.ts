@@ -1,5 +1,5 @@
 /**
- * Runs a storage node's core against real I/O: it delivers events and carries out effects (seam/effects.ts).
+ * Runs a storage node's core against real I/O: it delivers events and carries out effects (api/effects.ts).
  * It makes no protocol decisions.
  *
  * Invariants
@@ -37,7 +37,7 @@ import type {
   PeerReply,
   StoreQuery,
   StoreResult,
-} from '../core/seam/effects.ts';
+} from '../core/api/effects.ts';
 import type { Gauges } from './gauges.ts';
 import { Reclaimer } from './reclaimer.ts';
 import { type StoreWriter, sizeOf } from './store-writer.ts';

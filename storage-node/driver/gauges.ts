@@ -16,7 +16,7 @@ import { MIB } from '../../src/base/limits.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 import { isShort } from '../../src/messages/shortages.ts';
 import type { JournalWrites } from '../adapters/journal-disk.ts';
-import type { DiskRoom } from '../core/seam/effects.ts';
+import type { DiskRoom } from '../core/api/effects.ts';
 
 /**
  * Space is `short` below this much. The records accepted by then, at most 64 MiB, still have to be coalesced.

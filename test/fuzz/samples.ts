@@ -21,7 +21,7 @@ import {
   type RetentionValue,
 } from '../../src/register/values.ts';
 import type { Run } from '../../src/log/run.ts';
-import type { DurableOp } from '../../storage-node/core/seam/effects.ts';
+import type { DurableOp } from '../../storage-node/core/api/effects.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { noise } from './mutate.ts';
 

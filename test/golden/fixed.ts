@@ -2,8 +2,8 @@
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import type { NodeId, PageNumber, PgIndex, VolumeId } from '../../src/log/lsn.ts';
-import { SegmentKeys } from '../../storage-node/core/seam/keys.ts';
-import { ValueCodec } from '../../storage-node/core/seam/values.ts';
+import { SegmentKeys } from '../../storage-node/core/api/keys.ts';
+import { ValueCodec } from '../../storage-node/core/api/values.ts';
 
 export const PAGE_BYTES = 4096;
 export const VOLUME = 'k3v0h8m2q9r4s7t1' as VolumeId;

@@ -13,10 +13,10 @@ import {
   putPayload,
 } from '../../storage-node/adapters/journal-entry.ts';
 import { decodeGuard, encodeGuard } from '../../storage-node/adapters/journal-guard.ts';
-import { decodeItem, encodeItem } from '../../storage-node/core/recovery/memory-items.ts';
-import type { DurableOp } from '../../storage-node/core/seam/effects.ts';
-import { GUARD, segmentGuardKey } from '../../storage-node/core/seam/keys.ts';
-import { decodeEpoch, decodeLsns, encodeEpoch, encodeLsns } from '../../storage-node/core/seam/values.ts';
+import { decodeItem, encodeItem } from '../../storage-node/core/registers/memory-items.ts';
+import type { DurableOp } from '../../storage-node/core/api/effects.ts';
+import { GUARD, segmentGuardKey } from '../../storage-node/core/api/keys.ts';
+import { decodeEpoch, decodeLsns, encodeEpoch, encodeLsns } from '../../storage-node/core/api/values.ts';
 import { VOLUME, PG, EPOCH, LSN, keys } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 

@@ -7,7 +7,7 @@ import {
   parseSegmentGuardKey,
   segmentGuardKey,
   trailingLsn,
-} from '../../storage-node/core/seam/keys.ts';
+} from '../../storage-node/core/api/keys.ts';
 import { VOLUME, PG, PAGE, LSN, STAMP, values, keys, pageOf } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
 import { deltaBody } from './log-cases.ts';

@@ -19,8 +19,8 @@ import {
   raiseFormat,
 } from '../../storage-node/adapters/data-directory.ts';
 import { FileJournalDisk, SECTOR_BYTES } from '../../storage-node/adapters/journal-disk.ts';
-import type { DurableOp } from '../../storage-node/core/seam/effects.ts';
-import { KIND } from '../../storage-node/core/seam/keys.ts';
+import type { DurableOp } from '../../storage-node/core/api/effects.ts';
+import { KIND } from '../../storage-node/core/api/keys.ts';
 import { type OpenedJournal, openJournal } from '../../storage-node/driver/assemble.ts';
 import { homeOps } from '../../storage-node/driver/driver.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';

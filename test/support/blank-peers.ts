@@ -6,7 +6,7 @@ import { StorageNodeServer } from '../../src/adapters/grpc/server.ts';
 import { ProcessLevel } from '../../src/level/process-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
-import { refusal, refuse } from '../../storage-node/core/seam/refusals.ts';
+import { refusal, refuse } from '../../storage-node/core/api/refusals.ts';
 
 const REMEMBERS_NOTHING = {
   incarnation: '1.blank',

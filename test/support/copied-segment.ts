@@ -5,8 +5,8 @@
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { Lsn, NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { PageCursor, PageEntry } from '../../src/messages/pages.ts';
-import { COMMIT_INDEX, SegmentKeys } from '../../storage-node/core/seam/keys.ts';
-import { ValueCodec } from '../../storage-node/core/seam/values.ts';
+import { COMMIT_INDEX, SegmentKeys } from '../../storage-node/core/api/keys.ts';
+import { ValueCodec } from '../../storage-node/core/api/values.ts';
 import { StorageCluster, TEST_CLUSTER } from './storage-cluster.ts';
 import { TestVolume } from './storage-volume.ts';
 

@@ -1,6 +1,6 @@
 /**
  * One volume that writers take from each other while storage nodes restart: each writer's read lease
- * (compute-node/log/write/lease.ts) over the promises of six nodes (storage-node/core/seam/leases.ts), with
+ * (compute-node/log/write/lease.ts) over the promises of six nodes (storage-node/core/api/leases.ts), with
  * messages that are late and clocks that go at their own pace. When a newer writer has opened, no older one
  * may still hold a lease: it would answer strong reads with what is old.
  */
@@ -10,7 +10,7 @@ import { compareEpochs, type Epoch, NO_EPOCH, sameEpoch } from '../../src/log/ep
 import type { NodeId, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import { Leases } from '../../storage-node/core/seam/leases.ts';
+import { Leases } from '../../storage-node/core/api/leases.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 const VOLUME = 'vol00000' as VolumeId;

@@ -16,8 +16,8 @@ import type {
   KeyRange,
   NodeReply,
   NodeRequest,
-} from '../../storage-node/core/seam/effects.ts';
-import type { CoreLimits } from '../../storage-node/core/seam/limits.ts';
+} from '../../storage-node/core/api/effects.ts';
+import type { CoreLimits } from '../../storage-node/core/api/limits.ts';
 import { StorageNodeCore } from '../../storage-node/core/node.ts';
 import { type CrashOptions, TestDisk } from './storage-disk.ts';
 

@@ -12,8 +12,8 @@ import type {
   KeyRange,
   StoreQuery,
   StoreResult,
-} from '../../storage-node/core/seam/effects.ts';
-import { after, isOfLog } from '../../storage-node/core/seam/keys.ts';
+} from '../../storage-node/core/api/effects.ts';
+import { after, isOfLog } from '../../storage-node/core/api/keys.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
 type Persist = Extract<CoreEffect, { kind: 'persist' }>;

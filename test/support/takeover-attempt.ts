@@ -3,7 +3,7 @@ import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { type Epoch, NO_EPOCH } from '../../src/log/epoch.ts';
 import { toPgIndex } from '../../src/log/lsn.ts';
 import { type ClusterValue, type ManifestValue, REGISTER_FORMAT } from '../../src/register/values.ts';
-import type { NodeRequest } from '../../storage-node/core/seam/effects.ts';
+import type { NodeRequest } from '../../storage-node/core/api/effects.ts';
 import {
   TakeOver,
   type TakeOverEvent,

@@ -13,14 +13,14 @@ import type {
   NodeRequest,
   PeerReply,
   StoreResult,
-} from '../../storage-node/core/seam/effects.ts';
+} from '../../storage-node/core/api/effects.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { KvOp, Now } from '../../src/env/env.ts';
 import { decodeBoxcar } from '../../src/log/codec.ts';
 import { type Epoch, NO_EPOCH } from '../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../../src/log/lsn.ts';
 import { type AcceptorState, decodeAcceptor } from '../../src/register/acceptor.ts';
-import { GUARD, SegmentKeys } from '../../storage-node/core/seam/keys.ts';
+import { GUARD, SegmentKeys } from '../../storage-node/core/api/keys.ts';
 import { MemoryKv } from './memory-kv.ts';
 import { NODES } from './takeover-fixtures.ts';
 

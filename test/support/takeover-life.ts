@@ -13,7 +13,7 @@ import type { InstallRequest } from '../../src/messages/take-over.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { placeOf, registerKey } from '../../src/register/place.ts';
-import type { NodeRequest } from '../../storage-node/core/seam/effects.ts';
+import type { NodeRequest } from '../../storage-node/core/api/effects.ts';
 import { headRun } from '../../src/timeline/visibility.ts';
 import { LAL, PG_COUNT, SIM_NAME, startAttempt } from './takeover-attempt.ts';
 import { SimCluster } from './takeover-cluster.ts';

@@ -2,7 +2,7 @@
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Clock } from '../../../src/env/env.ts';
-import type { KeyRange } from '../../core/seam/effects.ts';
+import type { KeyRange } from '../../core/api/effects.ts';
 import { StoreDoubts } from './store-doubts.ts';
 import { mendStore } from './store-mending.ts';
 

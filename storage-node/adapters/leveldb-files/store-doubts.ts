@@ -8,7 +8,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
-import type { KeyRange } from '../../core/seam/effects.ts';
+import type { KeyRange } from '../../core/api/effects.ts';
 import { replaceFile, sync } from '../../../src/adapters/durable-files.ts';
 import { EVERYTHING } from './store-survey.ts';
 

@@ -17,7 +17,7 @@ import { access, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { MIB } from '../../../src/base/limits.ts';
 import type { KvOp } from '../../../src/env/env.ts';
-import type { KeyRange } from '../../core/seam/effects.ts';
+import type { KeyRange } from '../../core/api/effects.ts';
 import { cutFile, replaceFile, sync } from '../../../src/adapters/durable-files.ts';
 import { LevelStore } from '../level-store.ts';
 import { StoreDoubts } from './store-doubts.ts';

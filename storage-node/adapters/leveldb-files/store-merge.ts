@@ -3,7 +3,7 @@
  * Deleted keys are skipped.
  */
 import { readFile } from 'node:fs/promises';
-import { compareKeys } from '../../core/seam/keys.ts';
+import { compareKeys } from '../../core/api/keys.ts';
 import type { KvEntry } from '../../../src/env/env.ts';
 import type { StoreSurvey, SurveyedTable } from './store-survey.ts';
 import { tableEntries } from './table-format.ts';

@@ -19,7 +19,7 @@ import { decodeRetention } from '../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { bury } from './membership.ts';
-import { droppedRefusal, refusal, refusalOf, refuse } from '../seam/refusals.ts';
+import { droppedRefusal, refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Returns whether the volume is dropped and its last clone is gone. */

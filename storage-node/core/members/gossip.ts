@@ -25,13 +25,13 @@ import type { PullRecordsReply, PullRecordsRequest } from '../../../src/messages
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { areBasesWhole } from './bases.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import type { DurableOp } from '../seam/effects.ts';
+import type { DurableOp } from '../api/effects.ts';
 import { letGo } from './drops.ts';
 import { beginHydration } from './hydration.ts';
 import { compareManifests, peersOf } from '../segment/manifests.ts';
 import { adoptManifest, readManifest } from './membership.ts';
-import { type Portion, type Program, callPeer, readPortion } from '../seam/program.ts';
-import { droppedRefusal, refusal, refusalOf, refuse } from '../seam/refusals.ts';
+import { type Portion, type Program, callPeer, readPortion } from '../api/program.ts';
+import { droppedRefusal, refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
 const EMPTY = new Uint8Array(0);

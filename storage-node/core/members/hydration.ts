@@ -27,11 +27,11 @@ import { decodeRetention } from '../../../src/register/codec.ts';
 import { neededOf } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Hydration } from '../segment/hydration-state.ts';
-import { COMMIT_INDEX } from '../seam/keys.ts';
+import { COMMIT_INDEX } from '../api/keys.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { peersOf } from '../segment/manifests.ts';
 import { PageBatch } from '../pages/page-batch.ts';
-import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../seam/program.ts';
+import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */

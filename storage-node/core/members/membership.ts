@@ -26,12 +26,12 @@ import { decodeManifest } from '../../../src/register/codec.ts';
 import { FIRST_CONFIG_VERSION, type ManifestValue } from '../../../src/register/values.ts';
 import { isBaseEnough, isNeededAsBase, neededBases } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
-import type { DurableOp } from '../seam/effects.ts';
+import type { DurableOp } from '../api/effects.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
 import type { Left } from '../segment/left.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
-import { type Portion, type Program, readPortion, writeStore } from '../seam/program.ts';
-import { droppedRefusal, refusal } from '../seam/refusals.ts';
+import { type Portion, type Program, readPortion, writeStore } from '../api/program.ts';
+import { droppedRefusal, refusal } from '../api/refusals.ts';
 import { Segment } from '../segment/segment.ts';
 
 /** The flags of a plain tombstone, which is final for its configuration. */

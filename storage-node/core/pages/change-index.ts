@@ -18,7 +18,7 @@ import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { ChangedPagesRequest } from '../../../src/messages/history.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { BUNDLE, LAST_PAGE, after, parsePageKey, trailingLsn } from '../seam/keys.ts';
+import { BUNDLE, LAST_PAGE, after, parsePageKey, trailingLsn } from '../api/keys.ts';
 import { PageDamage, decodedFor } from './page-read.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
 import {
@@ -28,10 +28,10 @@ import {
   readPortion,
   readRange,
   writeStore,
-} from '../seam/program.ts';
-import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
+} from '../api/program.ts';
+import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { PageSpan, RoundChanges, ValueCodec } from '../seam/values.ts';
+import type { PageSpan, RoundChanges, ValueCodec } from '../api/values.ts';
 
 /** Each page number takes at most five bytes, so a reply stays well below the message size limit. */
 const MAX_PAGES_PER_REPLY = 100_000;

@@ -30,9 +30,9 @@ import type { CoalesceEnv } from './coalesce-env.ts';
 import { commitOps } from './commit-index.ts';
 import { RoundPages } from './round-pages.ts';
 import { findHeads } from './stored-heads.ts';
-import type { CoreLimits } from '../seam/limits.ts';
+import type { CoreLimits } from '../api/limits.ts';
 import { PageStretch } from '../segment/page-stretch.ts';
-import { type Program, journaled, readRange, writeStore } from '../seam/program.ts';
+import { type Program, journaled, readRange, writeStore } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { RememberedRound } from '../segment/stored-log.ts';
 

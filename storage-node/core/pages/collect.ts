@@ -37,8 +37,8 @@ import { isKept } from '../../../src/timeline/kept.ts';
 import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
-import { BUNDLE, LAST_PAGE, after, parseGarbageKey, parsePageKey } from '../seam/keys.ts';
-import type { CoreLimits } from '../seam/limits.ts';
+import { BUNDLE, LAST_PAGE, after, parseGarbageKey, parsePageKey } from '../api/keys.ts';
+import type { CoreLimits } from '../api/limits.ts';
 import { peersOf } from '../segment/manifests.ts';
 import {
   type Entries,
@@ -48,10 +48,10 @@ import {
   readPortion,
   readRange,
   writeStore,
-} from '../seam/program.ts';
+} from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DeletedLog } from '../segment/stored-log.ts';
-import type { ValueCodec } from '../seam/values.ts';
+import type { ValueCodec } from '../api/values.ts';
 
 export interface CollectEnv {
   readonly nodeId: NodeId;

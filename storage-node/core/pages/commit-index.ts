@@ -21,11 +21,11 @@ import type { Run } from '../../../src/log/run.ts';
 import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Piece } from '../segment/held-log.ts';
-import { COMMIT_INDEX } from '../seam/keys.ts';
-import { type Program, readRange, writeStore } from '../seam/program.ts';
-import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
+import { COMMIT_INDEX } from '../api/keys.ts';
+import { type Program, readRange, writeStore } from '../api/program.ts';
+import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { Commit, ValueCodec } from '../seam/values.ts';
+import type { Commit, ValueCodec } from '../api/values.ts';
 
 /** Returns the write of a coalescing round's index entry, or nothing if no MTR ended in the round. */
 export function commitOps(

@@ -7,7 +7,7 @@ import type { Run } from '../../../src/log/run.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
 import { readPages } from './page-read.ts';
-import type { Program } from '../seam/program.ts';
+import type { Program } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Updates the cached versions of pages whose record chains are long. */

@@ -14,8 +14,8 @@ import { isSealed } from '../../../src/log/run.ts';
 import { closingTail } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { peersOf } from '../segment/manifests.ts';
-import type { CoreLimits } from '../seam/limits.ts';
-import { type Program, writeStoreDurably } from '../seam/program.ts';
+import type { CoreLimits } from '../api/limits.ts';
+import { type Program, writeStoreDurably } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 import { isWaitedFor } from './collect.ts';
 

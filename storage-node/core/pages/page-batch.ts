@@ -13,10 +13,10 @@ import { type Lsn, NO_LSN, type PageNumber, pgOfPage } from '../../../src/log/ls
 import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
-import { COMMIT_INDEX, after, compareKeys } from '../seam/keys.ts';
-import { type Program, readRange } from '../seam/program.ts';
+import { COMMIT_INDEX, after, compareKeys } from '../api/keys.ts';
+import { type Program, readRange } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { ValueCodec } from '../seam/values.ts';
+import type { ValueCodec } from '../api/values.ts';
 
 const NOTHING = new Uint8Array(0);
 /** The number of local entries read per step when looking for entries to replace. */

@@ -21,12 +21,12 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messages/pages.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../seam/keys.ts';
+import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
 import { PageDamage, decodedFor } from './page-read.ts';
-import { type Entries, type Program, readRange } from '../seam/program.ts';
-import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
+import { type Entries, type Program, readRange } from '../api/program.ts';
+import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { Bundle, ValueCodec } from '../seam/values.ts';
+import type { Bundle, ValueCodec } from '../api/values.ts';
 
 const EMPTY = new Uint8Array(0);
 /** Keeps a reply below the message size limit, whatever the request asks for. */

@@ -27,13 +27,13 @@ import {
   isVisible,
   visiblePathAcross,
 } from '../../../src/timeline/visibility.ts';
-import { BUNDLE, parsePageKey } from '../seam/keys.ts';
-import type { CoreLimits } from '../seam/limits.ts';
+import { BUNDLE, parsePageKey } from '../api/keys.ts';
+import type { CoreLimits } from '../api/limits.ts';
 import { type CachedPage, type PageCache, pageOf } from '../segment/page-memory.ts';
-import { type Entries, type Program, readRange, readRanges, together } from '../seam/program.ts';
+import { type Entries, type Program, readRange, readRanges, together } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { StoredPages } from '../segment/stored-pages.ts';
-import type { ValueCodec } from '../seam/values.ts';
+import type { ValueCodec } from '../api/values.ts';
 
 /**
  * The number of entries per page in the first query and in later ones. The head of a page is usually an image

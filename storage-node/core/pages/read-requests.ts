@@ -13,8 +13,8 @@ import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { configOf } from '../segment/manifests.ts';
 import { PageDamage, type PageRead, levelsOf, readPages } from './page-read.ts';
-import type { Program } from '../seam/program.ts';
-import { refusal, refusalOf, refuse } from '../seam/refusals.ts';
+import type { Program } from '../api/program.ts';
+import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** The last bucket of the chain-length histogram. limits.ts keeps chains far shorter than this. */

@@ -3,18 +3,18 @@
  * knows (an old disk image or an empty disk). It has lost an unknown part of its promises and
  * acknowledgements.
  *
- * Until it recovers, its registers do not vote (register-repair.ts), every segment stays in `damaged`
+ * Until it recovers, its registers do not vote (registers/repair.ts), every segment stays in `damaged`
  * quarantine until it holds what three intact peers held, and new segments are not assumed to be empty. The
  * condition is in the hard state, so a restart does not clear it.
  */
 import type { NodeContext } from '../segment/context.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { GUARD } from '../seam/keys.ts';
-import { Leases } from '../seam/leases.ts';
-import type { Program } from '../seam/program.ts';
-import { repairRegisters } from './register-repair.ts';
-import type { Registers } from './registers.ts';
-import { encodeText } from '../seam/values.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD } from '../api/keys.ts';
+import { Leases } from '../api/leases.ts';
+import type { Program } from '../api/program.ts';
+import { repairRegisters } from '../registers/repair.ts';
+import type { Registers } from '../registers/acceptor.ts';
+import { encodeText } from '../api/values.ts';
 
 /** Pause between attempts to repair the registers. */
 const RETRY_PAUSE_MS = 1_000;

@@ -25,10 +25,10 @@ import type {
 import type { NodeContext, Request } from '../segment/context.ts';
 import { type News, OwnState, rememberersOf } from './own-state.ts';
 import { MAX_ITEMS_PER_MESSAGE, PeerMemory, itemsOf, splitItems } from './peer-memory.ts';
-import { type Program, callPeer } from '../seam/program.ts';
+import { type Program, callPeer } from '../api/program.ts';
 import type { Recall } from './recall.ts';
-import { refusal, refuse } from '../seam/refusals.ts';
-import type { Registers } from './registers.ts';
+import { refusal, refuse } from '../api/refusals.ts';
+import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 
 const TELL_INTERVAL_MS = 500;

@@ -8,8 +8,8 @@
  */
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import type { NodeContext } from '../segment/context.ts';
-import { type MemoryItem, itemName, sameItem } from './memory-items.ts';
-import type { Registers } from './registers.ts';
+import { type MemoryItem, itemName, sameItem } from '../registers/memory-items.ts';
+import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 
 interface Entry {

@@ -12,8 +12,8 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import { incarnationCounter } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { Recollection } from '../../../src/messages/memory.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { GUARD, parseSegmentName } from '../seam/keys.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD, parseSegmentName } from '../api/keys.ts';
 import {
   type MemoryItem,
   contradicts,
@@ -22,9 +22,9 @@ import {
   itemName,
   merged,
   sameItem,
-} from './memory-items.ts';
-import { isRegisterKey } from './registers.ts';
-import { decodeText, encodeText } from '../seam/values.ts';
+} from '../registers/memory-items.ts';
+import { isRegisterKey } from '../registers/acceptor.ts';
+import { decodeText, encodeText } from '../api/values.ts';
 
 /** These limits bound what peers can make this node store. They are far above any real cluster's needs. */
 const MAX_PEERS = 1_000;

@@ -22,17 +22,17 @@ import type { Recollection } from '../../../src/messages/memory.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Doubt } from './doubt.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { GUARD } from '../seam/keys.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD } from '../api/keys.ts';
 import { clampToRuns } from '../segment/manifests.ts';
 import { addSegment } from '../members/membership.ts';
-import { type MemoryItem, exceeds, itemName, merged } from './memory-items.ts';
+import { type MemoryItem, exceeds, itemName, merged } from '../registers/memory-items.ts';
 import { rememberersOf, segmentItem } from './own-state.ts';
 import { itemsOf } from './peer-memory.ts';
-import { refusal } from '../seam/refusals.ts';
-import type { Registers } from './registers.ts';
+import { refusal } from '../api/refusals.ts';
+import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
-import { encodeText } from '../seam/values.ts';
+import { encodeText } from '../api/values.ts';
 
 /** How long the node waits for all five peers. */
 const ANSWERS_WITHIN_MS = 2_000;

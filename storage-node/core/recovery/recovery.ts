@@ -23,7 +23,7 @@ import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts'
 import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { Doubt } from './doubt.ts';
-import type { DurableOp, JournalRecovery, KeyRange, NodeRecovery } from '../seam/effects.ts';
+import type { DurableOp, JournalRecovery, KeyRange, NodeRecovery } from '../api/effects.ts';
 import {
   COMMIT_INDEX,
   GUARD,
@@ -33,16 +33,16 @@ import {
   parseKey,
   parseSegmentGuardKey,
   trailingLsn,
-} from '../seam/keys.ts';
+} from '../api/keys.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
 import { leftOf } from '../segment/left.ts';
-import { Leases } from '../seam/leases.ts';
-import { type Portion, type Program, readPortion, readRange, writeStore } from '../seam/program.ts';
-import type { Registers } from './registers.ts';
+import { Leases } from '../api/leases.ts';
+import { type Portion, type Program, readPortion, readRange, writeStore } from '../api/program.ts';
+import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { RememberedRound } from '../segment/stored-log.ts';
 import { addSegment } from '../members/membership.ts';
-import { type Progress, type RoundMark, decodeEpoch, decodeLsns, decodeText } from '../seam/values.ts';
+import { type Progress, type RoundMark, decodeEpoch, decodeLsns, decodeText } from '../api/values.ts';
 
 const ENTRIES_PER_QUERY = 256;
 const QUERY_BYTES = 4 * MIB;

@@ -11,9 +11,9 @@ import { type PackedBoxcar, unpackBoxcar } from '../../../src/log/codec.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
-import { trailingLsn } from '../seam/keys.ts';
+import { trailingLsn } from '../api/keys.ts';
 import { peersOf } from '../segment/manifests.ts';
-import { callPeer, type Entries, type Program, readRange, writeStore } from '../seam/program.ts';
+import { callPeer, type Entries, type Program, readRange, writeStore } from '../api/program.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** A chunk is a boxcar: 1 MiB at most. */

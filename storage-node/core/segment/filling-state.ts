@@ -1,5 +1,5 @@
 /**
- * The progress of a segment's bulk load, which members/filling.ts controls. It is kept only in memory: a node
+ * The progress of a segment's bulk load, which writes/filling.ts controls. It is kept only in memory: a node
  * that restarts during the load is hydrated like any newcomer.
  */
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';

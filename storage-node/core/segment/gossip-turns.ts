@@ -3,7 +3,7 @@
  * something new, sooner while it lacks records, and less and less often while no peer has news.
  */
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
-import type { CoreLimits } from '../seam/limits.ts';
+import type { CoreLimits } from '../api/limits.ts';
 import type { InstalledManifest } from './installed-manifest.ts';
 
 /** Pages are copied instead once this many of the five peers have a log that starts above our SCL. */

@@ -1,7 +1,7 @@
 /** Builds the operations on a segment's hard state, which become durable in order with all other persists. */
 import type { PgIndex, VolumeId } from '../../../src/log/lsn.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { type SegmentGuard, segmentGuardKey } from '../seam/keys.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { type SegmentGuard, segmentGuardKey } from '../api/keys.ts';
 
 export class SegmentGuards {
   readonly #keys: Readonly<Record<SegmentGuard, string>>;

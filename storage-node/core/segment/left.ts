@@ -1,6 +1,6 @@
 /** The state of a segment whose node does not belong to its PG (members/membership.ts). */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { encodeLsns } from '../seam/values.ts';
+import { encodeLsns } from '../api/values.ts';
 
 export interface Left {
   /** Messages with this configuration version or an older one come from outdated senders. */

@@ -10,8 +10,8 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import type { PageNumber } from '../../../src/log/lsn.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { LAST_PAGE } from '../seam/keys.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { LAST_PAGE } from '../api/keys.ts';
 import type { SegmentGuards } from './guards.ts';
 
 const MAX_INTERVALS = 512;

@@ -1,7 +1,7 @@
 /**
  * A segment is this node's copy of one protection group. Only this class changes what the segment has
  * promised, acknowledged and learned. Each change is a method that preserves the invariants below and returns
- * the operations to persist. The request handlers (members/append.ts, members/take-over.ts,
+ * the operations to persist. The request handlers (writes/append.ts, writes/take-over.ts,
  * members/gossip.ts) and startup (recovery/recovery.ts) decide whether a change is allowed.
  *
  * Self-contained parts have their own files and methods:
@@ -40,9 +40,9 @@ import { sameBytes } from '../../../src/register/bytes.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import { isKept } from '../../../src/timeline/kept.ts';
 import { admits, headRun } from '../../../src/timeline/visibility.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { SegmentKeys } from '../seam/keys.ts';
-import { encodeEpoch, encodeLsns, encodeText } from '../seam/values.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { SegmentKeys } from '../api/keys.ts';
+import { encodeEpoch, encodeLsns, encodeText } from '../api/values.ts';
 import { type Admission, sift } from './admission.ts';
 import { BackgroundWork } from './background-work.ts';
 import { CollectionState } from './collection-state.ts';

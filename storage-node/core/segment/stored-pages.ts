@@ -10,8 +10,8 @@
  *    (`learnStoredPages`).
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
-import { LAST_PAGE, parsePageKey } from '../seam/keys.ts';
-import { type Program, readRange } from '../seam/program.ts';
+import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
+import { type Program, readRange } from '../api/program.ts';
 import type { Segment } from './segment.ts';
 
 const PAGES_PER_BLOCK = 4_096;

@@ -20,8 +20,8 @@ import { openDataDirectory } from '../../../storage-node/adapters/data-directory
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { Journal } from '../../../storage-node/adapters/journal.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import type { CoreEffect, DurableOp } from '../../../storage-node/core/seam/effects.ts';
-import type { CoreLimits } from '../../../storage-node/core/seam/limits.ts';
+import type { CoreEffect, DurableOp } from '../../../storage-node/core/api/effects.ts';
+import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { readMarker, writeMarker } from '../../../storage-node/driver/journal-marker.ts';
 import { StoreWriter } from '../../../storage-node/driver/store-writer.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../support/storage-cluster.ts';

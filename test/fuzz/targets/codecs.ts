@@ -23,19 +23,14 @@ import {
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { decodeOps, encodeOps } from '../../../storage-node/adapters/journal-entry.ts';
 import { decodeGuard, encodeGuard } from '../../../storage-node/adapters/journal-guard.ts';
-import {
-  parseGarbageKey,
-  parseKey,
-  parsePageKey,
-  SegmentKeys,
-} from '../../../storage-node/core/seam/keys.ts';
+import { parseGarbageKey, parseKey, parsePageKey, SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import {
   decodeEpoch,
   decodeLsns,
   encodeEpoch,
   encodeLsns,
   ValueCodec,
-} from '../../../storage-node/core/seam/values.ts';
+} from '../../../storage-node/core/api/values.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { mutateBytes, noise } from '../mutate.ts';
 import {

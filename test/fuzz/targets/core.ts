@@ -4,7 +4,7 @@
  * round in circles.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
-import type { CoreLimits } from '../../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { StorageCluster } from '../../support/storage-cluster.ts';
 import { TestVolume } from '../../support/storage-volume.ts';

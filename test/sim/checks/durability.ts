@@ -10,7 +10,7 @@ import type { KvOp } from '../../../src/env/env.ts';
 import { decodeBoxcar } from '../../../src/log/codec.ts';
 import type { Lsn, NodeId, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeOps, ENTRY_HEADER_BYTES } from '../../../storage-node/adapters/journal-entry.ts';
-import { KIND } from '../../../storage-node/core/seam/keys.ts';
+import { KIND } from '../../../storage-node/core/api/keys.ts';
 import { textOf } from '../disk/kv.ts';
 
 const PAYLOAD_LENGTH_AT = 40;

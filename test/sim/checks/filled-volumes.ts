@@ -10,7 +10,7 @@ import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { FILLED_LSN } from '../../../src/register/filled.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
-import { IMAGE, KIND, parseKey, parsePageKey } from '../../../storage-node/core/seam/keys.ts';
+import { IMAGE, KIND, parseKey, parsePageKey } from '../../../storage-node/core/api/keys.ts';
 import type { World } from '../world/world.ts';
 
 export interface FilledPages {

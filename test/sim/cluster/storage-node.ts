@@ -9,7 +9,7 @@ import type { KvOp } from '../../../src/env/env.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { StorageNodeCore } from '../../../storage-node/core/node.ts';
-import type { CoreLimits } from '../../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
 import { assembleNode } from '../../../storage-node/driver/assemble.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { DiskState } from '../disk/disk-state.ts';

@@ -4,8 +4,8 @@
  * writing it was.
  */
 import { Buffer } from 'node:buffer';
-import type { DurableOp, JournalRecovery } from '../../../storage-node/core/seam/effects.ts';
-import { KIND } from '../../../storage-node/core/seam/keys.ts';
+import type { DurableOp, JournalRecovery } from '../../../storage-node/core/api/effects.ts';
+import { KIND } from '../../../storage-node/core/api/keys.ts';
 import type { Chance } from '../world/random.ts';
 import { textOf } from './kv.ts';
 

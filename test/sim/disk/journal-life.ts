@@ -9,7 +9,7 @@
  * another one followed it (an empty one does, within milliseconds).
  */
 import { GUARD_COPIES, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
-import type { DurableOp } from '../../../storage-node/core/seam/effects.ts';
+import type { DurableOp } from '../../../storage-node/core/api/effects.ts';
 import { openJournal, type OpenedJournal } from '../../../storage-node/driver/assemble.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
 import { homeOps } from '../../../storage-node/driver/driver.ts';

@@ -5,7 +5,7 @@
  */
 import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { KeyRange } from '../../../storage-node/core/seam/effects.ts';
+import type { KeyRange } from '../../../storage-node/core/api/effects.ts';
 import type { FlushableStore } from '../../../storage-node/driver/assemble.ts';
 import type { Chance } from '../world/random.ts';
 import type { SimProcess } from '../world/process.ts';

@@ -7,7 +7,7 @@ import { nodeClock } from '../../../src/adapters/clock.ts';
 import { silentLogger } from '../../../src/adapters/logger.ts';
 import { GIB } from '../../../src/base/limits.ts';
 import type { PgIndex, VolumeId } from '../../../src/log/lsn.ts';
-import { SegmentKeys } from '../../../storage-node/core/seam/keys.ts';
+import { SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import { StoreFiles } from '../../../storage-node/store-files.ts';
 
 const root = await mkdtemp(join(tmpdir(), 'tidemark-store-'));

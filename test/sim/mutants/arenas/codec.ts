@@ -9,8 +9,8 @@ import { openEnvelope, sealEnvelope } from '../../../../src/base/envelope.ts';
 import { decodeBoxcar, encodeBoxcar, recordContext, sealRecord } from '../../../../src/log/codec.ts';
 import { type Lsn, type PageNumber, type PgIndex, toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
 import type { Boxcar, RedoRecord } from '../../../../src/log/record.ts';
-import { SegmentKeys } from '../../../../storage-node/core/seam/keys.ts';
-import { ValueCodec } from '../../../../storage-node/core/seam/values.ts';
+import { SegmentKeys } from '../../../../storage-node/core/api/keys.ts';
+import { ValueCodec } from '../../../../storage-node/core/api/values.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Arena } from './arena.ts';
 

@@ -56,7 +56,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     hint: UNDER_FAULTS,
     edits: [
       {
-        file: 'storage-node/core/members/filling.ts',
+        file: 'storage-node/core/writes/filling.ts',
         find: 'yield* writeStoreDurably([',
         replace: 'yield* writeStore([',
       },

@@ -4,9 +4,9 @@ import type { Mutant } from '../mutant.ts';
 const RECALL = 'storage-node/core/recovery/recall.ts';
 const DOUBT = 'storage-node/core/recovery/doubt.ts';
 const MEMORY = 'storage-node/core/recovery/peer-memory.ts';
-const ITEMS = 'storage-node/core/recovery/memory-items.ts';
+const ITEMS = 'storage-node/core/registers/memory-items.ts';
 const EXCHANGE = 'storage-node/core/recovery/memory-exchange.ts';
-const REGISTERS = 'storage-node/core/recovery/registers.ts';
+const REGISTERS = 'storage-node/core/registers/acceptor.ts';
 const SEGMENT = 'storage-node/core/segment/segment.ts';
 const RECOVERY = 'storage-node/core/recovery/recovery.ts';
 

@@ -4,13 +4,13 @@ import { FAILOVERS, RESTARTS, ZOMBIES } from './biases.ts';
 
 const ACCEPTOR = 'src/register/acceptor.ts';
 const PROPOSER = 'src/register/proposer.ts';
-const NODE_REGISTERS = 'storage-node/core/recovery/registers.ts';
-const LEASES = 'storage-node/core/seam/leases.ts';
+const NODE_REGISTERS = 'storage-node/core/registers/acceptor.ts';
+const LEASES = 'storage-node/core/api/leases.ts';
 const NODE = 'storage-node/core/node.ts';
 const LEASE = 'compute-node/log/write/lease.ts';
 const CONFIRMATION = 'compute-node/log/write/io/read-confirmation.ts';
 const HEARTBEATS = 'compute-node/cluster/io/heartbeats.ts';
-const NODE_TAKE_OVER = 'storage-node/core/members/take-over.ts';
+const NODE_TAKE_OVER = 'storage-node/core/writes/take-over.ts';
 
 export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   {

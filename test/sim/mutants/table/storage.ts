@@ -9,7 +9,7 @@ const JOURNAL_RECOVERY = 'storage-node/adapters/journal-recovery.ts';
 const JOURNAL_ENTRY = 'storage-node/adapters/journal-entry.ts';
 const FENCE = 'compute-node/log/take-over/fence.ts';
 const DIVIDED_STORE = 'storage-node/driver/divided-store.ts';
-const VALUES = 'storage-node/core/seam/values.ts';
+const VALUES = 'storage-node/core/api/values.ts';
 const CODEC = 'src/log/codec.ts';
 const ENVELOPE = 'src/base/envelope.ts';
 

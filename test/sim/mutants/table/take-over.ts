@@ -8,10 +8,10 @@ const MANIFEST = 'compute-node/cluster/manifests.ts';
 const REPLICATE = 'compute-node/log/take-over/replicate.ts';
 const TAKE_OVER = 'compute-node/log/take-over/take-over.ts';
 const DRIVER = 'compute-node/log/take-over/io/run.ts';
-const APPEND = 'storage-node/core/members/append.ts';
+const APPEND = 'storage-node/core/writes/append.ts';
 const NODE_MEMBERSHIP = 'storage-node/core/members/membership.ts';
 const GOSSIP = 'storage-node/core/members/gossip.ts';
-const HEARTBEATS = 'storage-node/core/members/heartbeats.ts';
+const HEARTBEATS = 'storage-node/core/writes/heartbeats.ts';
 const MANIFESTS = 'storage-node/core/segment/manifests.ts';
 const ADMISSION = 'storage-node/core/segment/admission.ts';
 const RECOVERY = 'storage-node/core/recovery/recovery.ts';
@@ -142,7 +142,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     edits: [
       ...OLD_EPOCH_TOLD_IN_HEARTBEATS,
       {
-        file: 'storage-node/core/seam/leases.ts',
+        file: 'storage-node/core/api/leases.ts',
         find: 'if (known !== undefined && !sameEpoch(known.epoch, epoch) && known.untilMs > nowMs) return false;',
         replace: '',
       },

@@ -8,7 +8,7 @@ import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { nodeTimers } from '../../../../src/adapters/timers.ts';
 import { SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
 import { Journal, type JournalOptions } from '../../../../storage-node/adapters/journal.ts';
-import type { DurableOp, JournalRecovery } from '../../../../storage-node/core/seam/effects.ts';
+import type { DurableOp, JournalRecovery } from '../../../../storage-node/core/api/effects.ts';
 import {
   copyImage,
   emptyImage,

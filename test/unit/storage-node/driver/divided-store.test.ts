@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { KvOp } from '../../../../src/env/env.ts';
 import type { PgIndex, VolumeId } from '../../../../src/log/lsn.ts';
-import { SegmentKeys, allOfKind } from '../../../../storage-node/core/seam/keys.ts';
+import { SegmentKeys, allOfKind } from '../../../../storage-node/core/api/keys.ts';
 import { DividedStore, isDivided } from '../../../../storage-node/driver/divided-store.ts';
 import { MemoryKv } from '../../../support/memory-kv.ts';
 

@@ -20,7 +20,7 @@ import type {
   CoreEvent,
   DiskRoom,
   DurableOp,
-} from '../../../../storage-node/core/seam/effects.ts';
+} from '../../../../storage-node/core/api/effects.ts';
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
 import { StoreWriter } from '../../../../storage-node/driver/store-writer.ts';
 import { appendRequest } from '../../../contract/transport/transport-suite.ts';

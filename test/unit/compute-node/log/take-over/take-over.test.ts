@@ -10,7 +10,7 @@ import { compareEpochs } from '../../../../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId } from '../../../../../src/log/lsn.ts';
 import { decodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../../../src/register/values.ts';
-import type { NodeReply, NodeRequest } from '../../../../../storage-node/core/seam/effects.ts';
+import type { NodeReply, NodeRequest } from '../../../../../storage-node/core/api/effects.ts';
 import { NODE_IDS, VOLUME, epoch } from '../../../../support/takeover-fixtures.ts';
 import { LAL, takeOverNow } from '../../../../support/takeover-attempt.ts';
 import { type Intercept, SimCluster } from '../../../../support/takeover-cluster.ts';

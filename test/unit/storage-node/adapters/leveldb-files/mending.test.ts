@@ -11,8 +11,8 @@ import { StoreDoubts } from '../../../../../storage-node/adapters/leveldb-files/
 import { surveyStore } from '../../../../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import type { KvOp } from '../../../../../src/env/env.ts';
-import { compareKeys } from '../../../../../storage-node/core/seam/keys.ts';
-import type { KeyRange } from '../../../../../storage-node/core/seam/effects.ts';
+import { compareKeys } from '../../../../../storage-node/core/api/keys.ts';
+import type { KeyRange } from '../../../../../storage-node/core/api/effects.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 const random = new SeededRandom(7);

@@ -1,7 +1,7 @@
 /** What clones on a node see of their parents: copied with them, kept for them, and gone with them. */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

@@ -7,7 +7,7 @@ import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts'
 import { encodeRetention } from '../../../../../src/register/codec.ts';
 import type { HeartbeatVolume } from '../../../../../src/messages/heartbeats.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
-import { KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/seam/keys.ts';
+import { KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

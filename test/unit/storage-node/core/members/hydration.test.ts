@@ -6,11 +6,11 @@ import { describe, expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
 import { beginHydration } from '../../../../../storage-node/core/members/hydration.ts';
-import { SegmentKeys, compareKeys } from '../../../../../storage-node/core/seam/keys.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import { SegmentKeys, compareKeys } from '../../../../../storage-node/core/api/keys.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import type { StorageNodeCore } from '../../../../../storage-node/core/node.ts';
 import type { Segment } from '../../../../../storage-node/core/segment/segment.ts';
-import { ValueCodec } from '../../../../../storage-node/core/seam/values.ts';
+import { ValueCodec } from '../../../../../storage-node/core/api/values.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

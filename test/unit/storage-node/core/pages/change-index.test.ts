@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
-import { KIND, trailingLsn } from '../../../../../storage-node/core/seam/keys.ts';
+import { KIND, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

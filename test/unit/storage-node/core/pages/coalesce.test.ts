@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
-import type { CoreEffect } from '../../../../../storage-node/core/seam/effects.ts';
-import { IMAGE, parseKey, parsePageKey } from '../../../../../storage-node/core/seam/keys.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import type { CoreEffect } from '../../../../../storage-node/core/api/effects.ts';
+import { IMAGE, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

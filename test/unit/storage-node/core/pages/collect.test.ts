@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { MIB } from '../../../../../src/base/limits.ts';
 import { LEVELS } from '../../../../../src/level/levels.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
-import { KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/seam/keys.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import { KIND, parsePageKey, trailingLsn } from '../../../../../storage-node/core/api/keys.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { type TestRecord, TestVolume } from '../../../../support/storage-volume.ts';
 

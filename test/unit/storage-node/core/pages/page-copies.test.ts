@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { PageCursor, PageEntry } from '../../../../../src/messages/pages.ts';
-import { COMMIT_INDEX, KIND } from '../../../../../storage-node/core/seam/keys.ts';
+import { COMMIT_INDEX, KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { chanceFrom } from '../../../../support/chance.ts';
 import { copiedSegment, NODE, OTHER, PG } from '../../../../support/copied-segment.ts';
 

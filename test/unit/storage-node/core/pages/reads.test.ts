@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
-import { IMAGE, KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/seam/keys.ts';
+import { IMAGE, KIND, parseKey, parsePageKey } from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

@@ -3,8 +3,8 @@
  */
 import { expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
-import { after, parseKey, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/seam/keys.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import { after, parseKey, parsePageKey, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import { StorageCluster, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
 import type { Lsn, PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
-import { SegmentKeys } from '../../../../../storage-node/core/seam/keys.ts';
+import { SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import { HistoryWalk } from '../../../../../storage-node/core/scrub/scrub.ts';
-import { ValueCodec } from '../../../../../storage-node/core/seam/values.ts';
+import { ValueCodec } from '../../../../../storage-node/core/api/values.ts';
 
 const values = new ValueCodec(nodeCrc32);
 const keys = new SegmentKeys('vol00000' as VolumeId, 0 as PgIndex);

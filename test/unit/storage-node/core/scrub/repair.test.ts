@@ -4,14 +4,14 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
-import type { CoreLimits } from '../../../../../storage-node/core/seam/limits.ts';
+import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
 import {
   after,
   IMAGE,
   parseKey,
   parsePageKey,
   SegmentKeys,
-} from '../../../../../storage-node/core/seam/keys.ts';
+} from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
-import { LAST_PAGE, SegmentKeys } from '../../../../../storage-node/core/seam/keys.ts';
+import { LAST_PAGE, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
 import { SegmentGuards } from '../../../../../storage-node/core/segment/guards.ts';
 import { PageDoubts } from '../../../../../storage-node/core/segment/page-doubts.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';

@@ -7,7 +7,7 @@
  * by three of the other five, so any three responses include it. Nodes that are themselves under repair
  * refuse and do not count, so they cannot vouch for each other.
  *
- * A peer that lost one register's accepted value (registers.ts) reports only its promise. That counts as a
+ * A peer that lost one register's accepted value (registers/acceptor.ts) reports only its promise. That counts as a
  * response: the peer abstains until a newer value arrives, so any four voters still include one that has the
  * value.
  *
@@ -21,10 +21,10 @@ import { NO_EPOCH } from '../../../src/log/epoch.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
 import type { NodeContext } from '../segment/context.ts';
-import type { DurableOp } from '../seam/effects.ts';
+import type { DurableOp } from '../api/effects.ts';
 import { discoverFrom } from '../members/discovery.ts';
-import { type Program, callPeer } from '../seam/program.ts';
-import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, tellNodes } from './registers.ts';
+import { type Program, callPeer } from '../api/program.ts';
+import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, tellNodes } from './acceptor.ts';
 
 const NEEDED_PEERS = 3;
 const MISSED_PEERS = 2;

@@ -11,10 +11,10 @@ import { compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
 import type { AppendRequest } from '../../../src/messages/log.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import type { DurableOp, NodeReply } from '../seam/effects.ts';
+import type { DurableOp, NodeReply } from '../api/effects.ts';
 import { configOf, isInstalledAt } from '../segment/manifests.ts';
-import { whyDropped } from './drops.ts';
-import { refusal, refuse, stale } from '../seam/refusals.ts';
+import { whyDropped } from '../members/drops.ts';
+import { refusal, refuse, stale } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
 export function onAppend(ctx: NodeContext, { to, body }: Request<'append'>): void {

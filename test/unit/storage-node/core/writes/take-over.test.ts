@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { type Epoch, compareEpochs } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, RunId } from '../../../../../src/log/lsn.ts';
 import { encodeManifest } from '../../../../../src/register/codec.ts';
-import { KIND } from '../../../../../storage-node/core/seam/keys.ts';
+import { KIND } from '../../../../../storage-node/core/api/keys.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { TestVolume } from '../../../../support/storage-volume.ts';
 

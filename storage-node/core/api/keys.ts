@@ -263,7 +263,7 @@ export const GUARD = {
   incarnation: 'node/incarnation',
   registerPrefix: 'register/',
   segmentPrefix: 'segment/',
-  /** Records that a register value was accepted here and then lost (registers.ts). */
+  /** Records that a register value was accepted here and then lost (registers/acceptor.ts). */
   lostPrefix: 'lost/',
   /** Holds what this node remembers about other nodes: `peer/NODE`, `peer/NODE/ITEM`. */
   peerPrefix: 'peer/',

@@ -26,14 +26,14 @@ import { digestWith } from '../../../src/log/page-digest.ts';
 import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/filling.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../src/register/filled.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { IMAGE, LAST_PAGE, parsePageKey } from '../seam/keys.ts';
-import { type Portion, type Program, readPortion, writeStore, writeStoreDurably } from '../seam/program.ts';
-import { refusal, refusalOf, refuse, stale } from '../seam/refusals.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
+import { type Portion, type Program, readPortion, writeStore, writeStoreDurably } from '../api/program.ts';
+import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Segment } from '../segment/segment.ts';
-import { whyDropped } from './drops.ts';
-import { openSegment } from './membership.ts';
+import { whyDropped } from '../members/drops.ts';
+import { openSegment } from '../members/membership.ts';
 
 /** The number of pages read back in one step. */
 const PAGES_PER_QUERY = 256;

@@ -16,12 +16,12 @@ import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts'
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { whyWrongConfig } from './append.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { whyDropped } from './drops.ts';
-import type { DurableOp } from '../seam/effects.ts';
+import { whyDropped } from '../members/drops.ts';
+import type { DurableOp } from '../api/effects.ts';
 import { endFilling } from './filling.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
-import { installManifest, leaveIfNoHost, openSegment, whyLeft } from './membership.ts';
-import { refusal, refusalOf, refuse, stale } from '../seam/refusals.ts';
+import { installManifest, leaveIfNoHost, openSegment, whyLeft } from '../members/membership.ts';
+import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
 import { sealableLsn } from '../pages/lasting.ts';
 import type { Segment } from '../segment/segment.ts';
 

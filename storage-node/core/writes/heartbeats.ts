@@ -7,10 +7,10 @@ import { compareEpochs, sameEpoch } from '../../../src/log/epoch.ts';
 import type { HeartbeatGrant, HeartbeatVolume } from '../../../src/messages/heartbeats.ts';
 import { decodeRetention } from '../../../src/register/codec.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { whyDropped } from './drops.ts';
-import type { DurableOp } from '../seam/effects.ts';
+import { whyDropped } from '../members/drops.ts';
+import type { DurableOp } from '../api/effects.ts';
 import { isInstalledAt } from '../segment/manifests.ts';
-import { refusal, stale } from '../seam/refusals.ts';
+import { refusal, stale } from '../api/refusals.ts';
 
 export function onHeartbeat(ctx: NodeContext, { to, body }: Request<'heartbeat'>): void {
   const ops: DurableOp[] = [];

@@ -7,7 +7,7 @@
  * node's cluster id is fixed only by `joinCluster`.
  *
  * After journal damage, or if peers remember more than it knows, the acceptor may have lost promises and
- * values. It then votes only after it has adopted the state of three intact nodes (register-repair.ts
+ * values. It then votes only after it has adopted the state of three intact nodes (registers/repair.ts
  * explains why that suffices). This includes registers for which it has no state: at startup it asks its
  * peers about every register, not only those that it knows (recall.ts).
  */
@@ -27,11 +27,11 @@ import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { AcceptedRegister } from '../../../src/messages/registers.ts';
 import type { ClusterValue } from '../../../src/register/values.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import type { DurableOp } from '../seam/effects.ts';
-import { GUARD } from '../seam/keys.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD } from '../api/keys.ts';
 import type { MemoryItem } from './memory-items.ts';
-import { refusal, refuse } from '../seam/refusals.ts';
-import { encodeText } from '../seam/values.ts';
+import { refusal, refuse } from '../api/refusals.ts';
+import { encodeText } from '../api/values.ts';
 
 export const CLUSTER_KEY = 'cluster';
 const KEY_FORM = /^(cluster|level|(name|volume|manifest|retention)\/[0-9A-Za-z_-]{1,64})$/;
