@@ -1,6 +1,6 @@
 /** Measures how soon the compute node ends an endless read after its client has disconnected. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { RunningStatement } from '../compute-node/engine/running-programs.ts';
+import type { RunningStatement } from '../compute-node/engine/running-batches.ts';
 import { TidemarkError } from '../src/base/errors.ts';
 import { median } from './contest.ts';
 import { AdminDriver } from './drivers/admin.ts';

@@ -5,7 +5,7 @@
 import type { Condition, Statement, Step } from '../compute-node/engine/api.ts';
 import { batchError, libsqlError } from './convert-errors.ts';
 import { LibsqlBatchError } from './errors.ts';
-import { type ProgramOutcome, resultSetOf } from './program.ts';
+import { type ProgramOutcome, resultSetOf } from './run-batch.ts';
 import type { IntMode, ResultSet, TransactionMode } from './types.ts';
 
 const IN_TRANSACTION: Condition = { kind: 'not', cond: { kind: 'is-autocommit' } };

@@ -11,7 +11,7 @@ import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
-import { resultSetOf, runProgram } from './program.ts';
+import { resultSetOf, runProgram } from './run-batch.ts';
 import { clientClosed, leavesNothing, Streams } from './streams.ts';
 import { StreamTransaction } from './transaction.ts';
 import type {

@@ -10,7 +10,7 @@ import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, statementSteps } from './batch.ts';
 import { toClientError } from './convert-errors.ts';
 import { LibsqlError } from './errors.ts';
-import { type ProgramOutcome, runProgram } from './program.ts';
+import { type ProgramOutcome, runProgram } from './run-batch.ts';
 import { leavesNothing } from './streams.ts';
 import type { InStatement, IntMode, ResultSet, Transaction, TransactionMode } from './types.ts';
 

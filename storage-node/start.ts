@@ -27,7 +27,7 @@ import { type CheckedConfig, checkConfig, type StorageNodeConfig } from './confi
 import { assembleNode } from './driver/assemble.ts';
 import { Gauges } from './driver/gauges.ts';
 import { TableScrub } from './driver/table-scrub.ts';
-import { KeyKeeping } from './key-keeping.ts';
+import { KeyKeeping } from './key-manager.ts';
 import { keepHeapSmall } from './memory.ts';
 import { StoreFiles } from './store-files.ts';
 import { plainWarning } from '../src/adapters/tls/options.ts';

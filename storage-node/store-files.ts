@@ -12,7 +12,7 @@ import type { DataDirectory } from './adapters/data-directory.ts';
 import { LevelStore } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { LiveTables } from './adapters/leveldb-files/live-tables.ts';
-import { type FileStore, SealedStore } from './adapters/sealed-store.ts';
+import { type FileStore, SealedStore } from './adapters/encrypted-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 

@@ -8,7 +8,7 @@ import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { LevelReport } from '../../compute-node/cluster/level-report.ts';
 import { Readable } from 'node:stream';
 import type { EngineStatus } from '../../compute-node/engine/api.ts';
-import type { RunningStatement } from '../../compute-node/engine/running-programs.ts';
+import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { HistoryWindow } from '../../compute-node/volumes/timelines/api.ts';
 import type { KilledStatement } from '../../compute-node/server/admin/admin-statements.ts';

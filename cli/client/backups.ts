@@ -5,7 +5,7 @@ import type { RestoreWish } from '../../compute-node/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { formatMoment } from '../../src/timeline/moment.ts';
+import { formatMoment } from '../../src/timeline/point-in-time.ts';
 import type { AdminClient } from './admin.ts';
 
 /** Some requests have no timeout, because their duration grows with the amount of data. */

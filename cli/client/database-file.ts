@@ -4,7 +4,7 @@
  */
 import { type Stats, statSync } from 'node:fs';
 import { PatchedFile } from '../../compute-node/engine/worker/import/patched-file.ts';
-import { openSettled } from '../../compute-node/engine/worker/import/settled-file.ts';
+import { openSettled } from '../../compute-node/engine/worker/import/recovered-file.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { installVfs } from '../../compute-node/engine/worker/vfs/vfs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'n
 import { isIP, SocketAddress } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { fileError } from '../../src/adapters/file-trouble.ts';
+import { fileError } from '../../src/adapters/file-errors.ts';
 import {
   checkCertificates,
   checkPair,

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { type Compared, DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import { type CliContext, paced } from '../terminal/context.ts';

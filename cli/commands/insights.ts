@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { InsightsReport } from '../../compute-node/insights/report.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { parseMoment } from '../../src/timeline/moment.ts';
+import { parseMoment } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { checkVolume } from '../client/target.ts';
 import { insightsText } from '../reports/insights-report.ts';

@@ -1,7 +1,7 @@
 /** `tidemark merge` applies the changes made in a clone to its parent, or the parent's to the clone. */
 import { Option, type Command } from 'commander';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';

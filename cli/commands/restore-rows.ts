@@ -1,6 +1,6 @@
 /** `tidemark restore-rows` restores selected rows from a point in time and leaves the rest unchanged. */
 import type { Command } from 'commander';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';

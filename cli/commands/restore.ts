@@ -15,7 +15,7 @@ import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { BackupClient } from '../client/backups.ts';
 import { checkVolume } from '../client/target.ts';

@@ -3,11 +3,11 @@
  * after they leave the history window.
  */
 import type { Command } from 'commander';
-import { formatMoment, splitMoment } from '../../src/timeline/moment.ts';
+import { formatMoment, splitMoment } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
 import { TimelinesClient } from '../client/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { momentText } from '../terminal/moments.ts';
+import { momentText } from '../terminal/points-in-time.ts';
 import { renderSnapshots } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 

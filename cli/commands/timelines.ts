@@ -3,12 +3,12 @@
  * time, and set how much history they keep.
  */
 import type { Command } from 'commander';
-import { parseMoment, splitMoment } from '../../src/timeline/moment.ts';
+import { parseMoment, splitMoment } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../client/target.ts';
 import { TimelinesClient } from '../client/timelines.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs, momentText } from '../terminal/moments.ts';
+import { durationMs, momentText } from '../terminal/points-in-time.ts';
 import { renderWindow } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 

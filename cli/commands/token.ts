@@ -17,7 +17,7 @@ import { parseTokenKeys } from '../../compute-node/server/access/token-keys.ts';
 import { type Grant, isRole, isVolumePattern, ROLES } from '../../src/access/roles.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs } from '../terminal/moments.ts';
+import { durationMs } from '../terminal/points-in-time.ts';
 
 const DEFAULT_NAME = 'tidemark-token';
 const ALGORITHMS = ['EdDSA', 'ES256', 'RS256'] as const;

@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { DatabaseFile } from '../client/database-file.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';

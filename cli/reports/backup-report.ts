@@ -3,8 +3,8 @@ import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts
 import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/backup/status.ts';
 import { DAY_MS } from '../../src/backup/limits.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
-import { formatTime } from '../../src/timeline/moment.ts';
-import { momentText } from '../terminal/moments.ts';
+import { formatTime } from '../../src/timeline/point-in-time.ts';
+import { momentText } from '../terminal/points-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';

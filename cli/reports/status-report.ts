@@ -1,6 +1,6 @@
 /** Formats the cluster status for display. */
 import type { ClusterReport, NodeReport, VolumeReport } from '../client/admin.ts';
-import { formatWindow, momentText } from '../terminal/moments.ts';
+import { formatWindow, momentText } from '../terminal/points-in-time.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';

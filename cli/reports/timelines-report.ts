@@ -1,8 +1,8 @@
 /** Formats volumes, clones, snapshots and history windows for display. */
 import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/volumes/timelines/api.ts';
-import { formatTime } from '../../src/timeline/moment.ts';
+import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { tableText } from './status-report.ts';
-import { formatWindow, momentText } from '../terminal/moments.ts';
+import { formatWindow, momentText } from '../terminal/points-in-time.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 

@@ -5,7 +5,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { fileError, isFileError } from '../../src/adapters/file-trouble.ts';
+import { fileError, isFileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

@@ -9,7 +9,7 @@ import type { DataKeys } from './archive/data-keys.ts';
 import type { ArchivePlace } from './archive/volume-archive.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
-import { unlessStorageEncrypts } from './in-the-clear.ts';
+import { unlessStorageEncrypts } from './plaintext-check.ts';
 import type { RestoreWish } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
 import type { BackupStatus } from './status.ts';

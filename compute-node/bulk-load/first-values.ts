@@ -1,8 +1,8 @@
-/** Builds the initial register values of a bulk-loaded volume (see src/register/filled.ts). */
+/** Builds the initial register values of a bulk-loaded volume (see src/register/bulk-loaded.ts). */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId, type VolumeId } from '../../src/log/lsn.ts';
-import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../src/register/filled.ts';
+import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../src/register/bulk-loaded.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 
 export interface FilledVolumeFields {

@@ -3,10 +3,10 @@
  * merges (merge.ts) and row restores (restore-rows.ts).
  */
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
-import type { ResolvedPoint } from '../volumes/timelines/moment-resolver.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import { type DiffEvent, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { LsnStretch } from '../../src/timeline/ancestry.ts';
-import { isKept } from '../../src/timeline/kept.ts';
+import { isKept } from '../../src/timeline/retained.ts';
 import type { ReadPoint, Run } from '../../src/log/run.ts';
 import {
   type VisibleStretch,
@@ -14,7 +14,7 @@ import {
   visiblePathAcross,
 } from '../../src/timeline/visibility.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import type { ResolvedPoint } from '../volumes/timelines/moment-resolver.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import { samePoint } from '../volumes/timelines/pins.ts';
 import { readManifest, readRetention } from '../volumes/timelines/volume-registers.ts';
 

@@ -22,7 +22,7 @@ import {
   SqlFailure,
 } from '../engine/api.ts';
 import { hasEscapedBytes } from '../engine/exact-text.ts';
-import type { ResolvedPoint } from '../volumes/timelines/moment-resolver.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import { ChangesetWriter, changesetColumns } from './changeset.ts';
 import type { Differences } from './differences.ts';
 import { runQueries } from './engine-side.ts';

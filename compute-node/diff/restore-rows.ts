@@ -6,7 +6,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { splitMoment } from '../../src/timeline/moment.ts';
+import { splitMoment } from '../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../engine/api.ts';
 import type { Differences } from './differences.ts';
 import { runQueries } from './engine-side.ts';

@@ -7,7 +7,7 @@ import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { Role } from '../../src/access/roles.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import type { RunningPrograms } from './running-programs.ts';
+import type { RunningPrograms } from './running-batches.ts';
 import type { ThreadUse } from './statement-use.ts';
 
 /** bigint: INTEGER, number: REAL, string: TEXT, Uint8Array: BLOB. */

@@ -17,8 +17,8 @@ import {
   type Step,
 } from './api.ts';
 import { interrupted } from './outcome.ts';
-import { type FinishedRun, type OutputMessage, ProgramRun } from './program-run.ts';
-import type { RunningPrograms } from './running-programs.ts';
+import { type FinishedRun, type OutputMessage, ProgramRun } from './batch-run.ts';
+import type { RunningPrograms } from './running-batches.ts';
 import { EVERY_RUN } from './shared-state.ts';
 import { ProgramUse, type StatementMeter } from './statement-use.ts';
 import type { ProgramSource, ToWorker } from './worker-messages.ts';

@@ -32,7 +32,7 @@ import { exportPages } from './export-database.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
-import { RunningPrograms } from './running-programs.ts';
+import { RunningPrograms } from './running-batches.ts';
 import { SharedPages } from './shared-pages.ts';
 import { SharedState, type WideCell } from './shared-state.ts';
 import { internalMeter, type StatementMeter } from './statement-use.ts';

@@ -11,7 +11,7 @@ import { isTidemarkError } from '../../src/base/errors.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { SqlError } from './api.ts';
 import type { EngineThread } from './engine-thread.ts';
-import type { OutputMessage } from './program-run.ts';
+import type { OutputMessage } from './batch-run.ts';
 import { type FromWorker, MAX_UNGIVEN_BYTES, type OffloadedRead, type ReadEnded } from './worker-messages.ts';
 
 /** A thread costs some 40 MiB. */

@@ -69,7 +69,7 @@ export interface VolumeLog {
    * client must be informed that the outcome is unknown.
    *
    * `isPatient` means that the wait blocks only the caller, so the records may be delayed for a group commit
-   * (write/pacing/writer-turns.ts).
+   * (write/pacing/group-commit-delay.ts).
    */
   whenDurable(lsn: Lsn, isPatient?: boolean): Promise<void>;
 
@@ -118,7 +118,7 @@ export interface AdministeredLog extends VolumeLog {
   readonly past: VolumePast;
 }
 
-/** What is needed to resolve a point in time of the volume (src/timeline/resolve-moment.ts). */
+/** What is needed to resolve a point in time of the volume (src/timeline/resolve-point-in-time.ts). */
 export interface VolumePast {
   /** The committed manifest. */
   readonly manifest: ManifestValue;

@@ -9,7 +9,7 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { LevelReport } from '../cluster/level-report.ts';
 import type { EngineStatus } from '../engine/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
-import type { Remembered } from './remembered.ts';
+import type { Remembered } from './stale-cache.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 
 export interface ComputeNodeStatus {

@@ -2,8 +2,8 @@
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { askComputeNode, type Credentials } from '../cluster/io/ask-compute-node.ts';
-import { nameOfLife } from '../cluster/compute-life.ts';
+import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
+import { nameOfLife } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
 

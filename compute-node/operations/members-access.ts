@@ -4,9 +4,9 @@
  */
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
-import { askComputeNode, type Credentials } from '../cluster/io/ask-compute-node.ts';
+import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { MembersAccess } from './segment-mover.ts';
-import type { VolumeHolder } from '../cluster/io/holder.ts';
+import type { VolumeHolder } from '../cluster/io/primary-survey.ts';
 import type { VolumeMembers } from '../log/volume-log.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;

@@ -9,13 +9,13 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import type { EngineConnection } from '../engine/api.ts';
-import type { RunningPrograms } from '../engine/running-programs.ts';
-import type { FollowedStart } from '../log/follow/io/followed-log.ts';
+import type { RunningPrograms } from '../engine/running-batches.ts';
+import type { FollowedStart } from '../log/replica/io/replica-log.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
 import type { FromHolder, PeerChannel, ToHolder } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
-import { SilenceMeter } from './silence.ts';
-import { errorTold } from './told-errors.ts';
+import { SilenceMeter } from './liveness.ts';
+import { errorTold } from './serialized-errors.ts';
 
 /** The interval between keep-alive messages. */
 export const ALIVE_INTERVAL_MS = 250;

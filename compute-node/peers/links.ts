@@ -1,7 +1,7 @@
 /** The links to other compute nodes: one per node, opened on demand. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
-import type { RunningPrograms } from '../engine/running-programs.ts';
+import type { RunningPrograms } from '../engine/running-batches.ts';
 import { PeerLink } from './link.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
 

@@ -14,7 +14,7 @@ import type {
   Step,
 } from '../engine/api.ts';
 import { interrupted, outcomeUnknown } from '../engine/outcome.ts';
-import { RunningPrograms } from '../engine/running-programs.ts';
+import { RunningPrograms } from '../engine/running-batches.ts';
 import {
   type ForwardedProgram,
   type FromHolder,
@@ -23,8 +23,8 @@ import {
   type ProgramEnd,
   type ToHolder,
 } from './messages.ts';
-import { mayCommit } from './program-words.ts';
-import { errorTold } from './told-errors.ts';
+import { mayCommit } from './classify-batch.ts';
+import { errorTold } from './serialized-errors.ts';
 
 export interface RemoteEnd {
   send(message: ToHolder): void;

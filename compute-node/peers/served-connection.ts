@@ -11,7 +11,7 @@ import {
   type ProgramEnd,
   type ToHolder,
 } from './messages.ts';
-import { tellError } from './told-errors.ts';
+import { tellError } from './serialized-errors.ts';
 
 /** The limit on events sent but not yet consumed by the client. An event with rows has about 64 KiB. */
 const MAX_UNTAKEN_EVENTS = 16;

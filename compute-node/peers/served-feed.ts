@@ -3,10 +3,10 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { encodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
-import { VolumeFeed } from '../log/follow/feed.ts';
+import { VolumeFeed } from '../log/replica/feed.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { FromHolder } from './messages.ts';
-import { tellError } from './told-errors.ts';
+import { tellError } from './serialized-errors.ts';
 
 /** A read replica with more unsent data than this is cut off and has to start again. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;

@@ -13,8 +13,8 @@ import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
 import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
 import { type Follower, ServedFeed } from './served-feed.ts';
-import { SilenceMeter } from './silence.ts';
-import { tellError } from './told-errors.ts';
+import { SilenceMeter } from './liveness.ts';
+import { tellError } from './serialized-errors.ts';
 
 /**
  * The limit on read replicas per volume. Each costs the primary a message whenever VDL advances. Further

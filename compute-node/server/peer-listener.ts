@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { rest } from '../../src/adapters/guest.ts';
 import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
-import type { PeerDoor } from '../peers/door.ts';
+import type { PeerDoor } from '../peers/link-acceptor.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';

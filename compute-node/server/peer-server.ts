@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { rest } from '../../src/adapters/guest.ts';
-import type { PeerDoor } from '../peers/door.ts';
+import type { PeerDoor } from '../peers/link-acceptor.ts';
 import type { FromHolder, ToHolder } from '../peers/messages.ts';
 import { refuseSocket } from './ws/server.ts';
 import { checkPeer } from '../peers/peer-key.ts';

@@ -31,7 +31,7 @@ import { Sessions } from '../session/sessions.ts';
 import { PeerServer } from './peer-server.ts';
 import { dialBy } from './peers/dial.ts';
 import { refuseSocket } from './ws/server.ts';
-import { DRAIN_MS } from '../volumes/routing/hand-overs.ts';
+import { DRAIN_MS } from '../volumes/routing/outgoing-failovers.ts';
 import { sessionsOf } from '../volumes/timelines/sql/sessions.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';
 import { isLoopback, plainWarning } from '../../src/adapters/tls/options.ts';

@@ -12,7 +12,7 @@
  * 3. Reads run once the client has received the error.
  */
 import { SessionError, type SessionErrorCode } from './errors.ts';
-import { isOneStatement, onlyReads, type RequestText, transactionWord } from './transaction-word.ts';
+import { isOneStatement, onlyReads, type RequestText, transactionWord } from './transaction-effect.ts';
 
 export type LostVerdict = 'run' | 'pretend' | 'refuse';
 

@@ -30,7 +30,7 @@ import type { SessionLimits } from './limits.ts';
 import { LostTransaction } from './lost-transaction.ts';
 import type { Timer } from '../../src/env/env.ts';
 import type { IdleTimers } from './idle-timers.ts';
-import { leavesTransactionOpen, type RequestText } from './transaction-word.ts';
+import { leavesTransactionOpen, type RequestText } from './transaction-effect.ts';
 import { WriteCounts } from './write-counts.ts';
 
 export interface SessionStreamOptions {

@@ -6,7 +6,7 @@
 import type { ProgramEvent } from '../engine/api.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { SessionError } from './errors.ts';
-import { type RequestText, statementsOf } from './transaction-word.ts';
+import { type RequestText, statementsOf } from './transaction-effect.ts';
 
 const COUNTS = ['last_insert_rowid', 'changes', 'total_changes'] as const;
 type Count = (typeof COUNTS)[number];

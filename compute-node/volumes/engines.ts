@@ -8,7 +8,7 @@ import type { Engine, EngineLimits } from '../engine/api.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
-import type { FollowedLog } from '../log/follow/io/followed-log.ts';
+import type { FollowedLog } from '../log/replica/io/replica-log.ts';
 import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';

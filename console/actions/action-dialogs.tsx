@@ -4,7 +4,7 @@ import { admin } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { ActionDialog, Dialog } from '../design/dialog.tsx';
 import { lazy } from '../frame/lazy.tsx';
-import { useAnswer } from '../state/answer.ts';
+import { useAnswer } from '../state/use-request.ts';
 import { action, closeAction, openAction, type Action } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
 import { tell } from '../state/notices.ts';

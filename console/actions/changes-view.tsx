@@ -1,10 +1,10 @@
 /** What two moments differ in: tables, and of each the rows that were put in, changed or deleted. */
 import { admin, type ToldDiffEvent } from '../api/admin.ts';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import { NO_PAST } from '../frame/gate.tsx';
 import type { Cell } from '../grid/cell.ts';
 import { CellView } from '../grid/cell-view.tsx';
-import { useAnswer } from '../state/answer.ts';
+import { useAnswer } from '../state/use-request.ts';
 import { hasQuorum } from '../state/cluster.ts';
 import { useStore } from '../state/store.ts';
 import './changes.css';

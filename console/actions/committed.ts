@@ -1,6 +1,6 @@
 /** After a write that was made here: what it changed can be seen, and taken back. */
 import { admin } from '../api/admin.ts';
-import { ApiError } from '../api/ask.ts';
+import { ApiError } from '../api/request.ts';
 import { openAction } from '../state/actions.ts';
 import { tell, tellFailure } from '../state/notices.ts';
 import { readAgain } from '../state/revision.ts';

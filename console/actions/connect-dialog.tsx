@@ -1,6 +1,6 @@
 /** Shows the URL of the current volume and snippets that connect to it. The token is never shown. */
 import { useState } from 'preact/hooks';
-import { root, tokenHeaders } from '../api/ask.ts';
+import { root, tokenHeaders } from '../api/request.ts';
 import { Copyable, quoted } from '../design/command.tsx';
 import { Dialog } from '../design/dialog.tsx';
 import { closeAction } from '../state/actions.ts';

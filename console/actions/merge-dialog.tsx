@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { admin, type ToldMerge } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { Dialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import { volumes } from '../state/cluster.ts';
 import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';

@@ -2,9 +2,9 @@
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { ActionDialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import type { NodeQuestion } from '../state/actions.ts';
-import { useAnswer } from '../state/answer.ts';
+import { useAnswer } from '../state/use-request.ts';
 import { tell } from '../state/notices.ts';
 import { readAgain } from '../state/revision.ts';
 import { drain, replace, scrub } from './node-work.ts';

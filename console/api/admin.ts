@@ -3,13 +3,13 @@ import type { RestoreProgress } from '../../compute-node/backup/restore/messages
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
-import type { OperationStatus } from '../../compute-node/operations/under-way.ts';
-import type { Pulse } from '../../compute-node/monitoring/pulse.ts';
+import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
+import type { Pulse } from '../../compute-node/monitoring/live-status.ts';
 import type { ToldRights } from '../../compute-node/server/admin/admin-access.ts';
 import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { RestOfTable } from '../../compute-node/diff/first-rows.ts';
-import type { ToldDiffEvent } from '../../compute-node/diff/told.ts';
+import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
 import type {
   Backtracked,
   HistoryWindow,
@@ -18,7 +18,7 @@ import type {
 } from '../../compute-node/volumes/timelines/api.ts';
 import type { Commits, Timeline } from '../../compute-node/volumes/timelines/history.ts';
 import type { ClusterReport } from '../../cli/client/admin.ts';
-import { askJson, askLines } from './ask.ts';
+import { askJson, askLines } from './request.ts';
 
 export type {
   Backtracked,

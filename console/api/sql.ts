@@ -1,6 +1,6 @@
 /** SQL over Hrana's pipeline and cursor. The console's own statements are marked, so Insights does not list them. */
 import { markInternal } from '../../src/base/internal-sql.ts';
-import { ApiError, ask, askLines, committing, type ErrorBody } from './ask.ts';
+import { ApiError, ask, askLines, committing, type ErrorBody } from './request.ts';
 import type { Value } from './value.ts';
 
 export interface Column {

@@ -1,7 +1,7 @@
 /** Load over time, in bars stacked by what statements waited for. Dragging, or Shift with arrows, selects a stretch. */
 import { useRef, useState } from 'preact/hooks';
 import type { LoadPoint } from '../api/admin.ts';
-import { timeText } from '../state/moment.ts';
+import { timeText } from '../state/point-in-time.ts';
 
 export const LAYERS = {
   cpu: 'Processor',

@@ -1,6 +1,6 @@
 /** The `tidemark` command for what the page offers, to be copied. */
 import { useState } from 'preact/hooks';
-import { root } from '../api/ask.ts';
+import { root } from '../api/request.ts';
 import { tellFailure } from '../state/notices.ts';
 import { copyText } from './clipboard.ts';
 

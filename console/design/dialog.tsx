@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useId, useRef, useState } from 'preact/hooks';
 import { Command } from './command.tsx';
 import { Icon } from './icon.tsx';
-import { Trouble } from './trouble.tsx';
+import { Trouble } from './error-notice.tsx';
 
 interface DialogProps {
   readonly title: string;

@@ -2,12 +2,12 @@
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
-import { usePoll } from '../state/answer.ts';
+import { usePoll } from '../state/use-request.ts';
 import { action } from '../state/actions.ts';
 import { refreshVolumes, takePulse, volumes } from '../state/cluster.ts';
-import { isSettled, settleAddress, stamps, timeText } from '../state/moment.ts';
+import { isSettled, settleAddress, stamps, timeText } from '../state/point-in-time.ts';
 import { tellFailure } from '../state/notices.ts';
 import { go, type Place, place, type Screen } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';

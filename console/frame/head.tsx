@@ -6,7 +6,7 @@ import { healthOf } from '../state/health.ts';
 import { formatPlace, place, placeWith, SCREENS, type Screen } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
-import { MomentChoice } from './moment-choice.tsx';
+import { MomentChoice } from './point-in-time-picker.tsx';
 import './head.css';
 
 export const TITLES: Readonly<Record<Screen, string>> = {

@@ -1,7 +1,7 @@
 /** A part of the page that is fetched when it is first shown. */
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 
 type Loaded<P> = { readonly part: ComponentType<P> } | { readonly error: Error } | null;
 

@@ -3,7 +3,7 @@
  * it in.
  */
 import { useState } from 'preact/hooks';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import { openSession, session } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 

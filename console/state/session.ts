@@ -1,7 +1,7 @@
 /** Who the user is to the compute node, and whether a token is asked for. */
 import type { Grant } from '../../src/access/roles.ts';
 import { admin } from '../api/admin.ts';
-import { ApiError, showToken } from '../api/ask.ts';
+import { ApiError, showToken } from '../api/request.ts';
 import { volumes } from './cluster.ts';
 import { Store } from './store.ts';
 

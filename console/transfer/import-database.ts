@@ -1,5 +1,5 @@
 /** Uploads a SQLite file as a new volume. It uses XMLHttpRequest, because fetch reports no upload progress. */
-import { ApiError, type ErrorBody, root, tokenHeaders } from '../api/ask.ts';
+import { ApiError, type ErrorBody, root, tokenHeaders } from '../api/request.ts';
 import type { Progress } from './import-rows.ts';
 
 export type FileKind = 'text' | 'sqlite' | 'sqlite-wal';

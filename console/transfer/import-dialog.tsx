@@ -5,7 +5,7 @@ import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts'
 import { UnknownEncodingError } from '../../cli/text/text-reader.ts';
 import { tellCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/trouble.tsx';
+import { Trouble } from '../design/error-notice.tsx';
 import { closeAction } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
 import { tell, tellFailure } from '../state/notices.ts';

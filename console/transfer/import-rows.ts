@@ -10,7 +10,7 @@ import { RowError, Stage } from '../../cli/shell/import/stage.ts';
 import { surveyFile } from '../../cli/shell/import/survey.ts';
 import { decodePieces, type ReadText } from '../../cli/text/text-reader.ts';
 import { tableColumns } from '../../compute-node/dump/tables.ts';
-import { ApiError } from '../api/ask.ts';
+import { ApiError } from '../api/request.ts';
 import { ImportSession } from './import-session.ts';
 
 const CHUNK_BYTES = 256 * 1024;

@@ -11,7 +11,7 @@ import type {
   CheckFillingRequest,
   FillPagesReply,
   FillPagesRequest,
-} from './filling.ts';
+} from './bulk-load.ts';
 import type { HeartbeatReply, HeartbeatRequest } from './heartbeats.ts';
 import type {
   ChangedPagesReply,

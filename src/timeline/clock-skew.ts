@@ -5,7 +5,7 @@
  */
 import { TidemarkError } from '../base/errors.ts';
 import type { SkewedSpan } from '../register/values.ts';
-import { formatTime } from './moment.ts';
+import { formatTime } from './point-in-time.ts';
 
 /** Healthy clocks differ by less than this. A lookup by time can be off by this much. */
 export const CLOCK_TOLERANCE_MICROS = 2_000_000;

@@ -9,7 +9,7 @@
  * 1. Sealed runs come before all others.
  * 2. No run is dropped: every coalesced record lies in a run, even if it was rewound and is no longer
  *    visible.
- * 3. A retained read point (kept.ts) stays retained and shows the same data, under its run's old or new id.
+ * 3. A retained read point (retained.ts) stays retained and shows the same data, under its run's old or new id.
  */
 import { NO_EPOCH } from '../log/epoch.ts';
 import { type Lsn, NO_LSN, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
@@ -74,7 +74,7 @@ function join(before: Sealed, { run, isNeeded, next }: Sealed, named: readonly L
   if (!isNeeded && !before.isNeeded) return { run: both, isNeeded: false, next };
   if (!before.next.includes(id)) return null;
   if (!isEmpty(run)) {
-    // A run's end is retained as long as the gap after it is (kept.ts), and merging would remove that gap.
+    // A run's end is retained as long as the gap after it is (retained.ts), and merging would remove that gap.
     const isGapNamed = named.some((lsn) => lsn > endOf(before.run) && lsn < run.firstLsn);
     return isGapNamed || before.next.length > 1 ? null : { run: both, isNeeded: true, next };
   }

@@ -4,11 +4,11 @@
  *     tidemark.json, tidemark.copy.json      the owner: {"format": 1, "nodeId": "az1-a", "crc32": …}
  *     encryption.json, encryption.copy.json  the key of an encrypted directory (directory-keys.ts)
  *     journal/ring                           the preallocated ring of journal entries (journal-entry.ts)
- *     journal/guard-a, journal/guard-b       the hard state (journal-guard.ts)
+ *     journal/guard-a, journal/guard-b       the hard state (hard-state.ts)
  *     store/                                 LevelDB (level-store.ts)
- *     store.new, store.damaged               present during a repair (leveldb-files/store-mending.ts)
+ *     store.new, store.damaged               present during a repair (leveldb-files/store-repair.ts)
  *     store.doubts                           keys that may have lost their newest value
- *                                            (leveldb-files/store-doubts.ts)
+ *                                            (leveldb-files/suspect-ranges.ts)
  *     log-store/, log-store.doubts           the same for the log, from format 3 on (driver/divided-store.ts)
  *     lock/                                  keeps a second process out (store-lock.ts)
  *
@@ -21,7 +21,7 @@ import { join } from 'node:path';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { MasterKeys } from '../../src/adapters/encryption/master-keys.ts';
 import { Vault } from '../../src/adapters/encryption/vault.ts';
-import { fileError } from '../../src/adapters/file-trouble.ts';
+import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { FIRST_LEVEL, HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

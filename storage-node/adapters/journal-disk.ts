@@ -12,7 +12,7 @@ import { constants, fdatasync, write, writeSync } from 'node:fs';
 import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { fileError } from '../../src/adapters/file-trouble.ts';
+import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import { makeDirectory, replaceFile, sync } from '../../src/adapters/durable-files.ts';

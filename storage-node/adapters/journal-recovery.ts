@@ -26,9 +26,9 @@ import {
   mayBeginEntry,
   readHeader,
 } from './journal-entry.ts';
-import { decodeGuard, type GuardFile, isWhole } from './journal-guard.ts';
+import { decodeGuard, type GuardFile, isWhole } from './hard-state.ts';
 import type { LiveEntry } from './journal-ring.ts';
-import { openGuard, openPayload } from './journal-sealing.ts';
+import { openGuard, openPayload } from './journal-encryption.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
 type GuardOp = Extract<DurableOp, { kind: 'guard' }>;

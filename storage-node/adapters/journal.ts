@@ -37,8 +37,8 @@ import {
   putHeader,
   putPayload,
 } from './journal-entry.ts';
-import { encodeGuard } from './journal-guard.ts';
-import { sealGuard, sealPayload } from './journal-sealing.ts';
+import { encodeGuard } from './hard-state.ts';
+import { sealGuard, sealPayload } from './journal-encryption.ts';
 import { type JournalState, recoverJournal } from './journal-recovery.ts';
 import { RingSpace } from './journal-ring.ts';
 
@@ -364,7 +364,7 @@ export class Journal {
 
   /**
    * Writes the current hard state, as of the newest synced entry, to one copy and then the other. See
-   * journal-guard.ts.
+   * hard-state.ts.
    */
   #writeGuard(): Promise<void> {
     this.#guardWrite = this.#guardWrite.then(async () => {

@@ -9,7 +9,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
-import { fileError } from '../../src/adapters/file-trouble.ts';
+import { fileError } from '../../src/adapters/file-errors.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
 import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';

@@ -3,7 +3,7 @@ import { assertNever } from '../../src/base/assert.ts';
 import type { Refusal } from '../../src/messages/refusal.ts';
 import { onAppend } from './writes/append.ts';
 import { onTellRetention } from './members/drops.ts';
-import { onBeginFilling, onCheckFilling, onFillPages } from './writes/filling.ts';
+import { onBeginFilling, onCheckFilling, onFillPages } from './writes/bulk-load.ts';
 import { onPullRecords } from './members/gossip.ts';
 import { onHeartbeat } from './writes/heartbeats.ts';
 import { onFence, onInstall, onInventory } from './writes/take-over.ts';

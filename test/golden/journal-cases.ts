@@ -12,7 +12,7 @@ import {
   putHeader,
   putPayload,
 } from '../../storage-node/adapters/journal-entry.ts';
-import { decodeGuard, encodeGuard } from '../../storage-node/adapters/journal-guard.ts';
+import { decodeGuard, encodeGuard } from '../../storage-node/adapters/hard-state.ts';
 import { decodeItem, encodeItem } from '../../storage-node/core/registers/memory-items.ts';
 import type { DurableOp } from '../../storage-node/core/api/effects.ts';
 import { GUARD, segmentGuardKey } from '../../storage-node/core/api/keys.ts';

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
 import { openEngine } from '../../compute-node/engine/engine.ts';
-import type { RunningStatement } from '../../compute-node/engine/running-programs.ts';
+import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import { adminHandler } from '../../compute-node/server/admin/admin.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { stepOf, testLimits } from '../support/core-harness.ts';

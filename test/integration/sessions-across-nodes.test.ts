@@ -10,7 +10,7 @@ import Database from 'libsql';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import type { Topology } from '../../compute-node/monitoring/topology.ts';
-import { DRAIN_MS } from '../../compute-node/volumes/routing/hand-overs.ts';
+import { DRAIN_MS } from '../../compute-node/volumes/routing/outgoing-failovers.ts';
 import { builtPackage } from '../support/client-target.ts';
 import { postJson } from '../support/hrana-server.ts';
 import { RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';

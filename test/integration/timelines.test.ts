@@ -1,8 +1,8 @@
 /** Clones, snapshots, backtracks and drops, over storage nodes with real files and gRPC, and real SQLite. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import type { Moment } from '../../src/timeline/moment.ts';
-import { parseMoment } from '../../src/timeline/moment.ts';
+import type { Moment } from '../../src/timeline/point-in-time.ts';
+import { parseMoment } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, runOn, sql } from '../support/in-process-cluster.ts';
 
 let cluster: InProcessCluster;

@@ -4,7 +4,7 @@ import { readFacts } from '../../compute-node/backup/upload/volume-facts.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { type Moment, parseMoment } from '../../src/timeline/moment.ts';
+import { type Moment, parseMoment } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
 
 const HOUR_MS = 3_600_000;

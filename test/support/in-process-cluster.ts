@@ -10,7 +10,7 @@ import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/
 import { type CloneSource, cloneVolume } from '../../compute-node/volumes/timelines/clone.ts';
 import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
 import { Drops } from '../../compute-node/volumes/timelines/drops.ts';
-import { MomentResolver } from '../../compute-node/volumes/timelines/moment-resolver.ts';
+import { MomentResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../../src/adapters/random.ts';

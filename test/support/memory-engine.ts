@@ -19,7 +19,7 @@ import type {
   Step,
 } from '../../compute-node/engine/api.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
-import { RunningPrograms } from '../../compute-node/engine/running-programs.ts';
+import { RunningPrograms } from '../../compute-node/engine/running-batches.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../src/log/lsn.ts';
 

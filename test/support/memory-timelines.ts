@@ -17,7 +17,7 @@ import type {
 import { TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { toLsn, toRunId, type VolumeId } from '../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../src/timeline/moment.ts';
+import { formatMoment, type Moment } from '../../src/timeline/point-in-time.ts';
 
 const SECOND = 1_000_000;
 

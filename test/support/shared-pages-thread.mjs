@@ -10,7 +10,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 
 const { dist, buffers, vdl: vdlBuffer, role, seed, runMs } = workerData;
 const { SharedPages } = await import(`${pathToFileURL(dist)}/compute-node/engine/shared-pages.js`);
-const { PageCache } = await import(`${pathToFileURL(dist)}/compute-node/engine/worker/page-cache.js`);
+const { PageCache } = await import(`${pathToFileURL(dist)}/compute-node/engine/worker/vfs/page-cache.js`);
 
 const PAGES = 500;
 const cache = new PageCache(buffers.slots * 4096, new SharedPages(buffers), role);

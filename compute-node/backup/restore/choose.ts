@@ -3,7 +3,7 @@ import { type Bound, gapsOf, isWithin } from '../../../src/backup/catalogue.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
-import { formatMoment, formatTime, type Moment } from '../../../src/timeline/moment.ts';
+import { formatMoment, formatTime, type Moment } from '../../../src/timeline/point-in-time.ts';
 import type { Archive } from '../archive/archive.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 

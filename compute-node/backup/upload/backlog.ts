@@ -5,7 +5,7 @@
  * Invariants
  * 1. Only commits at or below VDL are released for upload.
  * 2. No commit waits for the backlog. Above its size limit it drops the oldest commits, which leaves a hole
- *    (mend.ts).
+ *    (repair.ts).
  */
 import type { Span } from '../../../src/backup/catalogue.ts';
 import type { BackupLimits } from '../../../src/backup/limits.ts';

@@ -11,10 +11,10 @@ import type { AdministeredLog } from '../../log/volume-log.ts';
 import { isVerificationDue, type Verification } from '../archive/label.ts';
 import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 import { Backlog } from './backlog.ts';
-import { Chore } from './chore.ts';
+import { Chore } from './background-task.ts';
 import type { BackupContext } from './context.ts';
-import { BackupHoldings } from './holdings.ts';
-import { type BackupTerm, hasHole, mend } from './mend.ts';
+import { BackupHoldings } from './inventory.ts';
+import { type BackupTerm, hasHole, mend } from './repair.ts';
 import { type CopyProgress, PageCopies } from './page-copies.ts';
 import {
   copyBaseIfDue,
@@ -24,7 +24,7 @@ import {
   missingSnapshots,
   relist,
   verify,
-} from './tend.ts';
+} from './maintenance.ts';
 import { namedOf, readFacts } from './volume-facts.ts';
 
 const LOOK_MS = 20;

@@ -1,5 +1,5 @@
 /** Reads the metadata that a backup needs from its volume's registers. */
-import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';

@@ -23,7 +23,7 @@ import {
 import type { FailedProposal, RegisterContent, RegisterOperation } from '../../../src/register/proposer.ts';
 import { pause } from './pause.ts';
 import { type ProposerEnd, ProposerSession, type ProposerTarget, runProposer } from './run-proposer.ts';
-import { KeyedTurns } from './turns.ts';
+import { KeyedTurns } from './keyed-mutex.ts';
 
 /** The timeout of one prepare or accept, which costs the acceptor one journal write. */
 const CALL_TIMEOUT_MS = 2_000;

@@ -7,7 +7,7 @@ import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import type { OffloadedRead, ProgramSource } from '../worker-messages.ts';
 import type { Offload } from './offloading.ts';
-import type { Program } from './program.ts';
+import type { Program } from './batch-execution.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
 import { failure } from './sqlite/sql-errors.ts';

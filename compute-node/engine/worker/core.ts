@@ -25,7 +25,7 @@ import { HandlePool } from './handle-pool.ts';
 import type { Host } from './vfs/host.ts';
 import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
-import { loseTransaction, Program, type ProgramEnvironment } from './program.ts';
+import { loseTransaction, Program, type ProgramEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { installVfs } from './vfs/vfs.ts';

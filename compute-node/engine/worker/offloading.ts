@@ -9,7 +9,7 @@ import type { Connection } from './connection.ts';
 import type { LongReads } from './long-reads.ts';
 import type { Wait, Wake } from './scheduler.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import type { Turns } from './turns.ts';
+import type { Turns } from './time-slice.ts';
 
 export interface Offload {
   /** The read point, which stays pinned until the read ends. */

@@ -10,7 +10,7 @@ import type { Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
-import type { Turns } from './turns.ts';
+import type { Turns } from './time-slice.ts';
 import type { UseMeter } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
 import type { WriterLock } from './writer-lock.ts';

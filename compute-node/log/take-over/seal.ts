@@ -4,7 +4,7 @@
  * their records can get them from its peers' logs, but one that lacks sealed records must copy all its pages.
  *
  * Invariant: a run is sealed only when a write quorum of every PG reports that it no longer needs the run's
- * log (storage-node/core/pages/lasting.ts).
+ * log (storage-node/core/pages/flush.ts).
  */
 import { KIB } from '../../../src/base/limits.ts';
 import { type Lsn, type NodeId, NO_LSN, type PgIndex } from '../../../src/log/lsn.ts';

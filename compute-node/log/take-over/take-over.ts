@@ -33,7 +33,7 @@ import {
   REGISTER_FORMAT,
   type RetentionValue,
 } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { type CallEvent, Calls, type OutgoingCall } from './calls.ts';
 import { type DurableLog, type Shortage, type ComputedLog, computeDurable } from './compute.ts';

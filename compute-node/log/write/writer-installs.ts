@@ -7,7 +7,7 @@ import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import type { VolumeManifests } from './writer-manifests.ts';
-import type { Term } from './writer-term.ts';
+import type { Term } from './writer-epoch.ts';
 import type { WriterEffect } from './writer-types.ts';
 
 type InstallEffect = Extract<WriterEffect, { kind: 'install' }>;

@@ -4,7 +4,7 @@ import type { HeldMtrs } from './writer-held.ts';
 import type { VolumeManifests } from './writer-manifests.ts';
 import type { NodeLinks } from './writer-nodes.ts';
 import type { Sending } from './writer-sending.ts';
-import type { Term } from './writer-term.ts';
+import type { Term } from './writer-epoch.ts';
 import type { WriterEffect, WriterLimits } from './writer-types.ts';
 
 export interface WriterParts {

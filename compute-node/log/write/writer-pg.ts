@@ -1,7 +1,7 @@
 /**
  * The writer's state for one protection group: the queued records, the sent boxcars, and the lanes to its six
  * segments (and to newcomers during a membership change). Batching happens here. A boxcar is sent only while
- * few others await a quorum (writer-window.ts), and records that arrive meanwhile form the next one.
+ * few others await a quorum (send-window.ts), and records that arrive meanwhile form the next one.
  *
  * Invariants
  * 1. Boxcars are sent in record order. Each is one contiguous part of the PG's backlink chain, encoded once.
@@ -15,9 +15,9 @@ import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
 import { BoxcarBuffer } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
-import type { Term } from './writer-term.ts';
+import type { Term } from './writer-epoch.ts';
 import type { WriterLimits } from './writer-types.ts';
-import { BoxcarWindow } from './pacing/writer-window.ts';
+import { BoxcarWindow } from './pacing/send-window.ts';
 
 export class PgStream {
   readonly pg: PgIndex;

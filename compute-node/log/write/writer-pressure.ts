@@ -12,9 +12,9 @@ import type { WriteObstacle } from '../write-obstacle.ts';
 import { overloaded, tooManyRecords } from './writer-errors.ts';
 import type { Lane } from './writer-lane.ts';
 import { quorumObstacle, roomObstacle } from './writer-obstacles.ts';
-import { Pace } from './pacing/writer-pace.ts';
+import { Pace } from './pacing/throttle.ts';
 import type { WriterParts } from './writer-parts.ts';
-import { Room } from './pacing/writer-room.ts';
+import { Room } from './pacing/free-space.ts';
 
 /** If the engine ignores backpressure, MTRs are refused beyond this multiple of `maxHardeningBytes`. */
 const HARD_BOUND_FACTOR = 16;

@@ -10,12 +10,12 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { RedoRecord } from '../../../src/log/record.ts';
 import type { VolumeTracker } from '../../../src/quorum/volume-tracker.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
-import { Gathering } from './pacing/writer-gathering.ts';
+import { Gathering } from './pacing/group-commit.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import type { NodeLinks } from './writer-nodes.ts';
 import { PgStream } from './writer-pg.ts';
-import type { Term } from './writer-term.ts';
-import { LockTurns } from './pacing/writer-turns.ts';
+import type { Term } from './writer-epoch.ts';
+import { LockTurns } from './pacing/group-commit-delay.ts';
 import type { WriterEffect, WriterLimits } from './writer-types.ts';
 
 export class Sending {

@@ -8,7 +8,7 @@
  *
  * Invariant: LSNs are dense from the head run's first LSN, an MTR's last record is its CPL (the tracker
  * asserts this), and commit timestamps rise, even across epochs. Each part states its own invariants: how the
- * epoch ends (writer-term.ts), what counts as durable (writer-counting.ts), what must be committed before a
+ * epoch ends (writer-epoch.ts), what counts as durable (writer-counting.ts), what must be committed before a
  * write (writer-configuration.ts), and how much may be in flight (writer-pressure.ts).
  */
 import { assert, assertNever } from '../../../src/base/assert.ts';
@@ -47,7 +47,7 @@ import { NodeLinks } from './writer-nodes.ts';
 import type { WriterParts } from './writer-parts.ts';
 import { Pressure } from './writer-pressure.ts';
 import { Sending } from './writer-sending.ts';
-import { type Term, type TermEnd, TermLife } from './writer-term.ts';
+import { type Term, type TermEnd, TermLife } from './writer-epoch.ts';
 import type { WriterEffect, WriterEvent, WriterLimits, WriterOptions } from './writer-types.ts';
 
 const DEFAULT_LIMITS: WriterLimits = {

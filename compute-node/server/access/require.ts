@@ -1,6 +1,6 @@
 /** Checks that a client has the role that a request requires (src/access/needs.ts). */
 import { covers, EVERY_VOLUME, type Role, roleAt } from '../../../src/access/roles.ts';
-import { splitMoment } from '../../../src/timeline/moment.ts';
+import { splitMoment } from '../../../src/timeline/point-in-time.ts';
 import { noRole } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
 

@@ -1,7 +1,7 @@
 /** The admin routes for backups: status, trial restores, restores and keys. */
 import type { ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { parseMoment } from '../../../src/timeline/moment.ts';
+import { parseMoment } from '../../../src/timeline/point-in-time.ts';
 import type { Verification } from '../../backup/archive/label.ts';
 import { type BackupSummary, summaryOf } from '../../backup/archive/summary.ts';
 import type { RestoreWish } from '../../backup/restore/choose.ts';

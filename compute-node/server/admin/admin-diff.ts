@@ -1,6 +1,6 @@
 /**
  * The admin routes for diffs, merges and restoring rows. A diff is sent as one JSON object per line
- * (diff/told.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
+ * (diff/json.ts), ending with `{"kind": "end", …}`, or on request as a changeset of SQLite's session
  * extension.
  */
 import type { ServerResponse } from 'node:http';
@@ -20,7 +20,7 @@ import {
   toldDiffEvent,
   toldNumber,
   toldRow,
-} from '../../diff/told.ts';
+} from '../../diff/json.ts';
 import type { ConflictPolicy } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 

@@ -10,13 +10,13 @@ import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { splitMoment } from '../../../src/timeline/moment.ts';
+import { splitMoment } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import { runQueries } from '../../diff/engine-side.ts';
-import { fillWithDatabase } from '../../bulk-load/fill-database.ts';
-import type { OperationUnderWay } from '../../operations/under-way.ts';
+import { fillWithDatabase } from '../../bulk-load/load-database.ts';
+import type { OperationUnderWay } from '../../operations/running-operations.ts';
 import { drained, errorBody, flagParameter } from './admin-http.ts';
 
 /** An upload may take as long as its bytes keep coming. */

@@ -1,11 +1,11 @@
 /** The admin routes for a volume's history: its commits, and resolving a point in time. */
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
-import { parseMoment } from '../../../src/timeline/moment.ts';
-import { MEANT_HEADER } from '../../cluster/io/ask-compute-node.ts';
+import { parseMoment } from '../../../src/timeline/point-in-time.ts';
+import { MEANT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits } from '../../volumes/timelines/history.ts';
-import type { ToldMoment } from '../../volumes/timelines/holder-access.ts';
+import type { ToldMoment } from '../../volumes/timelines/primary-access.ts';
 import { bad } from './admin-http.ts';
 
 const DEFAULT_COMMITS = 50;

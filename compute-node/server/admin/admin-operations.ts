@@ -4,7 +4,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import type { ScrubProgress } from '../../operations/scrub.ts';
-import type { OperationStatus, OperationUnderWay } from '../../operations/under-way.ts';
+import type { OperationStatus, OperationUnderWay } from '../../operations/running-operations.ts';
 
 type Progress = OperationProgress | ScrubProgress;
 

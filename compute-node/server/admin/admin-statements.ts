@@ -1,11 +1,7 @@
 /** The admin routes that list and kill running statements. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import {
-  type RunningPrograms,
-  type RunningStatement,
-  wasRunningHere,
-} from '../../engine/running-programs.ts';
+import { type RunningPrograms, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
 
 import type { ComputeNode } from '../../node.ts';
 

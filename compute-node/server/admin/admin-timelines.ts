@@ -1,5 +1,5 @@
 /**
- * The admin routes for timelines. `WHEN` is a point in time as users write it (src/timeline/moment.ts). A
+ * The admin routes for timelines. `WHEN` is a point in time as users write it (src/timeline/point-in-time.ts). A
  * source is `VOLUME` or `VOLUME@WHEN`.
  *
  *   GET    /-/tree                              {volumes: [VolumeNode]}, with each one's parent and size
@@ -17,7 +17,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Timers } from '../../../src/env/env.ts';
-import { parseMoment, splitMoment } from '../../../src/timeline/moment.ts';
+import { parseMoment, splitMoment } from '../../../src/timeline/point-in-time.ts';
 import type { AccessClient } from '../access/caller.ts';
 import type { AdminCall } from './admin-call.ts';
 import { flagField, readJson, sendJson, textField } from './admin-http.ts';

@@ -54,7 +54,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type AdminExchange, atHolder, type PassOn } from './admin-at-holder.ts';
+import { type AdminExchange, atHolder, type PassOn } from './admin-at-primary.ts';
 import {
   backedUpTimes,
   backupStatus,
@@ -77,7 +77,7 @@ import { bad, flagField, readJson, sendJson, textField } from './admin-http.ts';
 import { readInsights } from './admin-insights.ts';
 import { addNode, changeMembers, drainNode, readMembers, replaceNode, scrub } from './admin-nodes.ts';
 import { operationsEverywhere } from './admin-operations.ts';
-import { refuseUnlessMeant } from '../../cluster/io/ask-compute-node.ts';
+import { refuseUnlessMeant } from '../../cluster/io/compute-node-request.ts';
 import { killAnywhere, killStatement, runningStatements } from './admin-statements.ts';
 import { answerTimelines, windowsOf } from './admin-timelines.ts';
 import type { ComputeNode } from '../../node.ts';

@@ -4,7 +4,7 @@
  * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
  */
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { splitMoment } from '../../../src/timeline/moment.ts';
+import { splitMoment } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 

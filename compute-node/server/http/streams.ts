@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '../../../src/base/assert.ts';
 import type { EngineConnection, Step } from '../../engine/api.ts';
 import { firstWords } from '../../engine/sql/words.ts';
-import { isReadProgram } from '../../peers/program-words.ts';
+import { isReadProgram } from '../../peers/classify-batch.ts';
 import { SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { Sessions } from '../../session/sessions.ts';

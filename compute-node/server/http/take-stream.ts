@@ -8,13 +8,13 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../../session/errors.ts';
-import { transactionWord } from '../../session/transaction-word.ts';
+import { transactionWord } from '../../session/transaction-effect.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
 import { asString, type JsonObject } from '../hrana/json-read.ts';
 import type { HttpStream } from './streams.ts';
-import { NodeGone } from '../peers/pass-on.ts';
+import { NodeGone } from '../peers/proxy-request.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 

@@ -2,7 +2,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 
 export interface ClusterMember {
-  /** This process's incarnation (cluster/compute-life.ts). */
+  /** This process's incarnation (cluster/incarnation.ts). */
   readonly life: string;
   /** The URL at which the other compute nodes reach it. */
   readonly url: string;

@@ -1,12 +1,12 @@
 /** Planned failovers move one volume at an operator's request, or all volumes when this node stops. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { nameOfLife } from '../../cluster/compute-life.ts';
+import { nameOfLife } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
-import { KeyedTurns } from '../../cluster/io/turns.ts';
-import type { HandOvers } from './hand-overs.ts';
+import { KeyedTurns } from '../../cluster/io/keyed-mutex.ts';
+import type { HandOvers } from './outgoing-failovers.ts';
 import type { OpenVolumes } from '../open.ts';
-import type { VolumePlaces } from './places.ts';
+import type { VolumePlaces } from './locator.ts';
 
 export interface PlannedFailoversOptions {
   readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;

@@ -19,12 +19,12 @@ import type {
   StatementDescription,
   Step,
 } from '../../engine/api.ts';
-import { isReadBatch, isReadProgram } from '../../peers/program-words.ts';
+import { isReadBatch, isReadProgram } from '../../peers/classify-batch.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { NotBegun } from '../../peers/remote-connection.ts';
-import type { FollowedVolume } from './followed-volumes.ts';
-import { GivenOut } from './given-out.ts';
-import type { HolderConnection, VolumePlaces } from './places.ts';
+import type { FollowedVolume } from './read-replicas.ts';
+import { GivenOut } from './output-buffer.ts';
+import type { HolderConnection, VolumePlaces } from './locator.ts';
 
 /** How long a batch is retried while primaries keep changing. */
 const REPEAT_TIMEOUT_MS = 15_000;

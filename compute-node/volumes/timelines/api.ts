@@ -4,7 +4,7 @@
  * the registers, or changes nothing and rejects with a specific error code.
  */
 import type { Lsn, RunId, VolumeId } from '../../../src/log/lsn.ts';
-import type { Moment } from '../../../src/timeline/moment.ts';
+import type { Moment } from '../../../src/timeline/point-in-time.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import type { Engine } from '../../engine/api.ts';

@@ -15,14 +15,14 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
-import { KeyedTurns } from '../../cluster/io/turns.ts';
+import { KeyedTurns } from '../../cluster/io/keyed-mutex.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
+import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { MOVED, whileMoving } from '../../cluster/io/while-moving.ts';
+import { MOVED, whileMoving } from '../../cluster/io/retry-while-moving.ts';
 import type { Backtracked } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver } from './moment-resolver.ts';
+import type { MomentResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, pinInstead, unpin } from './pins.ts';
 
 const ATTEMPT_CHARS = 16;

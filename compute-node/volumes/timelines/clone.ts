@@ -16,14 +16,14 @@ import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
-import type { Moment } from '../../../src/timeline/moment.ts';
+import type { Moment } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/io/directory.ts';
 import { makingTooSlow } from '../../cluster/io/volume-records.ts';
 import { cloneManifest } from '../../cluster/manifests.ts';
 import { placeSix } from '../../cluster/placement.ts';
 import type { Clone } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
+import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { clonePin, pinPoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 

@@ -5,7 +5,7 @@ import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { OpenVolumes } from '../open.ts';
-import type { HolderAccess } from './holder-access.ts';
+import type { HolderAccess } from './primary-access.ts';
 
 /** The notifications that the backup service needs. None of them rejects or takes long. */
 export interface BackupHooks {

@@ -22,13 +22,13 @@ import { decodeManifest, decodeRetention, encodeRetention } from '../../../src/r
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import type { VolumeHolder } from '../../cluster/io/holder.ts';
+import type { VolumeHolder } from '../../cluster/io/primary-survey.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../registry.ts';
-import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/while-moving.ts';
+import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/retry-while-moving.ts';
 import type { TimelineContext } from './context.ts';
-import { keyPrefix } from './opened-pasts.ts';
+import { keyPrefix } from './open-points-in-time.ts';
 import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
 
 const SWEEP_INTERVAL_MS = 30_000;

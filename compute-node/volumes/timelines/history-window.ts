@@ -11,7 +11,7 @@ import { headRun } from '../../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver } from './moment-resolver.ts';
+import type { MomentResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_000;

@@ -2,12 +2,12 @@
 import type { Lsn, RunId } from '../../../src/log/lsn.ts';
 import type { RunParent } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
-import type { Moment } from '../../../src/timeline/moment.ts';
-import { ANY_TIME } from '../../../src/timeline/resolve-moment.ts';
+import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import { type VisibleStretch, visiblePath } from '../../../src/timeline/visibility.ts';
 import { type FoundCommit, findCommit } from '../../log/read/io/find-commit.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
+import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { childOf, isClonePin } from './pins.ts';
 
 export interface Timeline {

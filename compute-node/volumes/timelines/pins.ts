@@ -12,7 +12,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { Registers } from '../../cluster/io/registers.ts';

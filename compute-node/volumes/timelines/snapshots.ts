@@ -4,12 +4,12 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { type Moment, parseMoment } from '../../../src/timeline/moment.ts';
-import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
+import { type Moment, parseMoment } from '../../../src/timeline/point-in-time.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { Snapshot } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './moment-resolver.ts';
+import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 

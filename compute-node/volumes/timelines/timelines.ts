@@ -1,6 +1,6 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
-import type { Moment } from '../../../src/timeline/moment.ts';
-import type { AgoFrom } from '../../../src/timeline/resolve-moment.ts';
+import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type {
   Backtracked,
   Clone,
@@ -21,10 +21,10 @@ import { Drops } from './drops.ts';
 import { type Commits, type CommitsWish, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
-import type { ToldMoment } from './holder-access.ts';
-import { MomentResolver, type ResolvedPoint } from './moment-resolver.ts';
-import { type OpenedPoint, OpenedPasts } from './opened-pasts.ts';
-import { RecentMoments } from './recent-moments.ts';
+import type { ToldMoment } from './primary-access.ts';
+import { MomentResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
+import { type OpenedPoint, OpenedPasts } from './open-points-in-time.ts';
+import { RecentMoments } from './recent-points-in-time.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
 import { volumeTree } from './volume-tree.ts';

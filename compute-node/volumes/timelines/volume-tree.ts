@@ -12,7 +12,7 @@ import type { SegmentStatus } from '../../../src/messages/status.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { decodeMoved, placeOf, registerKey, type VolumeRegister } from '../../../src/register/place.ts';
-import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-moment.ts';
+import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { RunParent } from '../../../src/log/run.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { scanRegisters } from '../../cluster/io/register-scan.ts';

@@ -1,7 +1,7 @@
 /** The compute nodes: which one holds the shown volume, which follow it and how closely, and what else each has. */
 import { admin, type TopologyNode } from '../../api/admin.ts';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer, useRepeated } from '../../state/answer.ts';
+import { useAnswer, useRepeated } from '../../state/use-request.ts';
 import { hasQuorum } from '../../state/cluster.ts';
 import { revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';

@@ -1,6 +1,6 @@
 /** Long operations of the whole cluster, whoever has begun them. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
-import { useAnswer, useRepeated } from '../../state/answer.ts';
+import { useAnswer, useRepeated } from '../../state/use-request.ts';
 
 const AGAIN_MS = 2_000;
 

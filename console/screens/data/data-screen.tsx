@@ -1,8 +1,8 @@
 /** The Data screen: the tables, and the rows of one. */
 import { useState } from 'preact/hooks';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer } from '../../state/answer.ts';
+import { useAnswer } from '../../state/use-request.ts';
 import { formatPlace, go, type Place, placeWith, source } from '../../state/place.ts';
 import { readAgain } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';

@@ -1,10 +1,10 @@
 /** The edits as SQL, before anything is written. */
 import { useState } from 'preact/hooks';
-import { ApiError } from '../../api/ask.ts';
+import { ApiError } from '../../api/request.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { type Edits, editSql } from './edits.ts';
 import type { Shape } from './shape.ts';
 import { RowsChanged } from './write.ts';

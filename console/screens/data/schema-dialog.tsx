@@ -2,8 +2,8 @@
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import { Dialog } from '../../design/dialog.tsx';
-import { Trouble } from '../../design/trouble.tsx';
-import { useAnswer } from '../../state/answer.ts';
+import { Trouble } from '../../design/error-notice.tsx';
+import { useAnswer } from '../../state/use-request.ts';
 
 const DEFINITIONS = `
 SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql IS NOT NULL

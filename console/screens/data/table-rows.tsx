@@ -4,7 +4,7 @@ import { tellCommit } from '../../actions/committed.ts';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import type { Value } from '../../api/value.ts';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
 import { openAction } from '../../state/actions.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';

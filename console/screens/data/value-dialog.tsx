@@ -2,9 +2,9 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { text, type Value } from '../../api/value.ts';
 import { Dialog } from '../../design/dialog.tsx';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
-import { useAnswer } from '../../state/answer.ts';
+import { useAnswer } from '../../state/use-request.ts';
 import type { TableColumn } from '../../state/schema.ts';
 import { compactJson, indentJson, jsonError, looksLikeJson } from './json-text.ts';
 

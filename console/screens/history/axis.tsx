@@ -3,7 +3,7 @@
  * window. A click or an arrow key chooses a moment.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { timeText } from '../../state/moment.ts';
+import { timeText } from '../../state/point-in-time.ts';
 import { backtracksIn, knownStamps, type Past, stampOfLsn } from './past.ts';
 
 export interface Span {

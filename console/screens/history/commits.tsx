@@ -5,7 +5,7 @@ import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
 import { around, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';
 import { Command, quoted } from '../../design/command.tsx';
-import { agoText, timeText } from '../../state/moment.ts';
+import { agoText, timeText } from '../../state/point-in-time.ts';
 import { tellFailure } from '../../state/notices.ts';
 import { readOlder } from './past.ts';
 

@@ -1,11 +1,11 @@
 /** The History screen: any moment of the volume, and what can be done with it. */
 import { useState } from 'preact/hooks';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer } from '../../state/answer.ts';
+import { useAnswer } from '../../state/use-request.ts';
 import { volumes } from '../../state/cluster.ts';
-import { agoText, look, stamps, timeText } from '../../state/moment.ts';
+import { agoText, look, stamps, timeText } from '../../state/point-in-time.ts';
 import { tellFailure } from '../../state/notices.ts';
 import { go, type Place } from '../../state/place.ts';
 import { revision } from '../../state/revision.ts';

@@ -1,6 +1,6 @@
 /** Moments to come back to: snapshots, and what backtracks have left. */
 import { openAction } from '../../state/actions.ts';
-import { timeText } from '../../state/moment.ts';
+import { timeText } from '../../state/point-in-time.ts';
 import { formatPlace, placeWith } from '../../state/place.ts';
 import { backtracksIn, type Past } from './past.ts';
 

@@ -1,7 +1,7 @@
 /** How SQLite goes about a statement: what it searches by an index, and what it reads from end to end. */
 import { describe, execute } from '../../api/sql.ts';
-import { Trouble } from '../../design/trouble.tsx';
-import { useAnswer } from '../../state/answer.ts';
+import { Trouble } from '../../design/error-notice.tsx';
+import { useAnswer } from '../../state/use-request.ts';
 
 interface Step {
   readonly id: string;

@@ -1,5 +1,5 @@
 /** Runs what was written: reads as they come, up to a bound; writes to their end. */
-import { ApiError, committing } from '../../api/ask.ts';
+import { ApiError, committing } from '../../api/request.ts';
 import { type Column, describe, executeAsTyped, executeAll, readRows } from '../../api/sql.ts';
 import type { Value } from '../../api/value.ts';
 import { leavesTransactionOpen } from './statements.ts';

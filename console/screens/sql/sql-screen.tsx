@@ -1,12 +1,12 @@
 /** The SQL screen: an editor, and what came of the statement at its cursor. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { tellCommit } from '../../actions/committed.ts';
-import { ApiError } from '../../api/ask.ts';
+import { ApiError } from '../../api/request.ts';
 import type { Value } from '../../api/value.ts';
 import { ActionDialog, Dialog } from '../../design/dialog.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';
-import { Trouble } from '../../design/trouble.tsx';
+import { Trouble } from '../../design/error-notice.tsx';
 import { cellOf } from '../../grid/cell.ts';
 import { Grid, type Selection } from '../../grid/grid.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
@@ -19,7 +19,7 @@ import { type CopySource, copySelection } from '../../transfer/copy.ts';
 import { type ExportSource, streamRows } from '../../transfer/export.ts';
 import { CopyMenu, ExportMenu } from '../../transfer/menus.tsx';
 import { Editor, type EditorHandle } from './editor.tsx';
-import { forgetAll, pastStatements, remember } from './past-statements.ts';
+import { forgetAll, pastStatements, remember } from './statement-history.ts';
 import { Plan } from './plan.tsx';
 import { MAX_ROWS, type Outcome, run } from './run.ts';
 import { type Choice, choose, type Piece, statementsIn } from './statements.ts';

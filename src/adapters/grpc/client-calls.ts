@@ -26,7 +26,7 @@ import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
 import { CONNECT_TIMEOUT_MS, MAX_BODY_BYTES } from './channel-options.ts';
-import { headOf, speakerOf } from './speaker.ts';
+import { headOf, speakerOf } from './handshake.ts';
 import { errorOfStatus, statusOfError } from './statuses.ts';
 import {
   type CallReply,

@@ -18,7 +18,7 @@ import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
 import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
-import { headOf, speakerOf } from './speaker.ts';
+import { headOf, speakerOf } from './handshake.ts';
 import { errorOfStatus } from './statuses.ts';
 import { type Decoded, methodDefinition } from './wire.ts';
 

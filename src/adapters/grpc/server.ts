@@ -33,7 +33,7 @@ import type { OlderProcess } from '../../messages/status.ts';
 import { bind } from './bind.ts';
 import { FLOW_CONTROL_WINDOW_BYTES, MAX_BODY_BYTES, SERVER_OPTIONS } from './channel-options.ts';
 import { offerWindow } from './http2-server.ts';
-import { headOf, speakerOf } from './speaker.ts';
+import { headOf, speakerOf } from './handshake.ts';
 import { statusOfError } from './statuses.ts';
 import {
   CALLS_NAME,

@@ -3,8 +3,8 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
-import { StoreDoubts } from './store-doubts.ts';
-import { mendStore } from './store-mending.ts';
+import { StoreDoubts } from './suspect-ranges.ts';
+import { mendStore } from './store-repair.ts';
 
 /** Progress is logged each time this much more has been checked. */
 const REPORT_EVERY_BYTES = 256 * MIB;

@@ -275,7 +275,7 @@ export const GUARD = {
  * The hard-state keys of one segment. `marks` holds the SCL watermark, the VDL and its tail. `distrust` holds
  * the reason why the segment distrusts its own data. `hydration` names the hydration that it must complete.
  * `left` names the configuration that removed it from this node. `doubts` lists the suspect pages, which must
- * be copied from peers (page-doubts.ts).
+ * be copied from peers (suspect-pages.ts).
  */
 export type SegmentGuard = 'promise' | 'installed' | 'marks' | 'distrust' | 'hydration' | 'left' | 'doubts';
 

@@ -13,7 +13,7 @@ export interface CoreLimits {
   readonly maxBeyondGapBytes: number;
   /**
    * The most bytes of durable, uncoalesced records. Beyond this, appends are refused. Writers slow down long
-   * before that (writer-pace.ts).
+   * before that (throttle.ts).
    */
   readonly maxUncoalescedBytes: number;
   /** The most inventory entries in one reply (proto/tidemark.proto), at about 30 bytes each. */

@@ -9,7 +9,7 @@ import { NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { letGo } from './drops.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { type Program, callPeer } from '../api/program.ts';
+import { type Program, callPeer } from '../api/coroutine.ts';
 import { configOf, hostsOf } from '../segment/manifests.ts';
 import { adoptManifest, keepBases, leaveIfNoHost, openSegment, readManifest, whyLeft } from './membership.ts';
 

@@ -30,7 +30,7 @@ import { letGo } from './drops.ts';
 import { beginHydration } from './hydration.ts';
 import { compareManifests, peersOf } from '../segment/manifests.ts';
 import { adoptManifest, readManifest } from './membership.ts';
-import { type Portion, type Program, callPeer, readPortion } from '../api/program.ts';
+import { type Portion, type Program, callPeer, readPortion } from '../api/coroutine.ts';
 import { droppedRefusal, refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 

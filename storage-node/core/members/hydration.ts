@@ -31,7 +31,7 @@ import { COMMIT_INDEX } from '../api/keys.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { peersOf } from '../segment/manifests.ts';
 import { PageBatch } from '../pages/page-batch.ts';
-import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../api/program.ts';
+import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */

@@ -28,9 +28,9 @@ import { isBaseEnough, isNeededAsBase, neededBases } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
-import type { Left } from '../segment/left.ts';
+import type { Left } from '../segment/non-member.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
-import { type Portion, type Program, readPortion, writeStore } from '../api/program.ts';
+import { type Portion, type Program, readPortion, writeStore } from '../api/coroutine.ts';
 import { droppedRefusal, refusal } from '../api/refusals.ts';
 import { Segment } from '../segment/segment.ts';
 

@@ -28,7 +28,7 @@ import {
   readPortion,
   readRange,
   writeStore,
-} from '../api/program.ts';
+} from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { PageSpan, RoundChanges, ValueCodec } from '../api/values.ts';

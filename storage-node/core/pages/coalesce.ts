@@ -32,7 +32,7 @@ import { RoundPages } from './round-pages.ts';
 import { findHeads } from './stored-heads.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { PageStretch } from '../segment/page-stretch.ts';
-import { type Program, journaled, readRange, writeStore } from '../api/program.ts';
+import { type Program, journaled, readRange, writeStore } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { RememberedRound } from '../segment/stored-log.ts';
 

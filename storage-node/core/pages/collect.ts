@@ -33,7 +33,7 @@ import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
@@ -48,7 +48,7 @@ import {
   readPortion,
   readRange,
   writeStore,
-} from '../api/program.ts';
+} from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { DeletedLog } from '../segment/stored-log.ts';
 import type { ValueCodec } from '../api/values.ts';

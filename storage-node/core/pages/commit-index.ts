@@ -22,7 +22,7 @@ import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Piece } from '../segment/held-log.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
-import { type Program, readRange, writeStore } from '../api/program.ts';
+import { type Program, readRange, writeStore } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { Commit, ValueCodec } from '../api/values.ts';

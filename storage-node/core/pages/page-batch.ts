@@ -14,7 +14,7 @@ import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
 import { COMMIT_INDEX, after, compareKeys } from '../api/keys.ts';
-import { type Program, readRange } from '../api/program.ts';
+import { type Program, readRange } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { ValueCodec } from '../api/values.ts';
 

@@ -23,7 +23,7 @@ import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messa
 import type { NodeContext, Request } from '../segment/context.ts';
 import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
 import { PageDamage, decodedFor } from './page-read.ts';
-import { type Entries, type Program, readRange } from '../api/program.ts';
+import { type Entries, type Program, readRange } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { Bundle, ValueCodec } from '../api/values.ts';

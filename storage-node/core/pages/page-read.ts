@@ -30,7 +30,7 @@ import {
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { type CachedPage, type PageCache, pageOf } from '../segment/page-memory.ts';
-import { type Entries, type Program, readRange, readRanges, together } from '../api/program.ts';
+import { type Entries, type Program, readRange, readRanges, together } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { StoredPages } from '../segment/stored-pages.ts';
 import type { ValueCodec } from '../api/values.ts';

@@ -8,12 +8,12 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { ReadPagesRequest } from '../../../src/messages/pages.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { isSealed } from '../../../src/log/run.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { configOf } from '../segment/manifests.ts';
 import { PageDamage, type PageRead, levelsOf, readPages } from './page-read.ts';
-import type { Program } from '../api/program.ts';
+import type { Program } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 

@@ -8,7 +8,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/page-diff.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
-import { pause, type Program } from '../api/program.ts';
+import { pause, type Program } from '../api/coroutine.ts';
 import type { PageRecord } from '../segment/held-log.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';

@@ -7,7 +7,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
-import { type Entries, type Program, readRange, readRanges } from '../api/program.ts';
+import { type Entries, type Program, readRange, readRanges } from '../api/coroutine.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';

@@ -1,6 +1,6 @@
 /**
  * The protocol by which nodes remember each other's state. A node reports its changes to every peer, stores
- * what peers report, and at startup asks them what they remember about it (recall.ts). It responds to that
+ * what peers report, and at startup asks them what they remember about it (rollback-detection.ts). It responds to that
  * question in any state.
  *
  * Each peer has at most one call in flight and one per TELL_INTERVAL_MS, and none if there is nothing to
@@ -25,8 +25,8 @@ import type {
 import type { NodeContext, Request } from '../segment/context.ts';
 import { type News, OwnState, rememberersOf } from './own-state.ts';
 import { MAX_ITEMS_PER_MESSAGE, PeerMemory, itemsOf, splitItems } from './peer-memory.ts';
-import { type Program, callPeer } from '../api/program.ts';
-import type { Recall } from './recall.ts';
+import { type Program, callPeer } from '../api/coroutine.ts';
+import type { Recall } from './rollback-detection.ts';
 import { refusal, refuse } from '../api/refusals.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';

@@ -22,7 +22,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
-import type { Doubt } from './doubt.ts';
+import type { Doubt } from './suspect-node.ts';
 import type { DurableOp, JournalRecovery, KeyRange, NodeRecovery } from '../api/effects.ts';
 import {
   COMMIT_INDEX,
@@ -35,9 +35,9 @@ import {
   trailingLsn,
 } from '../api/keys.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
-import { leftOf } from '../segment/left.ts';
+import { leftOf } from '../segment/non-member.ts';
 import { Leases } from '../api/leases.ts';
-import { type Portion, type Program, readPortion, readRange, writeStore } from '../api/program.ts';
+import { type Portion, type Program, readPortion, readRange, writeStore } from '../api/coroutine.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { RememberedRound } from '../segment/stored-log.ts';

@@ -9,7 +9,7 @@
  * After journal damage, or if peers remember more than it knows, the acceptor may have lost promises and
  * values. It then votes only after it has adopted the state of three intact nodes (registers/repair.ts
  * explains why that suffices). This includes registers for which it has no state: at startup it asks its
- * peers about every register, not only those that it knows (recall.ts).
+ * peers about every register, not only those that it knows (rollback-detection.ts).
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { MAX_REGISTER_BYTES } from '../../../src/base/limits.ts';

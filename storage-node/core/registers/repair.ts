@@ -23,7 +23,7 @@ import type { ClusterNode } from '../../../src/register/values.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { discoverFrom } from '../members/discovery.ts';
-import { type Program, callPeer } from '../api/program.ts';
+import { type Program, callPeer } from '../api/coroutine.ts';
 import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, tellNodes } from './acceptor.ts';
 
 const NEEDED_PEERS = 3;

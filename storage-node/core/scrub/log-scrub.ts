@@ -13,7 +13,7 @@ import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { trailingLsn } from '../api/keys.ts';
 import { peersOf } from '../segment/manifests.ts';
-import { callPeer, type Entries, type Program, readRange, writeStore } from '../api/program.ts';
+import { callPeer, type Entries, type Program, readRange, writeStore } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** A chunk is a boxcar: 1 MiB at most. */

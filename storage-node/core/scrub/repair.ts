@@ -20,8 +20,8 @@ import type { PageCursor, PullPagesReply } from '../../../src/messages/pages.ts'
 import type { NodeContext } from '../segment/context.ts';
 import { learnFromSource, sourcesOf } from '../members/hydration.ts';
 import { type CopyScope, PageBatch } from '../pages/page-batch.ts';
-import type { PageInterval } from '../segment/page-doubts.ts';
-import { type Program, callPeer, writeStore, writeStoreDurably } from '../api/program.ts';
+import type { PageInterval } from '../segment/suspect-pages.ts';
+import { type Program, callPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** A pass ends after this many replies, once it has completed at least one page. */

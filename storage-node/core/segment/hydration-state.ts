@@ -6,7 +6,7 @@ import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
 import type { HydrationProgress } from '../api/values.ts';
-import { PeerTurns } from './peer-turns.ts';
+import { PeerTurns } from './peer-rotation.ts';
 
 /** The rate limiter accumulates at most this much unused time. */
 const BURST_MS = 100;

@@ -11,12 +11,12 @@
  *     storedPages  the pages in the store            stored-pages.ts      pages/, members/hydration
  *     chains       pages with long record chains     page-chains.ts       pages/
  *     collection   pending sweeps and compactions    collection-state.ts  pages/collect
- *     doubts       suspect pages                     page-doubts.ts       node, scrub/repair
+ *     doubts       suspect pages                     suspect-pages.ts       node, scrub/repair
  *     hydration    progress of the page copy         hydration-state.ts   members/hydration, /gossip
- *     filling      progress of a bulk load           filling-state.ts     members/filling
- *     peers        what peers have reported          heard-peers.ts       members/gossip
- *     gossip       the next gossip peer and time     gossip-turns.ts      members/gossip
- *     repairs      the next repair source            peer-turns.ts        scrub/repair
+ *     filling      progress of a bulk load           bulk-load-state.ts     members/filling
+ *     peers        what peers have reported          peer-reports.ts       members/gossip
+ *     gossip       the next gossip peer and time     gossip-schedule.ts      members/gossip
+ *     repairs      the next repair source            peer-rotation.ts        scrub/repair
  *     work         running background tasks          background-work.ts   background
  *
  * Invariants (asserted by `check`)
@@ -38,7 +38,7 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../.
 import type { Run } from '../../../src/log/run.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import { admits, headRun } from '../../../src/timeline/visibility.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { SegmentKeys } from '../api/keys.ts';
@@ -46,18 +46,18 @@ import { encodeEpoch, encodeLsns, encodeText } from '../api/values.ts';
 import { type Admission, sift } from './admission.ts';
 import { BackgroundWork } from './background-work.ts';
 import { CollectionState } from './collection-state.ts';
-import { FillingState } from './filling-state.ts';
-import { GossipTurns } from './gossip-turns.ts';
-import { SegmentGuards } from './guards.ts';
-import { HeardPeers } from './heard-peers.ts';
+import { FillingState } from './bulk-load-state.ts';
+import { GossipTurns } from './gossip-schedule.ts';
+import { SegmentGuards } from './hard-state-ops.ts';
+import { HeardPeers } from './peer-reports.ts';
 import { HeldLog, type HeldRecords, type Piece } from './held-log.ts';
 import type { Hydration } from './hydration-state.ts';
 import type { InstalledManifest } from './installed-manifest.ts';
-import { type Left, encodeLeft } from './left.ts';
+import { type Left, encodeLeft } from './non-member.ts';
 import { compareManifests, provenBy } from './manifests.ts';
 import { type ChainLimits, PageChains } from './page-chains.ts';
-import { PageDoubts } from './page-doubts.ts';
-import { PeerTurns } from './peer-turns.ts';
+import { PageDoubts } from './suspect-pages.ts';
+import { PeerTurns } from './peer-rotation.ts';
 import { type RememberedRound, StoredLog } from './stored-log.ts';
 import { StoredPages } from './stored-pages.ts';
 import { type Quarantine, Trust } from './trust.ts';
@@ -202,7 +202,7 @@ export class Segment {
   }
   /**
    * The flushed LSN. Everything up to it is in page form and survives a crash without the log
-   * (pages/lasting.ts).
+   * (pages/flush.ts).
    */
   get lasting(): Lsn {
     return this.#lasting;

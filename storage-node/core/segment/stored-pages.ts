@@ -11,7 +11,7 @@
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
-import { type Program, readRange } from '../api/program.ts';
+import { type Program, readRange } from '../api/coroutine.ts';
 import type { Segment } from './segment.ts';
 
 const PAGES_PER_BLOCK = 4_096;

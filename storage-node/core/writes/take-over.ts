@@ -18,11 +18,11 @@ import { whyWrongConfig } from './append.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { whyDropped } from '../members/drops.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { endFilling } from './filling.ts';
+import { endFilling } from './bulk-load.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
 import { installManifest, leaveIfNoHost, openSegment, whyLeft } from '../members/membership.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
-import { sealableLsn } from '../pages/lasting.ts';
+import { sealableLsn } from '../pages/flush.ts';
 import type { Segment } from '../segment/segment.ts';
 
 const EMPTY = new Uint8Array(0);

@@ -8,7 +8,7 @@ import { openDataDirectory } from '../../../storage-node/adapters/data-directory
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import { mendStore } from '../../../storage-node/adapters/leveldb-files/store-mending.ts';
+import { mendStore } from '../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { readMarker } from '../../../storage-node/driver/journal-marker.ts';
 import type { FoundDisk } from '../../support/storage-cluster.ts';

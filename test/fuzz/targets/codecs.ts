@@ -22,7 +22,7 @@ import {
 } from '../../../src/register/codec.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { decodeOps, encodeOps } from '../../../storage-node/adapters/journal-entry.ts';
-import { decodeGuard, encodeGuard } from '../../../storage-node/adapters/journal-guard.ts';
+import { decodeGuard, encodeGuard } from '../../../storage-node/adapters/hard-state.ts';
 import { parseGarbageKey, parseKey, parsePageKey, SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import {
   decodeEpoch,

@@ -10,7 +10,7 @@ import {
   putHeader,
   putPayload,
 } from '../../../storage-node/adapters/journal-entry.ts';
-import { encodeGuard } from '../../../storage-node/adapters/journal-guard.ts';
+import { encodeGuard } from '../../../storage-node/adapters/hard-state.ts';
 import { type GuardCopy, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.ts';
 import { emptyImage, MemoryJournalDisk } from '../../support/memory-journal-disk.ts';

@@ -12,7 +12,7 @@ import { type Epoch, compareEpochs, formatEpoch, sameEpoch } from '../../../src/
 import { type Lsn, NO_LSN, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { PageVersion, ReadPagesReply, ReadPagesRequest } from '../../../src/messages/pages.ts';
-import { FILLED_LSN } from '../../../src/register/filled.ts';
+import { FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../src/log/run.ts';
 import { headRun, runById, runOf, visiblePathAcross } from '../../../src/timeline/visibility.ts';
@@ -24,7 +24,7 @@ import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { World } from '../world/world.ts';
 import { everyRun } from '../../support/every-run.ts';
 import type { Durability } from './durability.ts';
-import { type FilledPages, FilledVolumes } from './filled-volumes.ts';
+import { type FilledPages, FilledVolumes } from './bulk-loaded-volumes.ts';
 
 interface KnownRecord {
   readonly lsn: Lsn;

@@ -14,7 +14,7 @@ import { checkSegments } from '../checks/segments.ts';
 import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
 import { Workload, type WorkloadShape } from './client.ts';
-import { FillingOperators, type FillingShape } from './filling-operators.ts';
+import { FillingOperators, type FillingShape } from './bulk-load-operators.ts';
 import { Onlookers } from './onlookers.ts';
 import { type ClusterShape, holderAmong, SimComputeNode } from './compute-node.ts';
 import { Programs } from './model-connection.ts';

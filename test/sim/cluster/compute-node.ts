@@ -10,18 +10,18 @@ import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
 import { Backups } from '../../../compute-node/backup/backups.ts';
 import type { BackupChecks } from '../checks/backups.ts';
-import { newLife } from '../../../compute-node/cluster/compute-life.ts';
+import { newLife } from '../../../compute-node/cluster/incarnation.ts';
 import {
   type NamedVolume,
   openDirectory,
   type VolumeDirectory,
 } from '../../../compute-node/cluster/io/directory.ts';
-import type { VolumeHolder } from '../../../compute-node/cluster/io/holder.ts';
+import type { VolumeHolder } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
 import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
-import type { FollowedLog } from '../../../compute-node/log/follow/io/followed-log.ts';
+import type { FollowedLog } from '../../../compute-node/log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
 import { leadName } from '../../../compute-node/log/write/io/register-mover.ts';
 import { localMembers } from '../../../compute-node/operations/members-access.ts';
@@ -33,14 +33,14 @@ import { ServedFeeds, ServedLink } from '../../../compute-node/peers/served-link
 import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
-import { VolumeFillerOnNode } from '../../../compute-node/bulk-load/filler.ts';
-import { FollowedVolumes } from '../../../compute-node/volumes/routing/followed-volumes.ts';
-import { HandOvers } from '../../../compute-node/volumes/routing/hand-overs.ts';
+import { VolumeFillerOnNode } from '../../../compute-node/bulk-load/bulk-loader.ts';
+import { FollowedVolumes } from '../../../compute-node/volumes/routing/read-replicas.ts';
+import { HandOvers } from '../../../compute-node/volumes/routing/outgoing-failovers.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../compute-node/volumes/open.ts';
-import { VolumePlaces } from '../../../compute-node/volumes/routing/places.ts';
+import { VolumePlaces } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
 import type { TimelineContext } from '../../../compute-node/volumes/timelines/context.ts';
-import type { HolderAccess } from '../../../compute-node/volumes/timelines/holder-access.ts';
+import type { HolderAccess } from '../../../compute-node/volumes/timelines/primary-access.ts';
 import { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import { type Host, SimClient, type Tap } from '../world/client.ts';

@@ -10,7 +10,7 @@
  * until the holder tells of a change.
  */
 import type { Engine } from '../../../compute-node/engine/api.ts';
-import { ProgramRun } from '../../../compute-node/engine/program-run.ts';
+import { ProgramRun } from '../../../compute-node/engine/batch-run.ts';
 import { Output } from '../../../compute-node/engine/worker/output.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';

@@ -5,12 +5,12 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/moment.ts';
-import { isKept } from '../../../src/timeline/kept.ts';
+import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
 import type { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';
 import type { OpenedMoment, ResolvedMoment } from '../../../compute-node/volumes/timelines/api.ts';
 import { clonePin } from '../../../compute-node/volumes/timelines/pins.ts';
-import { type Asked, checkResolved, contentAt } from '../checks/moments.ts';
+import { type Asked, checkResolved, contentAt } from '../checks/points-in-time.ts';
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './client.ts';

@@ -1,8 +1,8 @@
 /** Every mutant, kept for ever: a rule once proven stays proven. */
 import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
-import { FILLING_MUTANTS } from './table/filling.ts';
-import { FOLLOWER_MUTANTS } from './table/followers.ts';
+import { FILLING_MUTANTS } from './table/bulk-load.ts';
+import { FOLLOWER_MUTANTS } from './table/read-replicas.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';

@@ -10,12 +10,18 @@ import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
 import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
-import { absentModules, absentTokenizers, leaveOut, StandIns, tellAbsentParts } from './absent-parts.ts';
+import {
+  absentModules,
+  absentTokenizers,
+  leaveOut,
+  StandIns,
+  tellAbsentParts,
+} from './missing-extensions.ts';
 import { checkIntegrity } from './integrity-check.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
-import { openSettled } from './settled-file.ts';
+import { openSettled } from './recovered-file.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { installVfs, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';

@@ -5,7 +5,7 @@
  */
 import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
-import { isAbsentPart } from './absent-parts.ts';
+import { isAbsentPart } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import { affinityOf } from '../sqlite/table-layout.ts';
 

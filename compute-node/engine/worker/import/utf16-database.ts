@@ -7,7 +7,7 @@
 import type { SqlValue } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
 import { putU32, u32 } from '../../database-file/sqlite-header.ts';
-import type { StandIns } from './absent-parts.ts';
+import type { StandIns } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { PlainFile } from '../vfs/vfs.ts';

@@ -7,7 +7,7 @@ import type { Lsn, PageNumber, PgIndex } from '../../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import type { ManifestValue, PgConfig } from '../../../../src/register/values.ts';
 import type { LsnStretch } from '../../../../src/timeline/ancestry.ts';
-import { type AskOptions, askSegment } from './ask-segment.ts';
+import { type AskOptions, askSegment } from './segment-request.ts';
 
 /**
  * `requiredScl` gives the SCL that a segment needs to hold all of its PG's records in a range. A value at or

@@ -1,5 +1,5 @@
 /**
- * Finds a volume's newest commit within given bounds by querying one segment of each PG (ask-segment.ts;
+ * Finds a volume's newest commit within given bounds by querying one segment of each PG (segment-request.ts;
  * storage-node/core/pages/commit-index.ts). A commit belongs to the PG of its last record, so the result is
  * the newest commit that any PG reports.
  */
@@ -8,9 +8,9 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type RunId } from '../../.
 import type { FindCommitRequest } from '../../../../src/messages/history.ts';
 import type { ManifestValue } from '../../../../src/register/values.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
-import { foundPoint, planTime } from '../../../../src/timeline/resolve-moment.ts';
+import { foundPoint, planTime } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { closingTail, runById } from '../../../../src/timeline/visibility.ts';
-import { type AskOptions, askSegment } from './ask-segment.ts';
+import { type AskOptions, askSegment } from './segment-request.ts';
 
 export interface FoundCommit {
   readonly lsn: Lsn;

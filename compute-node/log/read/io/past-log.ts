@@ -100,7 +100,7 @@ export class PastLog implements VolumeLog {
     return this.#reader.readPages(at, pages);
   }
 
-  /** Does nothing: opened-pasts.ts holds back the GC horizon for this read point. */
+  /** Does nothing: open-points-in-time.ts holds back the GC horizon for this read point. */
   reportReadPoint(): void {}
 
   onVdl(): () => void {

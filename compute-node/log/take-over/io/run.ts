@@ -26,7 +26,7 @@ import {
   type VolumeHolder,
   type VolumeSurvey,
   surveyVolume,
-} from '../../../cluster/io/holder.ts';
+} from '../../../cluster/io/primary-survey.ts';
 
 /** How long to wait for storage nodes, across all attempts. */
 const DEFAULT_TIMEOUT_MS = 20_000;

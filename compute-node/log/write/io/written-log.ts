@@ -42,7 +42,7 @@ import { PageReader } from '../../read/io/page-reader.ts';
 import { ReadConfirmation } from './read-confirmation.ts';
 import { Registers } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
-import { ToldNodes } from './told-nodes.ts';
+import { ToldNodes } from './node-notices.ts';
 import { WritableWaiters } from './writable-waiters.ts';
 import { WriterCalls } from './writer-calls.ts';
 import { WrittenMembers } from './written-members.ts';

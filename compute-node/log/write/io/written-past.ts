@@ -9,7 +9,7 @@ import { type FoundCommit, stateAt } from '../../read/io/find-commit.ts';
 import type { StampsAhead, VolumePast } from '../../volume-log.ts';
 import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
-import type { ToldNodes } from './told-nodes.ts';
+import type { ToldNodes } from './node-notices.ts';
 
 export interface WrittenPastOptions {
   readonly writer: VolumeWriter;

@@ -6,7 +6,12 @@ import { TIMELINE_STATEMENTS, type TimelineEntry } from '../../../../src/access/
 import { covers, type Grant, roleAt } from '../../../../src/access/roles.ts';
 import { assertNever } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import { formatMoment, formatTime, type Moment, parseMoment } from '../../../../src/timeline/moment.ts';
+import {
+  formatMoment,
+  formatTime,
+  type Moment,
+  parseMoment,
+} from '../../../../src/timeline/point-in-time.ts';
 import type { Column, SqlValue } from '../../../engine/api.ts';
 import { noRole } from '../../../session/errors.ts';
 import type { ResolvedMoment, Snapshot, Timelines } from '../api.ts';

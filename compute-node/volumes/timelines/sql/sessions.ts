@@ -4,7 +4,7 @@
  * lives.
  */
 import { type Role, roleAt } from '../../../../src/access/roles.ts';
-import { splitMoment } from '../../../../src/timeline/moment.ts';
+import { splitMoment } from '../../../../src/timeline/point-in-time.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { ANYHOW, type HowToConnect, type VolumeSessions } from '../../../session/volume-sessions.ts';
 import { noRole } from '../../../session/errors.ts';

@@ -1,8 +1,8 @@
 /**
  * The retention floor, raised while others change the register and read the past. See
- * test/support/floor-life.ts.
+ * test/support/floor-scenario.ts.
  */
-import { FloorLife } from '../../../support/floor-life.ts';
+import { FloorLife } from '../../../support/floor-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 400;

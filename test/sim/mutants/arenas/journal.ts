@@ -1,8 +1,8 @@
 /**
  * The journal beside its store, over disks that are cut off, torn and damaged. See
- * test/sim/disk/journal-life.ts.
+ * test/sim/disk/journal-scenario.ts.
  */
-import { JournalLife } from '../../disk/journal-life.ts';
+import { JournalLife } from '../../disk/journal-scenario.ts';
 import { inMacrotask } from '../../cli/macrotask.ts';
 import type { Arena } from './arena.ts';
 

@@ -1,8 +1,8 @@
 /**
  * Read leases while writers take a volume from each other and storage nodes restart. See
- * test/support/lease-life.ts.
+ * test/support/lease-scenario.ts.
  */
-import { LeaseLife } from '../../../support/lease-life.ts';
+import { LeaseLife } from '../../../support/lease-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 1_000;

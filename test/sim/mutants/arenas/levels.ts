@@ -1,5 +1,5 @@
-/** A cluster that goes from release to release. See test/support/level-life.ts. */
-import { LevelLife } from '../../../support/level-life.ts';
+/** A cluster that goes from release to release. See test/support/level-scenario.ts. */
+import { LevelLife } from '../../../support/level-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 2_000;

@@ -1,8 +1,8 @@
 /**
  * Storage cores while a PG's members change: newcomers, nodes that leave, lost disks. See
- * test/support/member-life.ts.
+ * test/support/member-scenario.ts.
  */
-import { MemberLife } from '../../../support/member-life.ts';
+import { MemberLife } from '../../../support/member-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

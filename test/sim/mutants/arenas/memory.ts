@@ -1,8 +1,8 @@
 /**
  * Storage nodes whose disks are put back to old images, one and two at a time, between crashes and
- * take-overs. See test/support/forgetful-life.ts.
+ * take-overs. See test/support/forgetful-scenario.ts.
  */
-import { ForgetfulLife } from '../../../support/forgetful-life.ts';
+import { ForgetfulLife } from '../../../support/forgetful-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 40;

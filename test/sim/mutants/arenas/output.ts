@@ -5,7 +5,7 @@
  */
 import type { FromWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import type { ProgramEvent } from '../../../../compute-node/engine/api.ts';
-import { ProgramRun } from '../../../../compute-node/engine/program-run.ts';
+import { ProgramRun } from '../../../../compute-node/engine/batch-run.ts';
 import { Output } from '../../../../compute-node/engine/worker/output.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';

@@ -1,8 +1,8 @@
 /**
  * Storage cores under random timelines: writes that some nodes miss, backtracks, pins, collection, crashes.
- * See test/support/page-life.ts.
+ * See test/support/page-scenario.ts.
  */
-import { PageLife } from '../../../support/page-life.ts';
+import { PageLife } from '../../../support/page-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

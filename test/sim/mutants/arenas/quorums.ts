@@ -1,6 +1,6 @@
-/** A writer's quorums while a PG's members change. See test/support/quorum-life.ts. */
+/** A writer's quorums while a PG's members change. See test/support/quorum-scenario.ts. */
 import fc from 'fast-check';
-import { LIVES, QuorumLife } from '../../../support/quorum-life.ts';
+import { LIVES, QuorumLife } from '../../../support/quorum-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const LIVES_PER_SEED = 10;

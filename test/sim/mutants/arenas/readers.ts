@@ -1,5 +1,5 @@
-/** Reads that a volume's other thread runs, while others commit. See test/support/reader-life.ts. */
-import { ReaderLife } from '../../../support/reader-life.ts';
+/** Reads that a volume's other thread runs, while others commit. See test/support/reader-scenario.ts. */
+import { ReaderLife } from '../../../support/reader-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

@@ -1,5 +1,5 @@
-/** A volume's registers, which move while messages are lost. See test/support/register-life.ts. */
-import { RegisterLife } from '../../../support/register-life.ts';
+/** A volume's registers, which move while messages are lost. See test/support/register-scenario.ts. */
+import { RegisterLife } from '../../../support/register-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 150;

@@ -2,9 +2,9 @@
  * Reads with a maximum staleness at a follower, whose holder commits once a millisecond and whose answers are
  * slow: each read must be given all that was committed so long before it came.
  */
-import type { FollowedLog } from '../../../../compute-node/log/follow/io/followed-log.ts';
+import type { FollowedLog } from '../../../../compute-node/log/replica/io/replica-log.ts';
 import type { FollowedFeed } from '../../../../compute-node/peers/link.ts';
-import { FollowedVolume } from '../../../../compute-node/volumes/routing/followed-volumes.ts';
+import { FollowedVolume } from '../../../../compute-node/volumes/routing/read-replicas.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';

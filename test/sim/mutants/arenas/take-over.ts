@@ -1,9 +1,9 @@
 /**
- * Take-overs over a bad network, against writers that live on. See test/support/takeover-life.ts. `installs`
+ * Take-overs over a bad network, against writers that live on. See test/support/takeover-scenario.ts. `installs`
  * looks at one rule more, which mutants of `take-over` break to reach what stands behind it; `losses` has more
  * nodes that lose what they acknowledged.
  */
-import { TakeOverLife } from '../../../support/takeover-life.ts';
+import { TakeOverLife } from '../../../support/takeover-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;

@@ -83,7 +83,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-misses-a-backtrack',
     'What a backtrack leaves behind is taken out of the pages that later moments stand on.',
     bias({}, { timelines: OPERATORS }),
-    [`${UPLOAD}/mend.ts`, 'next.parent?.lsn !== from.lsn', 'false'],
+    [`${UPLOAD}/repair.ts`, 'next.parent?.lsn !== from.lsn', 'false'],
   ),
   mutant(
     'backup-differs-by-new-records-alone',
@@ -110,7 +110,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-hides-a-gap',
     'Moments between two copies of pages are not restorable.',
     bias({ spells: ['away'], isStorageForgetful: true }, { timelines: { ...OPERATORS, maxVolumes: 1 } }),
-    [`${UPLOAD}/mend.ts`, "differing('jump'", "differing('rewind'"],
+    [`${UPLOAD}/repair.ts`, "differing('jump'", "differing('rewind'"],
   ),
   mutant(
     'base-ends-with-the-database',
@@ -128,14 +128,14 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     'backup-expires-by-age',
     'Bases and log are deleted by what is reached through them, not by their age.',
     bias({ keepMs: 2_000 }),
-    ['src/backup/upkeep.ts', '!kept.has(piece)', 'piece.to.micros < horizonMicros'],
+    ['src/backup/maintenance.ts', '!kept.has(piece)', 'piece.to.micros < horizonMicros'],
   ),
   mutant(
     'backup-deletes-before-merging',
     'Logs are deleted once the one that they were merged into was read back.',
     bias({ spells: ['failing', 'slow'] }),
     [
-      `${UPLOAD}/tend.ts`,
+      `${UPLOAD}/maintenance.ts`,
       'const { from, level } = group[0]',
       'await holdings.delete(group); const { from, level } = group[0]',
     ],

@@ -1,8 +1,8 @@
 /** What storage nodes remember of each other: nodes put back to old images of their disks. */
 import type { Mutant } from '../mutant.ts';
 
-const RECALL = 'storage-node/core/recovery/recall.ts';
-const DOUBT = 'storage-node/core/recovery/doubt.ts';
+const RECALL = 'storage-node/core/recovery/rollback-detection.ts';
+const DOUBT = 'storage-node/core/recovery/suspect-node.ts';
 const MEMORY = 'storage-node/core/recovery/peer-memory.ts';
 const ITEMS = 'storage-node/core/registers/memory-items.ts';
 const EXCHANGE = 'storage-node/core/recovery/memory-exchange.ts';

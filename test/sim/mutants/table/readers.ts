@@ -1,7 +1,7 @@
 /** What reads in a thread of their own rely on. */
 import type { Mutant } from '../mutant.ts';
 
-const PROGRAM = 'compute-node/engine/worker/program.ts';
+const PROGRAM = 'compute-node/engine/worker/batch-execution.ts';
 const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 
 export const READERS: readonly Mutant[] = [

@@ -9,7 +9,7 @@ const FLOOR_KEEPER = 'compute-node/log/write/io/floor-keeper.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
 const PAGE_CACHE = 'compute-node/engine/worker/vfs/page-cache.ts';
 const VOLUME_FILE = 'compute-node/engine/worker/vfs/volume-file.ts';
-const PROGRAM_RUN = 'compute-node/engine/program-run.ts';
+const PROGRAM_RUN = 'compute-node/engine/batch-run.ts';
 const OUTPUT = 'compute-node/engine/worker/output.ts';
 
 export const READS_AND_HISTORY: readonly Mutant[] = [

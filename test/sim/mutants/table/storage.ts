@@ -70,7 +70,7 @@ export const STORAGE: readonly Mutant[] = [
         replace: 'watermark: NO_LSN,',
       },
       {
-        file: 'storage-node/core/recovery/recall.ts',
+        file: 'storage-node/core/recovery/rollback-detection.ts',
         find: 'if (lapses.length > 0 || isOldImage) {',
         replace: 'if (lapses.length < 0) {',
       },

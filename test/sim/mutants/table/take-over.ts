@@ -156,7 +156,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     edits: [
       ...OLD_EPOCH_TOLD_IN_HEARTBEATS,
       {
-        file: 'compute-node/log/write/writer-term.ts',
+        file: 'compute-node/log/write/writer-epoch.ts',
         find: 'if (compareEpochs(refusal.promised, this.#term.epoch) <= 0) return false;',
         replace: 'return false;',
       },

@@ -139,7 +139,7 @@ export const WRITE_PATH: readonly Mutant[] = [
     hint: ZOMBIES,
     edits: [
       {
-        file: 'compute-node/log/write/writer-term.ts',
+        file: 'compute-node/log/write/writer-epoch.ts',
         find: 'if (compareEpochs(refusal.promised, this.#term.epoch) <= 0) return false;',
         replace: 'return false;',
       },

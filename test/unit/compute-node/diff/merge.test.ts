@@ -9,7 +9,7 @@ import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-sid
 import { type MergeOutcome, merge } from '../../../../compute-node/diff/merge.ts';
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
-import { toldDiffEvent } from '../../../../compute-node/diff/told.ts';
+import { toldDiffEvent } from '../../../../compute-node/diff/json.ts';
 import { testLimits } from '../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine-worker.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';

@@ -1,6 +1,6 @@
 /** What others do in the middle of a statement that takes long. */
 import { describe, expect, it } from 'vitest';
-import { CrowdLife } from '../../../support/crowd-life.ts';
+import { CrowdLife } from '../../../support/crowd-scenario.ts';
 
 describe('in the middle of a long statement', () => {
   for (const seed of [1, 2, 3, 4, 5, 6]) {

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ProgramEvent, Step } from '../../../../compute-node/engine/api.ts';
 import { ClientConnection } from '../../../../compute-node/engine/client-connection.ts';
-import { RunningPrograms } from '../../../../compute-node/engine/running-programs.ts';
+import { RunningPrograms } from '../../../../compute-node/engine/running-batches.ts';
 import type { FromWorker, ToWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';

@@ -1,7 +1,7 @@
 /** Who gets a thread for a long read, and when; who waits, and for how long. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { EngineThread } from '../../../../compute-node/engine/engine-thread.ts';
-import type { OutputMessage } from '../../../../compute-node/engine/program-run.ts';
+import type { OutputMessage } from '../../../../compute-node/engine/batch-run.ts';
 import { ReaderPool } from '../../../../compute-node/engine/reader-pool.ts';
 import type {
   FromWorker,

@@ -1,6 +1,6 @@
 /** What the volume is told of clients that wait for each other, so that their commits can share boxcars. */
 import { describe, expect, it } from 'vitest';
-import { ProgramRun } from '../../../../compute-node/engine/program-run.ts';
+import { ProgramRun } from '../../../../compute-node/engine/batch-run.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';

@@ -4,7 +4,10 @@ import { parseConsistency, STRONG } from '../../../../compute-node/session/consi
 import { isExpected, reportError, SessionError } from '../../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import { StoredSql } from '../../../../compute-node/session/stored-sql.ts';
-import { leavesTransactionOpen, transactionWord } from '../../../../compute-node/session/transaction-word.ts';
+import {
+  leavesTransactionOpen,
+  transactionWord,
+} from '../../../../compute-node/session/transaction-effect.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
 describe('transactionWord', () => {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Catalogue, gapsOf } from '../../../../src/backup/catalogue.ts';
 import { DEFAULT_BACKUP_LIMITS } from '../../../../src/backup/limits.ts';
 import { type Piece, type PieceKind, parsePiece, stemOf } from '../../../../src/backup/piece.ts';
-import { expiryOf, isBaseDue, mergeable } from '../../../../src/backup/upkeep.ts';
+import { expiryOf, isBaseDue, mergeable } from '../../../../src/backup/maintenance.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 

@@ -10,7 +10,7 @@ import type { Lsn, RunId } from '../../../../src/log/lsn.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../../src/log/run.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
-import { isKept } from '../../../../src/timeline/kept.ts';
+import { isKept } from '../../../../src/timeline/retained.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';
 import { headRun, isVisible, runById, visiblePath } from '../../../../src/timeline/visibility.ts';
 import { epoch, manifestOf, run, VOLUME } from '../../../support/takeover-fixtures.ts';

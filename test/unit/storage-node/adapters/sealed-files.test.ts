@@ -11,7 +11,7 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
 import { Journal } from '../../../../storage-node/adapters/journal.ts';
 import { LevelStore } from '../../../../storage-node/adapters/level-store.ts';
-import { SealedStore } from '../../../../storage-node/adapters/sealed-store.ts';
+import { SealedStore } from '../../../../storage-node/adapters/encrypted-store.ts';
 import type { DurableOp, JournalRecovery } from '../../../../storage-node/core/api/effects.ts';
 import { emptyImage, type JournalImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
 

@@ -1,7 +1,7 @@
-/** A writer's quorums while a PG's members change: see test/support/quorum-life.ts. */
+/** A writer's quorums while a PG's members change: see test/support/quorum-scenario.ts. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { LIVES, QuorumLife } from '../../../../support/quorum-life.ts';
+import { LIVES, QuorumLife } from '../../../../support/quorum-scenario.ts';
 import { HEAD_FIRST } from '../../../../support/writer-net.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 

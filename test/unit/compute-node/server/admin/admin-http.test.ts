@@ -6,10 +6,10 @@ import { adminHandler } from '../../../../../compute-node/server/admin/admin.ts'
 import { readJson } from '../../../../../compute-node/server/admin/admin-http.ts';
 import type { ImportFile } from '../../../../../compute-node/engine/api.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
-import { httpHolderAccess } from '../../../../../compute-node/volumes/timelines/holder-access.ts';
+import { httpHolderAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { parseMoment } from '../../../../../src/timeline/moment.ts';
-import { OperationsUnderWay } from '../../../../../compute-node/operations/under-way.ts';
+import { parseMoment } from '../../../../../src/timeline/point-in-time.ts';
+import { OperationsUnderWay } from '../../../../../compute-node/operations/running-operations.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { startTestServer } from '../../../../support/hrana-server.ts';
 import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';

@@ -8,8 +8,8 @@ import type { ProgramResult, RunOptions, Step } from '../../../../../compute-nod
 import { outcomeUnknown } from '../../../../../compute-node/engine/outcome.ts';
 import type { Peer } from '../../../../../compute-node/peers/messages.ts';
 import { NotBegun } from '../../../../../compute-node/peers/remote-connection.ts';
-import type { FollowedVolume } from '../../../../../compute-node/volumes/routing/followed-volumes.ts';
-import type { HolderConnection, VolumePlaces } from '../../../../../compute-node/volumes/routing/places.ts';
+import type { FollowedVolume } from '../../../../../compute-node/volumes/routing/read-replicas.ts';
+import type { HolderConnection, VolumePlaces } from '../../../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../../../compute-node/volumes/routing/routed-connection.ts';
 import { isTidemarkError, TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';

@@ -5,13 +5,13 @@
 import { describe, expect, it } from 'vitest';
 import { Backtracks } from '../../../../../compute-node/volumes/timelines/backtrack.ts';
 import type { TimelineContext } from '../../../../../compute-node/volumes/timelines/context.ts';
-import type { MomentResolver } from '../../../../../compute-node/volumes/timelines/moment-resolver.ts';
+import type { MomentResolver } from '../../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
 import { nodeRandom } from '../../../../../src/adapters/random.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
-import type { Moment } from '../../../../../src/timeline/moment.ts';
+import type { Moment } from '../../../../../src/timeline/point-in-time.ts';
 import type { Run } from '../../../../../src/log/run.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { manifestOf } from '../../../../support/takeover-fixtures.ts';

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KvOp } from '../../../../../src/env/env.ts';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-mending.ts';
+import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
 import { DiskWitness } from '../../../../support/power/disk-witness.ts';

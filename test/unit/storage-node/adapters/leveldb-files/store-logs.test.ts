@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readLog } from '../../../../../storage-node/adapters/leveldb-files/log-format.ts';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-mending.ts';
+import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 
 let directory = '';

@@ -3,7 +3,7 @@ import { cp, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-mending.ts';
+import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 
 const KEY = Buffer.from('key');

@@ -1,7 +1,7 @@
-/** Random lives of a PG whose members change: see test/support/member-life.ts. */
+/** Random lives of a PG whose members change: see test/support/member-scenario.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MemberLife } from '../../../../support/member-life.ts';
+import { MemberLife } from '../../../../support/member-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('members that change', () => {

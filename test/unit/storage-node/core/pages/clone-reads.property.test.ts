@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { CloneLife } from '../../../../support/clone-life.ts';
+import { CloneLife } from '../../../../support/clone-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 const RUNS = fullRuns(4);

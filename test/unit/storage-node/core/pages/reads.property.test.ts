@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { PageLife } from '../../../../support/page-life.ts';
+import { PageLife } from '../../../../support/page-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('page reads', () => {

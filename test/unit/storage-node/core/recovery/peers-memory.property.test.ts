@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ForgetfulLife } from '../../../../support/forgetful-life.ts';
+import { ForgetfulLife } from '../../../../support/forgetful-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 test('nodes stand by what they told, whatever old images their disks are put back to', () => {

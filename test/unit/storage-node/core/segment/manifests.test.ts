@@ -1,4 +1,4 @@
-import { newestSameLsn } from '../../../../../src/timeline/kept.ts';
+import { newestSameLsn } from '../../../../../src/timeline/retained.ts';
 import { describe, expect, test } from 'vitest';
 import type { Lsn, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
 import type { ManifestValue } from '../../../../../src/register/values.ts';

@@ -12,7 +12,7 @@ import {
   timelineParameters,
 } from '../../../../../../compute-node/volumes/timelines/sql/parse.ts';
 import { tokensOf } from '../../../../../../compute-node/engine/sql/tokens.ts';
-import { parseMoment } from '../../../../../../src/timeline/moment.ts';
+import { parseMoment } from '../../../../../../src/timeline/point-in-time.ts';
 import { stepOf } from '../../../../../support/core-harness.ts';
 import { MemoryEngine } from '../../../../../support/memory-engine.ts';
 import { MemoryTimelines } from '../../../../../support/memory-timelines.ts';

@@ -1,0 +1,43 @@
+/** Formats and parses points in time and durations. */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { formatTime, parseMoment } from '../../src/timeline/point-in-time.ts';
+
+/** Formats a point in time as `lsn:12 (2026-11-21T10:00:00Z)`. */
+export function momentText(lsn: number, committedAtMicros: number | null): string {
+  return committedAtMicros === null ? `lsn:${lsn}` : `lsn:${lsn} (${formatTime(committedAtMicros)})`;
+}
+
+/** Formats a duration in a form that `tidemark window` accepts, such as 24h or 1h30m. */
+export function formatWindow(ms: number): string {
+  let seconds = Math.round(ms / 1_000);
+  if (seconds === 0) return '0s';
+  let text = '';
+  for (const [unit, size] of [
+    ['h', 3_600],
+    ['m', 60],
+    ['s', 1],
+  ] as const) {
+    const count = Math.floor(seconds / size);
+    if (count > 0) text += `${count}${unit}`;
+    seconds -= count * size;
+  }
+  return text;
+}
+
+/** Parses a duration, which is written like a relative point in time without the minus sign. */
+export function durationMs(text: string): number {
+  if (text === '0') return 0;
+  const moment = /^\d/.test(text) && !text.includes(':') ? tryMoment(`-${text}`) : null;
+  if (moment?.kind === 'ago') return moment.micros / 1_000;
+  throw new TidemarkError('BAD_REQUEST', `"${text}" is no duration`, {
+    nextStep: 'Write it like 72h, 90m or 1d12h.',
+  });
+}
+
+function tryMoment(text: string): ReturnType<typeof parseMoment> | null {
+  try {
+    return parseMoment(text);
+  } catch {
+    return null;
+  }
+}

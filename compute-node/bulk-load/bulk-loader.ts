@@ -1,0 +1,125 @@
+/**
+ * Starts bulk loads (api.ts). The registers are written as for any new volume, and the pages go directly to
+ * the segments that will store them.
+ *
+ * Invariants
+ * 1. The volume's record is written first, so that whatever a crash leaves can be found
+ *    (cluster/io/volume-records.ts). A keepalive runs until the load ends.
+ * 2. The manifest is committed only when every protection group is durable, read back and verified on four of
+ *    its six nodes. The name is assigned only when four nodes of each group have installed the manifest.
+ * 3. An existing volume is never bulk-loaded, because a client may be writing to it.
+ */
+import type { Logger } from '../../src/adapters/logger.ts';
+import type { Crc32 } from '../../src/base/crc32.ts';
+import { TidemarkError } from '../../src/base/errors.ts';
+import { DEFAULT_WINDOW_MS } from '../../src/base/limits.ts';
+import type { Clock, Random, Timers } from '../../src/env/env.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import type { VolumeId } from '../../src/log/lsn.ts';
+import { encodeRetention } from '../../src/register/codec.ts';
+import { placeOf } from '../../src/register/place.ts';
+import { REGISTER_FORMAT } from '../../src/register/values.ts';
+import {
+  checkVolumeName,
+  type NamedVolume,
+  type VolumeDirectory,
+  volumeExists,
+} from '../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import { placeSix } from '../cluster/placement.ts';
+import type { Filling, HowToFill, VolumeFiller } from './api.ts';
+import { FillingOfVolume } from './bulk-load.ts';
+import { filledRetention } from './first-values.ts';
+import { SignOfLife } from './keepalive.ts';
+
+const ID_CHARS = 16;
+/** The keepalive interval. An unnamed volume is deleted after two minutes without a keepalive. */
+const SIGN_OF_LIFE_MS = 20_000;
+
+export interface FillerOptions {
+  readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
+  readonly crc32: Crc32;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The PG size and history window of new volumes. The defaults are the cluster's PG size and one day. */
+  readonly pgPages?: number;
+  readonly windowMs?: number;
+  /** Deletes what was created for an aborted volume. */
+  readonly giveUp: (volume: NamedVolume) => Promise<void>;
+  readonly signOfLifeMs?: number;
+  /** The longest wait for a storage node. The default allows time for gigabytes to reach a disk. */
+  readonly maxCallMs?: number;
+}
+
+export class VolumeFillerOnNode implements VolumeFiller {
+  readonly #options: FillerOptions;
+  readonly #open = new Set<FillingOfVolume>();
+
+  constructor(options: FillerOptions) {
+    this.#options = options;
+  }
+
+  get isPossible(): boolean {
+    return this.#options.directory.level.inForce >= LEVELS.filling;
+  }
+
+  async open(name: string, how: HowToFill = {}): Promise<Filling> {
+    const { directory, random, clock, timers, signOfLifeMs = SIGN_OF_LIFE_MS } = this.#options;
+    checkVolumeName(name);
+    if (!this.isPossible) throw notUpgraded();
+    if ((await directory.lookup(name)) !== null) throw volumeExists(name);
+    const { nodes } = await directory.view.refresh();
+    const named: NamedVolume = {
+      format: REGISTER_FORMAT,
+      name,
+      volume: random.id(ID_CHARS) as VolumeId,
+      registerMembers: placeSix(nodes, await directory.loads()),
+      registerGeneration: 0,
+    };
+    const retention = filledRetention(
+      named.volume,
+      how.windowMs ?? this.#options.windowMs ?? DEFAULT_WINDOW_MS,
+    );
+    const { registers } = directory;
+    await directory.records.enter(named);
+    const signOfLife = new SignOfLife(registers, timers, named, signOfLifeMs);
+    const filling = new FillingOfVolume({
+      ...this.#options,
+      named,
+      epoch: { number: 1, writerId: random.id(ID_CHARS) },
+      pgPages: this.#options.pgPages ?? directory.cluster.constants.defaultPgPages,
+      committedAtMicros: how.committedAtMicros ?? clock.now().wallMicros,
+      foreignKeys: how.foreignKeys ?? true,
+      signOfLife,
+      onEnded: () => this.#open.delete(filling),
+    });
+    this.#open.add(filling);
+    try {
+      await registers.createVolume('retention', named.volume, placeOf(named), encodeRetention(retention));
+      await filling.begin();
+    } catch (error) {
+      await filling.abort();
+      throw error;
+    }
+    return filling;
+  }
+
+  /** Aborts all bulk loads in progress. */
+  async close(): Promise<void> {
+    await Promise.all([...this.#open].map((filling) => filling.abort()));
+  }
+}
+
+function notUpgraded(): TidemarkError {
+  return new TidemarkError(
+    'NOT_UPGRADED',
+    'new volumes cannot be filled with pages: a process of the cluster may be of a release that does not know how',
+    {
+      nextStep:
+        'Once every process runs this release, `tidemark upgrade` lets the cluster use what it brings.',
+    },
+  );
+}

@@ -1,0 +1,103 @@
+/** Sends JSON requests from one compute node to another's admin API (admin.ts). */
+import type { IncomingMessage } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { type ErrorCode, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
+import type { VolumeHolder } from './primary-survey.ts';
+import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+
+/** This header names the intended recipient, percent-encoded. */
+export const MEANT_HEADER = 'tidemark-compute-id';
+
+/**
+ * Proves that a request comes from a compute node of the same cluster. The node that received the client's
+ * request has already authorized it.
+ */
+export interface Credentials {
+  /** Returns the authentication headers for a request to that incarnation of a compute node. */
+  headersFor(life: string): Promise<Readonly<Record<string, string>>>;
+  readonly agents: PeerAgents;
+}
+
+export interface Question {
+  /** The request path, which starts with `/-/`. */
+  readonly path: string;
+  readonly body: object | null;
+  /** The method defaults to POST, or to GET if there is no body. */
+  readonly method?: 'DELETE';
+  readonly credentials: Credentials;
+  readonly timeoutMs: number;
+}
+
+/** Returns the response body. Rejects with the peer's error, or with UNAVAILABLE if it does not respond. */
+export async function askComputeNode(
+  { computeId, url }: Pick<VolumeHolder, 'computeId' | 'url'>,
+  { path, body, method, credentials, timeoutMs }: Question,
+): Promise<unknown> {
+  let response: IncomingMessage;
+  let answer: unknown;
+  try {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const request = credentials.agents.request(new URL(`${url}${path}`), {
+      method: method ?? (body === null ? 'GET' : 'POST'),
+      headers: {
+        [MEANT_HEADER]: encodeURIComponent(computeId),
+        ...(body === null ? {} : { 'content-type': 'application/json' }),
+        ...(await inTime(credentials.headersFor(computeId), signal)),
+      },
+      signal,
+    });
+    const answered = new Promise<IncomingMessage>((resolve, reject) => {
+      request.on('response', resolve).on('error', reject);
+    });
+    request.end(body === null ? undefined : JSON.stringify(body));
+    response = await inTime(answered, signal);
+    answer = await json(response);
+  } catch (cause) {
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `compute node ${computeId}, which holds the volume, does not answer at ${url}`,
+      { cause, nextStep: 'Start it with --advertise-url URL, where the other compute nodes reach it.' },
+    );
+  }
+  if ((response.statusCode ?? 500) < 300) return answer;
+  const { code, message, nextStep } = answer as {
+    code: ErrorCode;
+    message: string;
+    nextStep?: string | null;
+  };
+  throw new TidemarkError(code, messageAlone(message, nextStep), nextStep == null ? {} : { nextStep });
+}
+
+/**
+ * Enforces the timeout where the signal alone does not: reading the cluster secret stalls without a quorum,
+ * and a request ignores its signal during a handshake.
+ */
+function inTime<T>(wanted: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });
+    wanted.then(resolve, reject);
+  });
+}
+
+/**
+ * Throws UNAVAILABLE if the request was meant for another compute node. Otherwise this node would forward it
+ * to the same address, and so to itself, in an endless loop.
+ */
+export function refuseUnlessMeant({ headers }: IncomingMessage, computeId: string): void {
+  const meant = headers[MEANT_HEADER];
+  if (meant === undefined || meant === encodeURIComponent(computeId)) return;
+  throw new TidemarkError(
+    'UNAVAILABLE',
+    `at ${headers.host}, where compute node ${percentDecoded(String(meant))} is said to be, compute node ${computeId} answers`,
+    { nextStep: 'Start each with --advertise-url URL, where the other compute nodes reach it.' },
+  );
+}
+
+/** Any client can send the header, so it may not be valid. */
+function percentDecoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

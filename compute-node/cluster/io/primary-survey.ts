@@ -1,0 +1,187 @@
+/**
+ * Surveys a volume before a takeover: whether a live primary sends heartbeats for it, and which epochs its
+ * segments have seen. The result is advisory, and safety does not depend on it.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { Clock, Timers } from '../../../src/env/env.ts';
+import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
+import type { SegmentStatus, StatusReply } from '../../../src/messages/status.ts';
+import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
+import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import { decodeManifest } from '../../../src/register/codec.ts';
+import { movedFrom, placeOf, registerKey } from '../../../src/register/place.ts';
+import type { ClusterValue, NameValue } from '../../../src/register/values.ts';
+import { nameOfLife } from '../incarnation.ts';
+import { pause } from './pause.ts';
+import type { StorageNodeClients } from './registers.ts';
+import { runProposer } from './run-proposer.ts';
+import { sameNodes } from '../placement.ts';
+
+/** A primary that is silent for this long has missed fifteen heartbeats and is presumed dead. */
+export const HOLDER_GONE_AFTER_MS = 1_500;
+const STATUS_TIMEOUT_MS = 1_000;
+const PEEK_TIMEOUT_MS = 500;
+/** The extra time that slower nodes get once three have responded. */
+const STRAGGLER_GRACE_MS = 50;
+const RETRY_PAUSE_MS = 100;
+
+export interface VolumeHolder {
+  readonly computeId: string;
+  readonly url: string;
+  readonly ageMs: number;
+}
+
+/** Reports that another live compute node is the volume's primary. */
+export class VolumeHeld extends TidemarkError {
+  readonly holder: VolumeHolder;
+
+  constructor(volume: string, holder: VolumeHolder) {
+    const { computeId, url } = holder;
+    super('VOLUME_HELD', `volume '${volume}' is held by compute node ${nameOfLife(computeId)} at ${url}`, {
+      nextStep: `Connect to ${url}, or end that compute node: its volumes can be used here a moment later.`,
+    });
+    this.holder = holder;
+  }
+}
+
+export interface VolumeSurvey {
+  /** The primary that sends heartbeats for the volume, or null if none does or too few nodes get them. */
+  readonly holder: VolumeHolder | null;
+  readonly highestEpochNumber: number;
+}
+
+export interface SurveyOptions {
+  readonly name: NameValue & { readonly volume: VolumeId };
+  readonly cluster: ClusterValue;
+  readonly clients: StorageNodeClients;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly deadlineMs: number;
+}
+
+/**
+ * Queries the nodes of the volume's first PG, which receive every heartbeat of its primary, until at least
+ * three respond. Rejects with NO_QUORUM at the deadline.
+ */
+export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey> {
+  // A volume starts with its registers and its first PG on the same six nodes, and usually stays so.
+  const likely = options.name.registerMembers;
+  const [nodes, early] = await Promise.all([nodesOfFirstPg(options), askStatus(options, likely)]);
+  let answers: Answers | null = sameNodes(nodes, likely) ? early : null;
+  for (;;) {
+    const { replies, problems } = answers ?? (await askStatus(options, nodes));
+    answers = null;
+    if (replies.length >= READ_QUORUM) return summarizeSurvey(options.name.volume, nodes.length, replies);
+    if (options.clock.now().monotonicMs >= options.deadlineMs) {
+      const why = problems.length > 0 ? problems.join('; ') : 'no answer in time';
+      throw new TidemarkError(
+        'NO_QUORUM',
+        `volume '${options.name.name}': fewer than three storage nodes answered: ${why}`,
+        {
+          nextStep:
+            'Start the storage nodes that did not answer, or check the network to them, then try again.',
+        },
+      );
+    }
+    await pause(options.timers, RETRY_PAUSE_MS);
+  }
+}
+
+interface Answers {
+  readonly replies: readonly StatusReply[];
+  readonly problems: readonly string[];
+}
+
+/**
+ * Returns the nodes of the first PG by peeking at the manifest, which does not depose the primary. If the
+ * acceptors currently disagree, the register's own members serve as a guess.
+ */
+async function nodesOfFirstPg({ name, cluster, clients }: SurveyOptions): Promise<readonly NodeId[]> {
+  const { clusterId } = cluster;
+  let place = placeOf(name);
+  let value: Uint8Array | null = null;
+  for (;;) {
+    const target = { clients, clusterId, key: registerKey('manifest', name.volume, place), ...place };
+    const { end } = await runProposer({ ...target, callTimeoutMs: PEEK_TIMEOUT_MS }, { kind: 'peek' });
+    const found = end.kind === 'done' ? end.content.value : null;
+    const moved = movedFrom(place, found);
+    value = moved?.value ?? found ?? value;
+    if (moved === null) break;
+    place = moved.place;
+  }
+  const first = value === null ? undefined : decodeManifest(value).pgs[0];
+  return first === undefined ? name.registerMembers : QuorumSet.of(first).nodes;
+}
+
+function askStatus(
+  { name, cluster, clients, timers }: SurveyOptions,
+  nodes: readonly NodeId[],
+): Promise<Answers> {
+  const { volume } = name;
+  const request = { clusterId: cluster.clusterId, onlyVolume: volume };
+  return new Promise((resolve) => {
+    const replies: StatusReply[] = [];
+    const problems: string[] = [];
+    let awaited = nodes.length;
+    const settle = () => {
+      awaited -= 1;
+      // If three nodes receive a primary's heartbeats, any four replies include one that reports it.
+      const isClear =
+        replies.length >= WRITE_QUORUM && summarizeSurvey(volume, nodes.length, replies).holder === null;
+      if (awaited === 0 || isClear) resolve({ replies, problems });
+      else if (replies.length === READ_QUORUM)
+        timers.after(STRAGGLER_GRACE_MS, () => resolve({ replies, problems }));
+    };
+    for (const node of nodes) {
+      const client = clients.get(node);
+      const asked =
+        client?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS }) ??
+        Promise.reject(new TidemarkError('UNAVAILABLE', 'it is not configured'));
+      asked
+        .then((reply) => {
+          if (reply.refusal === null) replies.push(reply);
+          else problems.push(`${node}: ${reply.refusal.message}`);
+        })
+        .catch((error: unknown) =>
+          problems.push(`${node}: ${error instanceof Error ? error.message : String(error)}`),
+        )
+        .finally(settle);
+    }
+  });
+}
+
+/**
+ * Determines the primary from the `replies` of the `asked` nodes. A primary that can reach fewer than three
+ * of them has neither a lease nor a write quorum, and is ignored. A writer cut off from most of the cluster
+ * must not block a takeover by a node that is not.
+ */
+export function summarizeSurvey(
+  volume: VolumeId,
+  asked: number,
+  replies: readonly StatusReply[],
+): VolumeSurvey {
+  const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
+    reply.segments.filter((segment) => segment.volume === volume);
+  const segments = replies.flatMap(segmentsOf);
+  const [newest] = segments.filter(isHeard).sort((a, b) => a.holderAgeMs - b.holderAgeMs);
+  const hears = (reply: StatusReply): boolean =>
+    segmentsOf(reply).some((segment) => isHeard(segment) && segment.holderId === newest?.holderId);
+  // A node that has just started does not count, because the primary may not have reconnected to it yet.
+  const deaf = replies.filter((reply) => reply.uptimeMs >= HOLDER_GONE_AFTER_MS && !hears(reply));
+  const isCutOff = asked - deaf.length < READ_QUORUM;
+  return {
+    holder:
+      newest === undefined || isCutOff
+        ? null
+        : { computeId: newest.holderId, url: newest.holderUrl, ageMs: newest.holderAgeMs },
+    highestEpochNumber: Math.max(0, ...segments.map(epochNumber)),
+  };
+}
+
+function isHeard({ holderId, holderAgeMs }: SegmentStatus): boolean {
+  return holderId !== '' && holderAgeMs < HOLDER_GONE_AFTER_MS;
+}
+
+function epochNumber(segment: SegmentStatus): number {
+  return Math.max(segment.promisedEpoch?.number ?? 0, segment.installedEpoch?.number ?? 0);
+}

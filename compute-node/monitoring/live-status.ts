@@ -1,0 +1,119 @@
+/**
+ * A volume's live status, for clients that poll every second. It comes from memory, so it is fast even under
+ * load or without a quorum. Only the primary has all of it; other compute nodes query the primary with a
+ * short timeout.
+ */
+import { nodeTimers } from '../../src/adapters/timers.ts';
+import { isTidemarkError } from '../../src/base/errors.ts';
+import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
+import type { ClusterValue } from '../../src/register/values.ts';
+import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
+import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
+import { pause } from '../cluster/io/pause.ts';
+import type { VolumeLog } from '../log/volume-log.ts';
+import type { WriteObstacle } from '../log/write-obstacle.ts';
+import type { Peer } from '../peers/messages.ts';
+
+/** For a client that polls every second, an incomplete response is better than a late one. */
+const ASK_TIMEOUT_MS = 400;
+
+export interface Pulse {
+  readonly volume: string;
+  /** The compute node that produced this status. */
+  readonly computeId: string;
+  /** That node's role for the volume, or null if it knows of no node that has the volume open. */
+  readonly role: 'holder' | 'follower' | null;
+  /** NO_LSN if the VDL is unknown. */
+  readonly vdl: Lsn;
+  /** The newest LSN. It equals `vdl` except on the primary, which alone knows of records not yet durable. */
+  readonly headLsn: Lsn;
+  readonly readLease: boolean;
+  /** The reason why no write can begin, if one is known. */
+  readonly obstacle: Pick<WriteObstacle, 'code' | 'why' | 'nextStep'> | null;
+  /** The storage nodes. Lag and latency are measured only on the primary. */
+  readonly nodes: readonly {
+    readonly nodeId: string;
+    readonly az: string;
+    readonly connected: boolean;
+    readonly lagRecords: number;
+    readonly ackLatencyMs: number | null;
+  }[];
+}
+
+export interface PulseSources {
+  readonly computeId: string;
+  readonly cluster: Pick<ClusterValue, 'nodes'>;
+  readonly isConnected: (node: NodeId) => boolean;
+  /** The volume's log if this node is the primary, otherwise null. */
+  readonly held: VolumeLog | null;
+  /** The volume's log if this node is a read replica, otherwise null. */
+  readonly followed: VolumeLog | null;
+}
+
+export function ownPulse(volume: string, sources: PulseSources): Pulse {
+  const { computeId, cluster, isConnected, held, followed } = sources;
+  if (held === null) {
+    const vdl = followed?.vdl ?? NO_LSN;
+    return {
+      volume,
+      computeId,
+      role: followed === null ? null : 'follower',
+      vdl,
+      headLsn: vdl,
+      readLease: false,
+      obstacle: null,
+      nodes: cluster.nodes.map(({ nodeId, az }) => ({
+        ...{ nodeId, az, connected: isConnected(nodeId) },
+        lagRecords: 0,
+        ackLatencyMs: null,
+      })),
+    };
+  }
+  const { vdl, headLsn, hasReadLease, obstacle, nodes } = held.status();
+  return {
+    volume,
+    computeId,
+    role: 'holder',
+    vdl,
+    headLsn,
+    readLease: hasReadLease,
+    obstacle: obstacle && { code: obstacle.code, why: obstacle.why, nextStep: obstacle.nextStep },
+    nodes: nodes.map(({ nodeId, az, connected, lagRecords, ackLatencyMs }) => {
+      return { nodeId, az, connected, lagRecords, ackLatencyMs };
+    }),
+  };
+}
+
+export interface HolderSearch {
+  /** The last known primary, or null if none is known. */
+  readonly holder: Peer | null;
+  readonly others: Pick<ComputeNodes, 'others'>;
+  readonly credentials: Credentials;
+}
+
+/** Returns the primary's status, or null if no primary responds in time. */
+export async function pulseOfHolder(
+  volume: string,
+  { holder, others, credentials }: HolderSearch,
+): Promise<Pulse | null> {
+  const path = `/-/pulse?own=true&volume=${encodeURIComponent(volume)}`;
+  const ask = async (peer: Peer): Promise<Pulse | null> => {
+    try {
+      const question = { path, body: null, credentials, timeoutMs: ASK_TIMEOUT_MS };
+      const pulse = (await askComputeNode(peer, question)) as Pulse;
+      return pulse.role === 'holder' ? pulse : null;
+    } catch (error) {
+      if (!isTidemarkError(error)) throw error;
+      return null;
+    }
+  };
+  const search = async (): Promise<Pulse | null> => {
+    const known = holder === null ? null : await ask(holder);
+    if (known !== null) return known;
+    // The list of compute nodes is in a register, which may be unreachable.
+    const listed = await others.others().catch(() => []);
+    const told = await Promise.all(listed.map(({ life, url }) => ask({ computeId: life, url })));
+    return told.find((pulse) => pulse !== null) ?? null;
+  };
+  return Promise.race([search(), pause(nodeTimers, ASK_TIMEOUT_MS).then(() => null)]);
+}

@@ -1,0 +1,76 @@
+/** Proxies admin requests that only a volume's primary can handle to that primary. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
+import { MOVED } from '../../cluster/io/retry-while-moving.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
+import type { ClusterMember } from '../peers/member.ts';
+import { NodeGone } from '../peers/proxy-request.ts';
+
+/** Proxies the request. `body` is null to stream it from the client. Rejects with NodeGone. */
+export type PassOn = (to: Pick<ClusterMember, 'life' | 'url'>, body: Uint8Array | null) => Promise<void>;
+
+export interface AdminExchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** Null if there are no other compute nodes. */
+  readonly passOn: PassOn | null;
+}
+
+/** How long to retry while the volume moves or its primary does not respond. */
+const HOLDER_TIMEOUT_MS = 15_000;
+const RETRY_MS = 100;
+
+/**
+ * Runs `work`, and proxies the request if another node is the primary. `body` is the parsed body, or null if
+ * `work` reads it itself. Work that meets a failover before it has responded is retried. Rejects as `work`
+ * does, but with VOLUME_HELD only if the request cannot be proxied.
+ */
+export async function atHolder(
+  { request, response, passOn }: AdminExchange,
+  body: JsonObject | null,
+  work: () => Promise<void>,
+): Promise<void> {
+  const untilMs = performance.now() + HOLDER_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      const hasMoved = isTidemarkError(error) && MOVED.includes(error.code);
+      if (!hasMoved || response.headersSent || (body === null && request.readableDidRead)) throw error;
+      if (!(error instanceof VolumeHeld)) {
+        if (performance.now() >= untilMs) throw error;
+        await sleep(RETRY_MS);
+        continue;
+      }
+      if (passOn === null) throw error;
+      const { computeId: life, url } = error.holder;
+      try {
+        return await passOn({ life, url }, bytesOf(request, body));
+      } catch (failure) {
+        if (!(failure instanceof NodeGone)) throw failure;
+        if (failure.mayHaveBegun) throw wentAway(failure, request);
+        // Storage nodes report a dead primary as alive until its last heartbeat has aged.
+        const isSpent = body === null && request.readableDidRead;
+        if (isSpent || performance.now() >= untilMs) throw error;
+        await sleep(RETRY_MS);
+      }
+    }
+  }
+}
+
+function bytesOf({ method }: IncomingMessage, body: JsonObject | null): Uint8Array | null {
+  if (body !== null) return Buffer.from(JSON.stringify(body));
+  return method === 'GET' ? new Uint8Array() : null;
+}
+
+function wentAway(cause: NodeGone, { method }: IncomingMessage): TidemarkError {
+  const message = 'the compute node that holds the volume went away before it answered';
+  return method === 'GET'
+    ? new TidemarkError('UNAVAILABLE', message, { cause, nextStep: 'Try again.' })
+    : new TidemarkError('OUTCOME_UNKNOWN', `${message}: what it was asked to do may be done, or not`, {
+        cause,
+        nextStep: 'Look at the volume before you ask again.',
+      });
+}

@@ -1,0 +1,177 @@
+/**
+ * Proxies a client's request to another compute node and streams the response back, so that backpressure and
+ * disconnects reach the responding node. This node has authenticated the client; the other node trusts any
+ * sender that proves cluster membership. That node proxies only admin requests again, and only to the primary
+ * that the storage nodes name, so requests cannot loop.
+ */
+import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
+import { pipeline } from 'node:stream/promises';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { nameOfLife } from '../../cluster/incarnation.ts';
+import { type AccessClient, type Caller, tellClient } from '../access/caller.ts';
+import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
+import type { ClusterMember } from './member.ts';
+import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
+import type { Tls } from '../../../src/adapters/tls/tls.ts';
+import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
+import { canSendTrailers } from '../transport/http-response.ts';
+import { normalizeTarget } from '../transport/request-target.ts';
+import { watchOutcome } from './response-outcome.ts';
+
+export const CONNECT_TIMEOUT_MS = 2_000;
+/** The inactivity timeout for a client's upload, which may take any time as long as bytes keep arriving. */
+const MAX_SILENCE_MS = 60_000;
+/** These errors mean that the other side closed the connection. */
+const ENDED = new Set(['ECONNRESET', 'EPIPE']);
+/** The request headers that are proxied. Those about the connection, route or client identity are not. */
+const PASSED_HEADERS = ['content-type', ...CONSISTENCY_WORDS] as const;
+/** These are also proxied if the body is streamed. */
+const BODY_HEADERS = ['content-length', 'content-encoding'] as const;
+/** The response headers that are not copied to the client. */
+const KEPT_BACK = new Set([ANSWERED_BY, 'connection', 'keep-alive', 'transfer-encoding', 'date']);
+
+/**
+ * Calls `onLost` when the other compute node is gone, and returns a function to stop watching. The socket
+ * cannot show this: a machine that loses power closes no connection, and a statement may be silent for long.
+ */
+export type Watch = (to: PassedOn['to'], onLost: () => void) => () => void;
+
+export interface PassedOn {
+  readonly to: Pick<ClusterMember, 'life' | 'url'>;
+  readonly client: AccessClient & Pick<Caller, 'from'>;
+  /** The body, or null to stream it from the client. */
+  readonly body: Uint8Array | null;
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** Receives `ok` or the other node's error code. Without it, the response is not inspected. */
+  readonly onOutcome?: (outcome: string) => void;
+}
+
+/** The error for a compute node that does not respond to a proxied request. */
+export class NodeGone extends Error {
+  override readonly name = 'NodeGone';
+  /** True if the other node may have received the request. */
+  readonly mayHaveBegun: boolean;
+
+  constructor({ life, url }: PassedOn['to'], mayHaveBegun: boolean, cause: unknown) {
+    const why = cause instanceof Error ? ` (${cause.message})` : '';
+    super(`compute node ${nameOfLife(life)} is not at ${url} any more${why}`, { cause });
+    this.mayHaveBegun = mayHaveBegun;
+  }
+
+  /** Returns the error for a client whose request may have started. */
+  asUnknown(): TidemarkError {
+    return new TidemarkError(
+      'OUTCOME_UNKNOWN',
+      'the compute node that had the request went away before it answered: what was to be committed may be there, or not',
+      { cause: this, nextStep: 'Look whether it is there before you send it again.' },
+    );
+  }
+}
+
+export class PassingOn {
+  readonly #member: () => Promise<ClusterMember>;
+  readonly #watch: Watch;
+  readonly #keptAlive: PeerAgents;
+  readonly #usedOnce: PeerAgents;
+
+  constructor(member: () => Promise<ClusterMember>, watch: Watch, tls: Tls | null = null) {
+    this.#member = member;
+    this.#watch = watch;
+    this.#keptAlive = new PeerAgents(tls, { keepAlive: true });
+    this.#usedOnce = new PeerAgents(tls);
+  }
+
+  /** Resolves when the response is sent or the client is gone. Rejects with NodeGone if none arrives. */
+  async pass(passed: PassedOn): Promise<void> {
+    const { to, response, onOutcome } = passed;
+    const { secret, url } = await this.#member();
+    // A target with this node's own URL is an earlier incarnation, which has ended.
+    if (to.url === url || !/^https?:/.test(to.url)) throw new NodeGone(to, false, null);
+    const answer = await this.#ask(passed, secret, false);
+    if (answer === null) return onOutcome?.('OUTCOME_UNKNOWN');
+    for (const [name, value] of Object.entries(answer.headers)) {
+      if (value !== undefined && !KEPT_BACK.has(name)) response.setHeader(name, value);
+    }
+    if (!canSendTrailers(response)) response.removeHeader('trailer');
+    response.writeHead(answer.statusCode ?? 502);
+    const outcome = onOutcome === undefined ? null : watchOutcome(answer);
+    try {
+      await pipeline(answer, response, { end: false });
+      if (Object.keys(answer.trailers).length > 0) response.addTrailers(answer.trailers as Trailers);
+      response.end();
+    } catch {
+      // One side disconnected. The client must see that the response is incomplete.
+      response.destroy();
+    }
+    if (outcome !== null) onOutcome?.(outcome());
+  }
+
+  close(): void {
+    this.#keptAlive.close();
+    this.#usedOnce.close();
+  }
+
+  /** Returns null if the client is gone. `isAgain` marks a retry: the node may have had the request. */
+  #ask(passed: PassedOn, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
+    const { to, client, body, request, response } = passed;
+    const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
+    // A streamed body cannot be sent twice, so it gets a new connection, which cannot be stale.
+    const agents = body === null ? this.#usedOnce : this.#keptAlive;
+    const headers: Record<string, string> = { ...peerHeaders(secret, to.life), [CLIENT]: tellClient(client) };
+    for (const name of body === null ? [...PASSED_HEADERS, ...BODY_HEADERS] : PASSED_HEADERS) {
+      const value = request.headers[name];
+      if (typeof value === 'string') headers[name] = value;
+    }
+    if (body !== null) headers['content-length'] = String(body.byteLength);
+    return new Promise((resolve, reject) => {
+      let isConnected = false;
+      const asked = agents.request(url, { method: request.method ?? 'GET', headers });
+      const onConnected = (): void => {
+        isConnected = true;
+        if (body === null) sendOn(request, asked);
+      };
+      asked.on('socket', (socket) => {
+        if (!socket.connecting) return onConnected();
+        const late = setTimeout(
+          () => asked.destroy(new Error('it takes no connections')),
+          CONNECT_TIMEOUT_MS,
+        );
+        socket.once('connect', onConnected);
+        for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
+      });
+      const stop = this.#watch(to, () => asked.destroy(new Error('it is silent')));
+      asked.once('close', stop);
+      asked.on('response', (answer) => {
+        if (answer.headers[ANSWERED_BY] === encodeURIComponent(to.life)) return resolve(answer);
+        answer.destroy();
+        reject(new NodeGone(to, isAgain, new Error('somebody else answers there')));
+      });
+      asked.on('error', (error: NodeJS.ErrnoException) => {
+        if (response.closed) return;
+        // A live node closes a connection without responding only if it was idle, so a retry is safe.
+        const isStale = asked.reusedSocket && !isAgain && ENDED.has(error.code ?? '');
+        if (isStale) resolve(this.#ask(passed, secret, true));
+        else reject(new NodeGone(to, isAgain || isConnected, error));
+      });
+      const onGone = (): void => {
+        if (response.writableFinished) return;
+        asked.destroy();
+        resolve(null);
+      };
+      response.once('close', onGone);
+      if (response.closed) onGone();
+      else if (body === null) asked.flushHeaders();
+      else asked.end(body);
+    });
+  }
+}
+
+type Trailers = Readonly<Record<string, string>>;
+
+function sendOn(request: IncomingMessage, asked: ClientRequest): void {
+  request.setTimeout(MAX_SILENCE_MS);
+  pipeline(request, asked)
+    .catch((error: Error) => asked.destroy(error))
+    .finally(() => request.setTimeout(0));
+}

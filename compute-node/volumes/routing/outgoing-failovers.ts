@@ -1,0 +1,72 @@
+/**
+ * Moves volumes from this compute node to another in a planned failover. Clients notice only a pause.
+ *
+ * 1. The next primary is notified. From then on, requests for the volume wait there.
+ * 2. This node holds back new batches and gives open transactions a bounded time to finish. It then waits for
+ *    its commits to become durable, and releases the storage nodes' lease promises.
+ * 3. The next primary does a normal takeover, and all waiting requests continue there.
+ */
+import type { Logger } from '../../../src/adapters/logger.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { PeerLinks } from '../../peers/links.ts';
+import type { Peer } from '../../peers/messages.ts';
+import { nameOfLife } from '../../cluster/incarnation.ts';
+import type { OpenVolumes } from '../open.ts';
+
+/** Transactions still open after this time fail, and must be retried at the next primary. */
+export const DRAIN_MS = 2_000;
+
+export interface HandOversOptions {
+  /** The id of this compute node's incarnation. */
+  readonly life: string;
+  readonly volumes: Pick<OpenVolumes, 'release'>;
+  readonly peers: PeerLinks;
+  readonly logger: Logger;
+}
+
+export interface HandingOver {
+  readonly next: Peer;
+  /** Resolves when the failover has ended, successfully or not. */
+  readonly over: Promise<void>;
+}
+
+export class HandOvers {
+  readonly #options: HandOversOptions;
+  readonly #underWay = new Map<string, HandingOver>();
+
+  constructor(options: HandOversOptions) {
+    this.#options = options;
+  }
+
+  underWay(name: string): HandingOver | null {
+    return this.#underWay.get(name) ?? null;
+  }
+
+  /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
+  async handOver(name: string, next: Peer): Promise<void> {
+    const known = this.#underWay.get(name);
+    if (known !== undefined) return known.over;
+    const link = await this.#options.peers.to(next);
+    const taking = link.take(name, this.#options.life);
+    await taking.hasBegun;
+    const moving = this.#release(name, next).then(() => taking.isOver);
+    const over = moving.finally(() => this.#underWay.delete(name));
+    over.catch(() => undefined);
+    this.#underWay.set(name, { next, over: over.catch(() => undefined) });
+    return over;
+  }
+
+  async #release(name: string, next: Peer): Promise<void> {
+    const { volumes, logger } = this.#options;
+    const to = nameOfLife(next.computeId);
+    logger.log('info', 'a volume is handed over', { volume: name, to });
+    const reason = new TidemarkError(
+      'DEPOSED',
+      `volume '${name}' has moved to compute node ${to} at ${next.url}`,
+      {
+        nextStep: 'Send the request again; a transaction that was open has to be begun again.',
+      },
+    );
+    await volumes.release(name, reason, DRAIN_MS);
+  }
+}

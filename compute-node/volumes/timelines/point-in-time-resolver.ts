@@ -1,0 +1,334 @@
+/**
+ * Resolves a point in time to a read point, using the rules in src/timeline/resolve-point-in-time.ts.
+ *
+ * 1. If the volume is open here, the writer supplies the durable LSN, after confirming that it is still the
+ *    writer.
+ * 2. Otherwise, snapshots and points in closed runs are resolved from the registers, without the primary.
+ * 3. Points in the open run are resolved by the primary.
+ * 4. If there is no primary, this node takes the volume over first, because a crashed writer may never have
+ *    reported its last commits.
+ */
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import type { Lsn, PgIndex, VolumeId } from '../../../src/log/lsn.ts';
+import {
+  type ManifestValue,
+  REGISTER_FORMAT,
+  type RetentionValue,
+  type SkewedSpan,
+} from '../../../src/register/values.ts';
+import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
+import { isKept } from '../../../src/timeline/retained.ts';
+import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import {
+  type AgoFrom,
+  ANY_TIME,
+  floorPoint,
+  foundPoint,
+  type KnownHistory,
+  type MomentPlan,
+  planMoment,
+  requireKept,
+  timeAgo,
+} from '../../../src/timeline/resolve-point-in-time.ts';
+import type { ReadPoint } from '../../../src/log/run.ts';
+import { closingTail, headRun, runById } from '../../../src/timeline/visibility.ts';
+import type { NamedVolume } from '../../cluster/io/directory.ts';
+import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../../log/read/io/find-commit.ts';
+import { isOrigin } from '../../cluster/manifests.ts';
+import type { OpenedVolume } from '../registry.ts';
+import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/retry-while-moving.ts';
+import type { ResolvedMoment } from './api.ts';
+import type { TimelineContext } from './context.ts';
+import type { ToldMoment } from './primary-access.ts';
+import { droppedMeanwhile } from './pins.ts';
+import { readManifest, readRetention } from './volume-registers.ts';
+
+/** A resolved point in time, with the values of the volume's registers at resolution. */
+export interface ResolvedPoint extends ResolvedMoment {
+  readonly named: NamedVolume;
+  readonly manifest: ManifestValue;
+  readonly retention: RetentionValue;
+  /** For each PG, the SCL that a segment needs to serve the point. */
+  readonly requiredScls: readonly Lsn[];
+}
+
+/** What was known about a volume at one instant. */
+export interface KnownVolume {
+  readonly named: NamedVolume;
+  readonly manifest: ManifestValue;
+  readonly retention: RetentionValue;
+  readonly history: KnownHistory;
+  readonly tailOf: (pg: PgIndex, at: Lsn) => Lsn;
+  /** The newest commit of the open run, if it is known without a request. */
+  readonly newest: FoundCommit | null;
+}
+
+type Find = Extract<MomentPlan, { kind: 'find' }>;
+
+export class MomentResolver {
+  readonly #context: TimelineContext;
+  readonly #spansOf: (volume: VolumeId) => Promise<readonly SkewedSpan[]>;
+
+  constructor(
+    context: TimelineContext,
+    spansOf = (volume: VolumeId) => context.directory.skewedSpans.read(volume),
+  ) {
+    this.#spansOf = spansOf;
+    this.#context = context;
+  }
+
+  /** A null `moment` means now. Rejects like Timelines.resolve. */
+  async resolve(name: string, moment: Moment | null, agoFrom: AgoFrom = 'instant'): Promise<ResolvedPoint> {
+    return whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+      const opening = this.#context.volumes.peek(name);
+      if (opening !== null) return this.#fromWriter(await opening, moment, agoFrom);
+      return this.#fromRegisters(name, moment, agoFrom);
+    });
+  }
+
+  /** Resolves a point for another compute node. Rejects with UNAVAILABLE unless the volume is open here. */
+  async resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
+    const opening = this.#context.volumes.peek(name);
+    if (opening === null) {
+      throw new TidemarkError('UNAVAILABLE', `volume '${name}' is not open on this compute node any more`, {
+        nextStep: 'Try again: whoever has it now is asked.',
+      });
+    }
+    const opened = await opening;
+    const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, moment, agoFrom);
+    // The caller may clone at this point after this writer has died, so storage nodes need the VDL now.
+    await opened.log.past.announce();
+    return { ...point, committedAtMicros, requiredScls };
+  }
+
+  /** Returns the volume's state according to its registers. */
+  async known(name: string): Promise<KnownVolume> {
+    return this.#knownOfRegisters(await this.#context.volumes.lookup(name), 0);
+  }
+
+  /** Returns the timestamp of the oldest retained point, or null if it is unknown. */
+  floorStamp(known: KnownVolume): Promise<number | null> {
+    return this.stampOf(known, floorPoint(known.history)).catch(() => null);
+  }
+
+  /** Returns the timestamp of the newest commit visible at the point, or null if its own volume has none. */
+  async stampOf(known: Pick<KnownVolume, 'manifest' | 'tailOf'>, point: ReadPoint): Promise<number | null> {
+    const { runs, volume } = known.manifest;
+    let limit = point.lsn;
+    for (let run = runById(runs, point.run); run !== null; ) {
+      const throughLsn = Math.min(limit, run.lastLsn ?? limit) as Lsn;
+      if (throughLsn >= run.firstLsn) {
+        const bounds = { run: run.id, throughLsn, throughMicros: ANY_TIME };
+        const commit = await this.#find(known, bounds);
+        if (commit !== null) return commit.micros;
+      }
+      if (run.parent === null || run.parent.volume !== volume) return null;
+      limit = run.parent.lsn;
+      run = runById(runs, run.parent.run);
+    }
+    return null;
+  }
+
+  async #fromWriter(
+    { name, log }: OpenedVolume,
+    moment: Moment | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { clock, volumes } = this.#context;
+    const { registers } = log.past;
+    const reading = this.#retention({
+      format: REGISTER_FORMAT,
+      name,
+      volume: log.volume,
+      registerMembers: registers.members,
+      registerGeneration: registers.generation,
+    });
+    // If the name now leads to another volume, that error is more useful than this one.
+    reading.catch(() => undefined);
+    const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
+    if (named.volume !== log.volume) {
+      throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and made anew`, {
+        nextStep: 'Try again.',
+      });
+    }
+    const retention = await reading;
+    const { manifest, lastCommitMicros } = log.past;
+    const lsn = log.headLsn;
+    const known: KnownVolume = {
+      named,
+      manifest,
+      retention,
+      tailOf: (pg, at) => log.past.requiredScl(pg, at),
+      newest: lsn < headRun(manifest.runs).firstLsn ? null : { lsn, micros: lastCommitMicros },
+      history: {
+        name,
+        volume: log.volume,
+        runs: manifest.runs,
+        retention,
+        durableLsn: log.vdl,
+        isNewest: true,
+        nowMicros: Math.max(clock.now().wallMicros, lastCommitMicros),
+      },
+    };
+    await this.#requireRightClock(known, moment, agoFrom);
+    const plan = planMoment(known.history, moment, agoFrom);
+    if (plan.kind === 'find' && log.headLsn > log.vdl && (await this.#mayGrow(known, plan))) {
+      await log.whenDurable(log.headLsn).catch((error: unknown) => {
+        throw asUnsettled(name, error);
+      });
+      const history = { ...known.history, durableLsn: log.vdl };
+      return this.#settle({ ...known, history }, planMoment(history, moment, agoFrom));
+    }
+    return this.#settle(known, plan);
+  }
+
+  async #fromRegisters(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ResolvedPoint> {
+    const { clock, holders, volumes } = this.#context;
+    const named = await volumes.lookup(name);
+    const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
+    await this.#requireRightClock(known, moment, agoFrom);
+    const plan = planMoment(known.history, moment, agoFrom);
+    // A volume has no segments before its first opening, so a reader or clone of this point would hang.
+    if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
+    const holder = await volumes.holder(named);
+    if (holder === null) return this.#fromWriter(await volumes.get(name), moment, agoFrom);
+    return this.#asTold(named, await holders.resolve(holder, name, moment, agoFrom));
+  }
+
+  /** Rejects with CLOCK_SKEW if the time might resolve to a different state than clients saw then. */
+  async #requireRightClock(known: KnownVolume, moment: Moment | null, agoFrom: AgoFrom): Promise<void> {
+    if (moment?.kind !== 'time' && moment?.kind !== 'ago') return;
+    // This means the newest state, whatever its timestamp.
+    if (moment.kind === 'ago' && moment.micros === 0 && agoFrom === 'instant') return;
+    const { clients, clock, timers, directory } = this.#context;
+    const { name, volume, durableLsn, nowMicros } = known.history;
+    const what = `volume '${name}'`;
+    const { wallMicros } = clock.now();
+    if (stampLeadMicros(nowMicros, wallMicros) > 0) {
+      if (moment.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
+      // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
+      const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+      const lastRight = await stateAt(ask, known.manifest, durableLsn, wallMicros, known.tailOf);
+      if (moment.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
+    }
+    const micros = moment.kind === 'ago' ? timeAgo(nowMicros, moment.micros, agoFrom) : moment.micros;
+    const error = skewedTimeError(what, await this.#spansOf(volume), micros);
+    if (error !== null) throw error;
+  }
+
+  /**
+   * Completes the primary's response. It rereads the registers, which may have changed since the last read.
+   */
+  async #asTold(named: NamedVolume, told: ToldMoment): Promise<ResolvedPoint> {
+    const { manifest, retention } = await this.#knownOfRegisters(named, 0);
+    const { volume, run, lsn, committedAtMicros, requiredScls } = told;
+    if (volume !== named.volume || runById(manifest.runs, run) === null) {
+      throw new TidemarkError('UNAVAILABLE', `volume '${named.name}' changed hands meanwhile`, {
+        nextStep: 'Try again.',
+      });
+    }
+    const point = { volume, run, lsn };
+    return { name: named.name, point, committedAtMicros, named, manifest, retention, requiredScls };
+  }
+
+  async #knownOfRegisters(named: NamedVolume, wallMicros: number): Promise<KnownVolume> {
+    const { registers } = this.#context.directory;
+    const [manifest, retention] = await Promise.all([readManifest(registers, named), this.#retention(named)]);
+    const head = headRun(manifest.runs);
+    return {
+      named,
+      manifest,
+      retention,
+      tailOf: (_pg, at) => at,
+      newest: null,
+      history: {
+        name: named.name,
+        volume: named.volume,
+        runs: manifest.runs,
+        retention,
+        durableLsn: (head.firstLsn - 1) as Lsn,
+        isNewest: false,
+        nowMicros: Math.max(wallMicros, head.openedAtMicros),
+      },
+    };
+  }
+
+  async #retention(named: NamedVolume): Promise<RetentionValue> {
+    const retention = await readRetention(this.#context.directory.registers, named);
+    if (retention.dropped) throw droppedMeanwhile(named);
+    return retention;
+  }
+
+  /**
+   * Returns true if commits within the plan's bounds may still be in flight. None can be once a later commit
+   * is durable.
+   */
+  async #mayGrow(known: KnownVolume, { run, throughLsn, throughMicros }: Find): Promise<boolean> {
+    if (runById(known.manifest.runs, run)?.lastLsn !== null || throughMicros === ANY_TIME) return false;
+    const newest = await this.#find(known, { run, throughLsn, throughMicros: ANY_TIME });
+    return newest === null || newest.micros <= throughMicros;
+  }
+
+  async #settle(known: KnownVolume, plan: MomentPlan): Promise<ResolvedPoint> {
+    const { named, manifest, history } = known;
+    let { retention } = known;
+    if (plan.kind === 'unknown') {
+      throw new TidemarkError('UNAVAILABLE', `volume '${named.name}' is being opened`, {
+        nextStep: 'Try again.',
+      });
+    }
+    let point: ReadPoint;
+    let stamp: number | null;
+    if (plan.kind === 'point') {
+      point = plan.point;
+      await this.#requireKept(known, point);
+      stamp = point.lsn === known.newest?.lsn ? known.newest.micros : await this.stampOf(known, point);
+    } else {
+      const commit = await this.#find(known, plan);
+      point = foundPoint(history, plan, commit?.lsn ?? null);
+      // Commits below the GC horizon are collected individually, so one found there may not be the newest,
+      // even if a pin keeps it. The horizon may also have risen during the search.
+      retention = await this.#retention(named);
+      const unpinned = { ...history, retention: { ...retention, pins: [] } };
+      await this.#requireKept({ ...known, history: unpinned }, point);
+      stamp = commit === null ? await this.stampOf(known, point) : commit.micros;
+    }
+    const requiredScls = manifest.pgs.map(({ pg }) => requiredScl(known, point, pg));
+    return { name: named.name, point, committedAtMicros: stamp, named, manifest, retention, requiredScls };
+  }
+
+  async #requireKept(known: KnownVolume, point: ReadPoint): Promise<void> {
+    const { history } = known;
+    if (isKept(history.runs, history.retention, point)) return;
+    // The error names the window's start time if possible. A failed lookup of it must not mask GONE.
+    requireKept(history, point, await this.floorStamp(known));
+  }
+
+  #find(
+    { manifest, tailOf }: Pick<KnownVolume, 'manifest' | 'tailOf'>,
+    bounds: CommitBounds,
+  ): Promise<FoundCommit | null> {
+    const { clients, clock, timers, directory } = this.#context;
+    const { clusterId } = directory.cluster;
+    return findCommit({ clients, clusterId, clock, timers }, manifest, bounds, (pg) =>
+      tailOf(pg, bounds.throughLsn),
+    );
+  }
+}
+
+/**
+ * Converts OUTCOME_UNKNOWN to NO_QUORUM, because the caller wrote nothing that could have an unknown outcome.
+ */
+function asUnsettled(name: string, error: unknown): unknown {
+  if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;
+  return new TidemarkError('NO_QUORUM', `commits of that time to ${name} still wait for their write quorum`, {
+    nextStep:
+      'Check with `tidemark status` that four storage nodes of six are up, or name an earlier moment.',
+  });
+}
+
+function requiredScl({ manifest, tailOf }: KnownVolume, { run: id, lsn }: ReadPoint, pg: PgIndex): Lsn {
+  const run = runById(manifest.runs, id);
+  const closing = run === null ? null : closingTail(run, pg);
+  return closing === null ? tailOf(pg, lsn) : (Math.min(lsn, closing) as Lsn);
+}

@@ -1,0 +1,116 @@
+/** `now ▾` in the head: to another moment, and back. */
+import { useState } from 'preact/hooks';
+import { admin } from '../api/admin.ts';
+import { Icon } from '../design/icon.tsx';
+import { Popover } from '../design/popover.tsx';
+import { Trouble } from '../design/error-notice.tsx';
+import { useAnswer } from '../state/use-request.ts';
+import { hasQuorum } from '../state/cluster.ts';
+import { agoText, look, stamps, timeText } from '../state/point-in-time.ts';
+import { go, place } from '../state/place.ts';
+import { useStore } from '../state/store.ts';
+import { NO_PAST } from './gate.tsx';
+
+const WHILES = [
+  ['-1m', 'A minute ago'],
+  ['-15m', '15 minutes ago'],
+  ['-1h', 'An hour ago'],
+  ['-1d', 'This time yesterday'],
+] as const;
+
+export function MomentChoice() {
+  const { volume, moment } = useStore(place);
+  const stamp = useStore(stamps).get(`${volume}@${moment}`);
+  const isPastOff = !useStore(hasQuorum);
+  const shown = moment === null ? 'now' : stamp == null ? moment : timeText(stamp);
+  return (
+    <Popover
+      buttonClass={`moment ${moment === null ? '' : 'past'}`}
+      hint={moment === null ? 'Show another moment' : `${moment} of ${volume}, read-only`}
+      label={
+        <>
+          <Icon name="clock" />
+          <span>{shown}</span>
+          <Icon name="down" />
+        </>
+      }
+    >
+      {(close) =>
+        isPastOff ? <p class="side-note">{NO_PAST}</p> : <Moments volume={volume} close={close} />
+      }
+    </Popover>
+  );
+}
+
+function Moments({ volume, close }: { readonly volume: string; readonly close: () => void }) {
+  const [typed, setTyped] = useState('');
+  const [error, setError] = useState<unknown>(null);
+  const snapshots = useAnswer(() => admin.snapshots(volume), [volume]);
+  const goTo = async (at: string): Promise<void> => {
+    setError(null);
+    try {
+      await look(volume, at);
+      close();
+    } catch (failure) {
+      setError(failure);
+    }
+  };
+  return (
+    <div class="moments">
+      <form
+        class="row"
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (typed.trim() !== '') void goTo(typed.trim());
+        }}
+      >
+        <input
+          class="field fills"
+          autofocus
+          aria-label="Moment"
+          title="A time without a zone is your local time"
+          placeholder="-2h30m, 2026-11-21 10:00, lsn:42"
+          spellcheck={false}
+          value={typed}
+          onInput={(event) => setTyped(event.currentTarget.value)}
+        />
+        <button type="submit" class="button">
+          Look
+        </button>
+      </form>
+      {error !== null && <Trouble error={error} />}
+      <button
+        type="button"
+        class="choice"
+        onClick={() => {
+          go({ ...place.value, moment: null });
+          close();
+        }}
+      >
+        <b>Now</b>
+      </button>
+      {WHILES.map(([at, label]) => (
+        <button key={at} type="button" class="choice" onClick={() => goTo(at)}>
+          <span>{label}</span>
+          <code>{at}</code>
+        </button>
+      ))}
+      {(snapshots.value ?? []).map(({ name, committedAtMicros }) => (
+        <button key={name} type="button" class="choice" onClick={() => goTo(name)}>
+          <span>{name}</span>
+          <span>{committedAtMicros === null ? 'snapshot' : `snapshot, ${agoText(committedAtMicros)}`}</span>
+        </button>
+      ))}
+      <button
+        type="button"
+        class="choice"
+        onClick={() => {
+          go({ screen: 'history' });
+          close();
+        }}
+      >
+        <span>Choose on the time axis</span>
+      </button>
+    </div>
+  );
+}

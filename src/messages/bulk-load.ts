@@ -1,0 +1,48 @@
+/**
+ * These messages bulk-load a new volume's pages straight into its segments. src/register/bulk-loaded.ts describes
+ * how those pages appear in the volume's history.
+ */
+import type { Epoch } from '../log/epoch.ts';
+import type { PageNumber, PgIndex, VolumeId } from '../log/lsn.ts';
+import type { Refusal } from './refusal.ts';
+
+interface OfFilling {
+  readonly clusterId: string;
+  readonly volume: VolumeId;
+  readonly pg: PgIndex;
+  /** The loader's epoch, which is the volume's first. */
+  readonly epoch: Epoch;
+}
+
+/** The node responds once it has durably marked the segment as incomplete. */
+export type BeginFillingRequest = OfFilling;
+
+export interface BeginFillingReply {
+  readonly refusal: Refusal | null;
+}
+
+/** The node responds once the pages are stored. Requests may be reordered; the check finds missing pages. */
+export interface FillPagesRequest extends OfFilling {
+  readonly firstPage: PageNumber;
+  /** Whole pages, concatenated. */
+  readonly data: Uint8Array;
+}
+
+export interface FillPagesReply {
+  readonly refusal: Refusal | null;
+}
+
+/** The first such request ends the load. The node responds once all received pages are durable. */
+export interface CheckFillingRequest extends OfFilling {
+  /** The commit time to record for the loaded pages. */
+  readonly committedAtMicros: number;
+  /** The first page of the range to read back, or 0 to read none. */
+  readonly firstPage: number;
+  readonly lastPage: number;
+}
+
+export interface CheckFillingReply {
+  /** The digest of the pages in the range (src/log/page-digest.ts). */
+  readonly digest: number;
+  readonly refusal: Refusal | null;
+}

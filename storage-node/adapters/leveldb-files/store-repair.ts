@@ -1,0 +1,116 @@
+/**
+ * Makes a store safe to open: surveys it and repairs any damage before LevelDB can see it.
+ *
+ * - A write-ahead log is truncated at its first fault. That returns the store to a slightly earlier state,
+ *   and the journal supplies what was acknowledged since.
+ * - CURRENT is rewritten. A MANIFEST edit that a power failure left half-written is removed.
+ * - If a table or the MANIFEST is damaged, every intact entry is copied into a new store that replaces the
+ *   old one. The keys that may have lost their newest value are recorded first (suspect-ranges.ts), until the
+ *   core reports that it has recovered them from its peers.
+ *
+ * Once it is complete and synced, `store.new` becomes `store` through two renames. After a crash:
+ *   store + store.new            the copy is unfinished: delete store.new
+ *   store.damaged + store.new    the crash came between the renames: do the second
+ *   store.damaged + store        the swap is finished: delete store.damaged
+ */
+import { access, readdir, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { MIB } from '../../../src/base/limits.ts';
+import type { KvOp } from '../../../src/env/env.ts';
+import type { KeyRange } from '../../core/api/effects.ts';
+import { cutFile, replaceFile, sync } from '../../../src/adapters/durable-files.ts';
+import { LevelStore } from '../level-store.ts';
+import { StoreDoubts } from './suspect-ranges.ts';
+import { newestEntries } from './store-merge.ts';
+import { type Progress, type StoreSurvey, EVERYTHING, surveyStore } from './store-survey.ts';
+
+const BATCH_BYTES = MIB;
+
+export interface MendedStore {
+  readonly findings: readonly string[];
+  /** The suspect key ranges from this start and earlier ones that are not yet repaired. */
+  readonly doubts: readonly KeyRange[];
+  readonly checkedBytes: number;
+  readonly isSalvaged: boolean;
+}
+
+export interface MendOptions {
+  /** True if a store existed before, so that an empty directory means that it was lost. */
+  readonly isExpected: boolean;
+  readonly onProgress?: Progress;
+}
+
+/** Checks and repairs a store. No process may have `directory` open in LevelDB (store-lock.ts). */
+export async function mendStore(directory: string, options: MendOptions): Promise<MendedStore> {
+  await finishSwap(directory);
+  const survey = await surveyStore(directory, options.onProgress);
+  const doubts = StoreDoubts.beside(directory);
+  const known = await doubts.read();
+  const { findings, checkedBytes } = survey;
+  if (survey.isEmpty) {
+    await rm(directory, { recursive: true, force: true });
+    if (!options.isExpected) return { findings, doubts: known, checkedBytes, isSalvaged: false };
+    await doubts.write([EVERYTHING]);
+    return { findings: ['the store is gone'], doubts: [EVERYTHING], checkedBytes, isSalvaged: false };
+  }
+  const isSalvageNeeded =
+    survey.isManifestLost || survey.tables.some(({ verdict }) => verdict.kind !== 'intact');
+  const all = [...known, ...survey.doubts];
+  if (isSalvageNeeded) {
+    if (survey.doubts.length > 0) await doubts.write(all);
+    await salvage(directory, survey);
+  } else {
+    for (const { path, keepBytes } of survey.cuts) await cutFile(path, keepBytes);
+    if (survey.currentToWrite !== null) {
+      await replaceFile(join(directory, 'CURRENT'), Buffer.from(`${survey.currentToWrite}\n`));
+    }
+  }
+  return { findings, doubts: all, checkedBytes, isSalvaged: isSalvageNeeded };
+}
+
+async function salvage(directory: string, survey: StoreSurvey): Promise<void> {
+  const fresh = `${directory}.new`;
+  await rm(fresh, { recursive: true, force: true });
+  const store = await LevelStore.open(fresh);
+  try {
+    let ops: KvOp[] = [];
+    let sizeBytes = 0;
+    for await (const { key, value } of newestEntries(survey)) {
+      ops.push({ type: 'put', key, value });
+      sizeBytes += key.length + value.length;
+      if (sizeBytes < BATCH_BYTES) continue;
+      await store.batch(ops, { sync: false });
+      ops = [];
+      sizeBytes = 0;
+    }
+    await store.batch(ops, { sync: false });
+    await store.flush();
+  } finally {
+    await store.close();
+  }
+  for (const name of await readdir(fresh)) await sync(join(fresh, name));
+  await sync(fresh);
+  await rename(directory, `${directory}.damaged`);
+  await finishSwap(directory);
+}
+
+async function finishSwap(directory: string): Promise<void> {
+  const [damaged, fresh] = [`${directory}.damaged`, `${directory}.new`];
+  const isSwapping = (await exists(damaged)) && !(await exists(directory));
+  if (isSwapping) {
+    await sync(dirname(directory));
+    // A power failure may have lost the new store before its name was synced. In that case, restore the old
+    // one and salvage it again.
+    await rename((await exists(fresh)) ? fresh : damaged, directory);
+    await sync(dirname(directory));
+  }
+  await rm(fresh, { recursive: true, force: true });
+  await rm(damaged, { recursive: true, force: true });
+}
+
+function exists(path: string): Promise<boolean> {
+  return access(path).then(
+    () => true,
+    () => false,
+  );
+}

@@ -1,0 +1,64 @@
+/**
+ * Flushes the store and determines which part of the log is no longer needed. That part may be deleted
+ * (collect.ts) and its runs sealed (src/timeline/sealed-runs.ts). Until a flush, the store can lose its
+ * newest rounds, which must then be redone from the log. Each segment tracks its own flushed LSN (`lasting`)
+ * and learns its peers' through gossip.
+ *
+ * Invariants
+ * 1. Flushed data survives a simultaneous power failure of all nodes.
+ * 2. A run can be sealed only when all its records are flushed in page form here and on every peer that may
+ *    still return for its log (collect.ts).
+ */
+import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
+import { isSealed } from '../../../src/log/run.ts';
+import { closingTail } from '../../../src/timeline/visibility.ts';
+import type { NodeContext } from '../segment/context.ts';
+import { peersOf } from '../segment/manifests.ts';
+import type { CoreLimits } from '../api/limits.ts';
+import { type Program, writeStoreDurably } from '../api/coroutine.ts';
+import type { Segment } from '../segment/segment.ts';
+import { isWaitedFor } from './collect.ts';
+
+/** Returns whether a flush would release enough runs or log, or is needed for runs already sealed. */
+export function isFlushDue(
+  segment: Segment,
+  { lastingAfterRuns, lastingAfterLogBytes }: CoreLimits,
+): boolean {
+  const { manifest, hydration, coalesced, lasting, sealedTail, pg, log } = segment;
+  if (manifest === null || hydration !== null || coalesced === lasting) return false;
+  if (sealedTail > lasting || log.unsparedBytes >= lastingAfterLogBytes) return true;
+  const { runs } = manifest.value;
+  let count = 0;
+  for (let index = runs.length - 1; index >= 0 && count < lastingAfterRuns; index -= 1) {
+    const run = runs[index];
+    if (run === undefined || isSealed(run)) break;
+    const tail = closingTail(run, pg);
+    if (tail === null) continue;
+    if (tail <= lasting) break;
+    if (tail <= coalesced) count += 1;
+  }
+  return count >= lastingAfterRuns;
+}
+
+/** Flushes the store once for all of the node's segments. */
+export function* makeLasting(segments: readonly Segment[]): Program<void> {
+  const before = segments.map((segment) => {
+    const { coalesced, log } = segment;
+    return { segment, coalesced, neededFrom: log.neededFrom };
+  });
+  yield* writeStoreDurably([]);
+  for (const { segment, coalesced, neededFrom } of before) segment.noteLasting(coalesced, neededFrom);
+}
+
+/** Returns the LSN up to which runs may be sealed, as far as this segment knows. */
+export function sealableLsn(ctx: NodeContext, segment: Segment): Lsn {
+  const { manifest, pg, lasting, isQuarantined, doubts } = segment;
+  if (manifest === null || isQuarantined || !doubts.isEmpty) return NO_LSN;
+  if (manifest.bytes.length > ctx.limits.patientManifestBytes) return lasting;
+  const { limits, startedAtMs, now } = ctx;
+  const env = { limits, startedAtMs, nowMs: now.monotonicMs };
+  const peers = peersOf(manifest.value, pg, ctx.options.nodeId).filter((peer) =>
+    isWaitedFor(env, segment, peer),
+  );
+  return Math.min(lasting, ...peers.map((peer) => segment.peers.lastingOf(peer))) as Lsn;
+}

@@ -1,0 +1,189 @@
+/**
+ * Compares what the peers remember about this node with its own state. This detects an old disk image or a
+ * lost disk before the node votes or acknowledges anything.
+ *
+ * At startup the node asks every peer (memory-exchange.ts). The check is *settled* when all have responded,
+ * or after ANSWERS_WITHIN_MS once three bootstrap nodes have; a segment then also needs three of its own
+ * peers. Only then does the node take its incarnation number, above any that it or a peer knows. Until then
+ * it uses 0. Late responses are still checked.
+ *
+ * Invariants
+ * 1. Until the check is settled, the node reports nothing about itself and writes no incarnation number, so
+ *    it can safely crash and ask again.
+ * 2. The promises and watermarks that peers remember are durable here before any reply that waited for them
+ *    is sent.
+ * 3. Any lost state, however small, makes the whole node suspect (suspect-node.ts), because the peers' memory can
+ *    lag by up to a second.
+ */
+import { formatIncarnation, incarnationCounter, incarnationSeed } from '../../../src/log/incarnation.ts';
+import { NO_EPOCH } from '../../../src/log/epoch.ts';
+import { type NodeId, NO_LSN } from '../../../src/log/lsn.ts';
+import type { Recollection } from '../../../src/messages/memory.ts';
+import type { Refusal } from '../../../src/messages/refusal.ts';
+import type { NodeContext } from '../segment/context.ts';
+import type { Doubt } from './suspect-node.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD } from '../api/keys.ts';
+import { clampToRuns } from '../segment/manifests.ts';
+import { addSegment } from '../members/membership.ts';
+import { type MemoryItem, exceeds, itemName, merged } from '../registers/memory-items.ts';
+import { rememberersOf, segmentItem } from './own-state.ts';
+import { itemsOf } from './peer-memory.ts';
+import { refusal } from '../api/refusals.ts';
+import type { Registers } from '../registers/acceptor.ts';
+import type { Segment } from '../segment/segment.ts';
+import { encodeText } from '../api/values.ts';
+
+/** How long the node waits for all five peers. */
+const ANSWERS_WITHIN_MS = 2_000;
+/**
+ * After that, this many responses suffice: any three of five include a peer that was not restored from an old
+ * image together with this node.
+ */
+const ENOUGH_ANSWERS = 3;
+
+export class Recall {
+  isSettled = false;
+  readonly #registers: Registers;
+  readonly #doubt: Doubt;
+  readonly #answered = new Set<NodeId>();
+  /** The peers that have been asked. */
+  readonly #asked = new Set<NodeId>();
+  /** What the peers remember, collected until the check is settled. */
+  #claims = new Map<string, MemoryItem>();
+  /** The items that this incarnation has found to be lost. */
+  readonly #found = new Map<string, MemoryItem>();
+  #startedAtMs = 0;
+  /** The incarnation number in the hard state. */
+  #lastCounter = 0;
+  #highestCounter = 0;
+
+  constructor(registers: Registers, doubt: Doubt) {
+    this.#registers = registers;
+    this.#doubt = doubt;
+  }
+
+  begin(ctx: NodeContext, lastCounter: number, seed: string): void {
+    this.#startedAtMs = ctx.now.monotonicMs;
+    this.#lastCounter = lastCounter;
+    ctx.incarnation = formatIncarnation(0, seed);
+  }
+
+  /**
+   * Registers a peer to ask. A peer that becomes known after the check is settled is not waited for, because
+   * no earlier incarnation dealt with it.
+   */
+  ask(peer: NodeId): void {
+    this.#asked.add(peer);
+    if (this.isSettled) this.#answered.add(peer);
+  }
+
+  onAnswered(peer: NodeId): void {
+    this.#answered.add(peer);
+  }
+
+  /** Records what a peer remembers about us, sent as a response or because we reported less than that. */
+  hear(ctx: NodeContext, recollection: Recollection): void {
+    this.#highestCounter = Math.max(this.#highestCounter, incarnationCounter(recollection.incarnation));
+    for (const item of itemsOf(recollection)) {
+      const name = itemName(item);
+      this.#claims.set(name, merged(this.#claims.get(name), item));
+    }
+    if (this.isSettled) this.#judge(ctx);
+  }
+
+  /** Settles the check if enough peers have responded. The node's own state must be loaded by then. */
+  settleIfAnswered(ctx: NodeContext): boolean {
+    if (this.isSettled || !this.#isAnswered(ctx)) return false;
+    this.#judge(ctx);
+    this.isSettled = true;
+    return true;
+  }
+
+  /** Returns a refusal if the node may not yet promise or acknowledge anything (for this segment). */
+  whyUnsure(ctx: NodeContext, segment: Segment | null): Refusal | null {
+    if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);
+    if (segment === null || this.#answered.size === this.#asked.size) return null;
+    return this.#countAnswered(rememberersOf(ctx, segment)) >= ENOUGH_ANSWERS ? null : unsure(segment.name);
+  }
+
+  #isAnswered(ctx: NodeContext): boolean {
+    if (this.#answered.size === this.#asked.size) return true;
+    const isLate = ctx.now.monotonicMs - this.#startedAtMs >= ANSWERS_WITHIN_MS;
+    return isLate && this.#countAnswered(ctx.options.peers.map(({ nodeId }) => nodeId)) >= ENOUGH_ANSWERS;
+  }
+
+  #countAnswered(peers: readonly NodeId[]): number {
+    return peers.filter((peer) => this.#answered.has(peer)).length;
+  }
+
+  #judge(ctx: NodeContext): void {
+    const ops: DurableOp[] = [];
+    const claims = [...this.#claims.values()].map((claim) => standing(ctx, claim));
+    const lapses = claims.filter((claim) => isLapse(ctx, this.#registers, claim) && this.#isNews(claim));
+    this.#claims.clear();
+    const known = this.isSettled ? incarnationCounter(ctx.incarnation) : this.#lastCounter;
+    const isOldImage = this.#highestCounter > known;
+    if (lapses.length > 0 || isOldImage) {
+      const what = lapses.slice(0, 3).map(itemName).join(', ');
+      const why = `the other nodes remember more of this one than it knows${what === '' ? '' : `: ${what}`}`;
+      ops.push(...this.#doubt.begin(ctx, why));
+      for (const lapse of lapses) ops.push(...makeGood(ctx, this.#registers, lapse));
+    }
+    if (!this.isSettled || isOldImage) ops.push(this.#takeIncarnation(ctx));
+    ctx.persist(ops, []);
+  }
+
+  /**
+   * Returns whether this loss is new. Peers keep reporting a loss while it is being repaired, and that must
+   * not restart the recovery.
+   */
+  #isNews(claim: MemoryItem): boolean {
+    const name = itemName(claim);
+    const found = this.#found.get(name);
+    if (found !== undefined && !exceeds(claim, found)) return false;
+    this.#found.set(name, merged(found, claim));
+    return true;
+  }
+
+  #takeIncarnation(ctx: NodeContext): DurableOp {
+    const counter = Math.max(this.#lastCounter, this.#highestCounter) + 1;
+    this.#lastCounter = counter;
+    ctx.incarnation = formatIncarnation(counter, incarnationSeed(ctx.incarnation));
+    return { kind: 'guard', key: GUARD.incarnation, value: encodeText(String(counter)) };
+  }
+}
+
+function unsure(who: string): Refusal {
+  return refusal('UNAVAILABLE', `${who} is asking its peers what it may have forgotten`);
+}
+
+/** Removes from a claim what a manifest has cut or what has left this node, since that was not lost. */
+function standing(ctx: NodeContext, claim: MemoryItem): MemoryItem {
+  if (claim.kind === 'register') return claim;
+  const { volume, pg } = claim;
+  const segment = ctx.segments.known(volume, pg);
+  if (segment === null) return claim;
+  // A segment that has left, or has returned and is not yet hydrated, is bound only by its promise.
+  if (!segment.isInForce || !segment.isHydrated) return { ...claim, watermark: NO_LSN, installed: null };
+  const runs = segment.manifest?.value.runs;
+  return runs === undefined ? claim : { ...claim, watermark: clampToRuns(runs, pg, claim.watermark) };
+}
+
+/** Returns whether the claim includes state that this node lacks. */
+function isLapse(ctx: NodeContext, registers: Registers, claim: MemoryItem): boolean {
+  if (claim.kind === 'register') return exceeds(claim, registers.itemOf(claim.key));
+  const segment = ctx.segments.known(claim.volume, claim.pg);
+  const own =
+    segment === null
+      ? { ...claim, watermark: NO_LSN, promised: NO_EPOCH, installed: null }
+      : segmentItem(segment);
+  return exceeds(claim, own);
+}
+
+/** Raises local state to what is remembered. The later repair fetches the values and records from peers. */
+function makeGood(ctx: NodeContext, registers: Registers, lapse: MemoryItem): DurableOp[] {
+  if (lapse.kind === 'register') return registers.recall(lapse);
+  const { volume, pg } = lapse;
+  return (ctx.segments.known(volume, pg) ?? addSegment(ctx, volume, pg)).recall(lapse);
+}

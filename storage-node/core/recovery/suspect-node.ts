@@ -1,0 +1,82 @@
+/**
+ * Tracks a suspect node ("in doubt"): its journal was damaged, or its peers remember more about it than it
+ * knows (an old disk image or an empty disk). It has lost an unknown part of its promises and
+ * acknowledgements.
+ *
+ * Until it recovers, its registers do not vote (registers/repair.ts), every segment stays in `damaged`
+ * quarantine until it holds what three intact peers held, and new segments are not assumed to be empty. The
+ * condition is in the hard state, so a restart does not clear it.
+ */
+import type { NodeContext } from '../segment/context.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { GUARD } from '../api/keys.ts';
+import { Leases } from '../api/leases.ts';
+import type { Program } from '../api/coroutine.ts';
+import { repairRegisters } from '../registers/repair.ts';
+import type { Registers } from '../registers/acceptor.ts';
+import { encodeText } from '../api/values.ts';
+
+/** Pause between attempts to repair the registers. */
+const RETRY_PAUSE_MS = 1_000;
+
+export class Doubt {
+  readonly #registers: Registers;
+  #isBegun = false;
+  #isRepairing = false;
+  #repairAtMs = 0;
+
+  constructor(registers: Registers) {
+    this.#registers = registers;
+  }
+
+  /** Marks the node as suspect at startup. Startup itself quarantines the segments. */
+  beginAtStart(ctx: NodeContext, why: string): DurableOp[] {
+    this.#isBegun = true;
+    this.#registers.isTrusted = false;
+    ctx.log('warn', 'this node may have forgotten what it promised or acknowledged', { why });
+    return [{ kind: 'guard', key: GUARD.doubt, value: encodeText(why) }];
+  }
+
+  /** Marks a running node and all its segments as suspect. */
+  begin(ctx: NodeContext, why: string): DurableOp[] {
+    const ops = this.beginAtStart(ctx, why);
+    for (const segment of ctx.segments.all()) segment.doubt();
+    // Leases granted by the forgotten incarnation may still be valid.
+    ctx.leases = new Leases(ctx.options.leaseTermMs, ctx.now.monotonicMs, false);
+    return ops;
+  }
+
+  /** True while no segment can be assumed to be new, because this node may have had it before. */
+  get coversSegments(): boolean {
+    return !this.#registers.isTrusted;
+  }
+
+  /**
+   * Returns whether lost state is still unrecovered. Segments in conflict do not count: they never heal, and
+   * they record that themselves.
+   */
+  isOpen(ctx: NodeContext): boolean {
+    if (!this.#registers.isTrusted) return true;
+    for (const { quarantine, manifest } of ctx.segments.all()) {
+      if (manifest !== null && quarantine !== null && quarantine.kind !== 'conflict') return true;
+    }
+    return false;
+  }
+
+  onTick(ctx: NodeContext): void {
+    if (!this.#registers.isTrusted && !this.#isRepairing && ctx.now.monotonicMs >= this.#repairAtMs) {
+      this.#isRepairing = true;
+      ctx.run(this.#repairing(ctx));
+    }
+    if (!this.#isBegun || this.isOpen(ctx)) return;
+    this.#isBegun = false;
+    ctx.persist([{ kind: 'guard', key: GUARD.doubt, value: null }], []);
+    ctx.log('info', 'what this node had lost is made good');
+  }
+
+  *#repairing(ctx: NodeContext): Program<void> {
+    yield* repairRegisters(ctx, this.#registers);
+    this.#isRepairing = false;
+    this.#repairAtMs = ctx.now.monotonicMs + RETRY_PAUSE_MS;
+  }
+}

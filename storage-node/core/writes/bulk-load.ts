@@ -1,0 +1,210 @@
+/**
+ * Bulk load ("filling") of a new volume's segment by the volume's creator. Each page is written once,
+ * directly in page form, at the volume's first LSN (src/register/bulk-loaded.ts) and without a log. During the
+ * load the segment is a newcomer without history. After any failure it is therefore hydrated from its peers,
+ * or deleted with a volume that never got its name.
+ *
+ * 1. *Begin.* The hard state marks the segment as incomplete.
+ * 2. *Pages.* Each page is sent once, in page order.
+ * 3. *Check.* The pages are flushed and then read back range by range. The loader compares them with what it
+ *    sent, which also reveals missing pages.
+ * 4. *Install.* The volume's first manifest is committed and installed. The segment is now complete, like one
+ *    that was created empty (take-over.ts).
+ *
+ * Invariants
+ * 1. No page reaches the store before the hard state marks the segment as incomplete.
+ * 2. A load completes a segment only if every page sent is durable here, in the loader's own epoch. A segment
+ *    that another epoch has fenced is hydrated instead.
+ * 3. Nothing is copied from peers while a load may still write.
+ */
+import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
+import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import type { KvOp, KvRange } from '../../../src/env/env.ts';
+import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
+import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
+import { digestWith } from '../../../src/log/page-digest.ts';
+import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
+import type { Refusal } from '../../../src/messages/refusal.ts';
+import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
+import type { DurableOp } from '../api/effects.ts';
+import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
+import { type Portion, type Program, readPortion, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
+import type { NodeContext, Request } from '../segment/context.ts';
+import type { Segment } from '../segment/segment.ts';
+import { whyDropped } from '../members/drops.ts';
+import { openSegment } from '../members/membership.ts';
+
+/** The number of pages read back in one step. */
+const PAGES_PER_QUERY = 256;
+
+export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFilling'>): void {
+  const { volume, pg, epoch } = body;
+  const known = ctx.segments.known(volume, pg);
+  const because =
+    ctx.whyUnsure(known) ??
+    whyDropped(ctx, volume) ??
+    whyNoRoom(ctx) ??
+    (known === null ? null : refusal('BAD_REQUEST', `${known.name} is here already, and not to be filled`));
+  if (because !== null) {
+    ctx.reply(to, refuse({ method: 'beginFilling', body }, because, ctx));
+    return;
+  }
+  const ops: DurableOp[] = [];
+  const segment = openSegment(ctx, volume, pg, FILLED_CONFIG_VERSION, ops);
+  ops.push(...segment.promise(epoch));
+  segment.filling.begin(epoch);
+  ctx.log('info', 'a segment is being filled', { segment: segment.name });
+  ctx.persist(ops, [{ to, reply: { method: 'beginFilling', body: { refusal: null } } }]);
+}
+
+export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>): void {
+  const segment = beingFilled(ctx, body);
+  const because = 'code' in segment ? segment : (whyNoRoom(ctx) ?? whyNotTaken(segment, body));
+  if (because !== null || 'code' in segment) {
+    ctx.reply(to, refuse({ method: 'fillPages', body }, because as Refusal, ctx));
+    return;
+  }
+  const ops = imagesOf(ctx, segment, body);
+  ctx.run(write(ctx, segment, ops, { to, body }));
+}
+
+function* write(
+  ctx: NodeContext,
+  { filling }: Segment,
+  ops: readonly KvOp[],
+  { to }: Request<'fillPages'>,
+): Program<void> {
+  yield* writeStore(ops);
+  filling.endWriting();
+  ctx.reply(to, { method: 'fillPages', body: { refusal: null } });
+}
+
+export function onCheckFilling(ctx: NodeContext, { to, body }: Request<'checkFilling'>): void {
+  const segment = beingFilled(ctx, body);
+  if ('code' in segment) ctx.reply(to, refuse({ method: 'checkFilling', body }, segment, ctx));
+  else ctx.run(check(ctx, segment, { to, body }));
+}
+
+function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Program<void> {
+  try {
+    segment.filling.close();
+    if (!segment.filling.isLasting) yield* makeLasting(ctx, segment, body);
+    const digest = body.firstPage === 0 ? 0 : yield* digestOfStored(ctx, segment, body);
+    ctx.reply(to, { method: 'checkFilling', body: { digest, refusal: null } });
+  } catch (error) {
+    if (!isTidemarkError(error)) throw error;
+    ctx.reply(to, refuse({ method: 'checkFilling', body }, refusalOf(error), ctx));
+  }
+}
+
+/**
+ * Ends the load after `epoch` has installed the volume's first manifest. If that completes the segment,
+ * returns the operations to persist.
+ */
+export function endFilling(ctx: NodeContext, segment: Segment, epoch: Epoch): readonly DurableOp[] {
+  const { filling, manifest, promised, hydration } = segment;
+  if (!filling.hasBegun || manifest === null) return [];
+  const isTheirs = filling.isOf(epoch) && sameEpoch(manifest.epoch, epoch) && sameEpoch(promised, epoch);
+  // The segment may have learned the manifest from a peer and begun to copy pages.
+  const isCopying = segment.isAtWork || hydration === null || hydration.throughLsn !== null;
+  if (!isTheirs || !filling.isLasting || isCopying) {
+    filling.end();
+    return [];
+  }
+  ctx.log('info', 'a segment is filled', { segment: segment.name, bytes: filling.bytes });
+  return segment.fill(FILLED_LSN);
+}
+
+/** Returns the segment being loaded, or the reason to refuse the request. */
+function beingFilled(
+  ctx: NodeContext,
+  { volume, pg, epoch }: Pick<FillPagesRequest, 'volume' | 'pg' | 'epoch'>,
+): Segment | Refusal {
+  const segment = ctx.segments.get(volume, pg);
+  const because = ctx.whyUnsure(segment) ?? whyDropped(ctx, volume);
+  if (because !== null) return because;
+  if (segment === null) return refusal('NO_SEGMENT', `no segment of ${volume}/${pg} here`);
+  if (!sameEpoch(segment.promised, epoch)) return stale(segment);
+  if (segment.isBeingFilled) return segment;
+  return refusal('NO_SEGMENT', `${segment.name} is not being filled here, or not any more`);
+}
+
+function whyNoRoom(ctx: NodeContext): Refusal | null {
+  return ctx.diskRoom === 'enough'
+    ? null
+    : refusal('DISK_FULL', `the disk of storage node ${ctx.options.nodeId} is nearly full`);
+}
+
+function whyNotTaken({ name, filling }: Segment, { firstPage, data }: FillPagesRequest): Refusal | null {
+  if (filling.isClosed) return refusal('BAD_REQUEST', `${name} has all its pages`);
+  const count = data.length / PAGE_SIZE_BYTES;
+  const areWhole = count >= 1 && Number.isInteger(count) && firstPage >= 1;
+  if (areWhole && firstPage + count - 1 <= LAST_PAGE) return null;
+  return refusal('BAD_REQUEST', `${data.length} bytes are no pages from ${firstPage} on`);
+}
+
+function imagesOf(
+  ctx: NodeContext,
+  segment: Segment,
+  { firstPage, data }: FillPagesRequest,
+): readonly KvOp[] {
+  const { storedPages, filling } = segment;
+  const count = data.length / PAGE_SIZE_BYTES;
+  const keys = Array.from({ length: count }, (_, i) => {
+    const page = (firstPage + i) as PageNumber;
+    storedPages.add(page);
+    return segment.keys.image(page, FILLED_LSN);
+  });
+  const image = { isRecord: true, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0 };
+  const values = ctx.values.encodeImages(keys, image, data);
+  filling.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
+  return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
+}
+
+/** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */
+function* makeLasting(
+  ctx: NodeContext,
+  segment: Segment,
+  { committedAtMicros }: CheckFillingRequest,
+): Program<void> {
+  const { keys, filling } = segment;
+  const commitsKey = keys.commits(FILLED_LSN);
+  const commits = [{ lsn: FILLED_LSN, commitTimeMicros: committedAtMicros }];
+  const progress = {
+    vdl: FILLED_LSN,
+    tail: FILLED_LSN,
+    collected: NO_LSN,
+    storedBytes: 0,
+    pageBytes: filling.bytes,
+    highestPage: filling.lastPage,
+    roundsFrom: FILLED_LSN,
+    roundsThrough: FILLED_LSN,
+  };
+  yield* writeStoreDurably([
+    { type: 'put', key: commitsKey, value: ctx.values.encodeCommits(commitsKey, commits) },
+    { type: 'put', key: keys.progress, value: ctx.values.encodeProgress(keys.progress, progress) },
+  ]);
+  filling.noteLasting();
+}
+
+/** Computes the digest from pages read back from the store, not from the pages as received. */
+function* digestOfStored(
+  ctx: NodeContext,
+  { keys, name }: Segment,
+  { firstPage, lastPage }: CheckFillingRequest,
+): Program<number> {
+  let digest = 0;
+  let rest: KvRange | null = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
+  while (rest !== null) {
+    const portion: Portion = yield* readPortion(rest, PAGES_PER_QUERY, 1 * MIB);
+    for (const { key, value } of portion.entries) {
+      const { page, lsn, kind } = parsePageKey(key);
+      if (lsn !== FILLED_LSN || kind !== IMAGE)
+        throw new TidemarkError('CORRUPT', `${name} has a record ${lsn} of page ${page} that nobody sent`);
+      digest = digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
+    }
+    rest = portion.rest;
+  }
+  return digest;
+}

@@ -1,0 +1,76 @@
+/**
+ * What was sent to volumes that are filled with pages, and on which disks it has been: a volume appears only
+ * when four of six copies of every protection group have all of it.
+ */
+import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
+import type { KvOp } from '../../../src/env/env.ts';
+import type { Epoch } from '../../../src/log/epoch.ts';
+import { type NodeId, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
+import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
+import { FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
+import type { ManifestValue } from '../../../src/register/values.ts';
+import { IMAGE, KIND, parseKey, parsePageKey } from '../../../storage-node/core/api/keys.ts';
+import type { World } from '../world/world.ts';
+
+export interface FilledPages {
+  readonly volume: VolumeId;
+  readonly epoch: Epoch;
+  readonly committedAtMicros: number;
+  readonly pages: ReadonlyMap<PageNumber, Uint8Array>;
+}
+
+export class FilledVolumes {
+  readonly #world: World;
+  readonly #onFilled: (filled: FilledPages) => void;
+  readonly #sent = new Map<VolumeId, Map<PageNumber, Uint8Array>>();
+  readonly #told = new Set<VolumeId>();
+  /** `node volume` → pages that have been on its disk as they were filled in. */
+  readonly #kept = new Map<string, Set<PageNumber>>();
+
+  /** `onFilled`: all pages of the volume are known, and it has no manifest yet. */
+  constructor(world: World, onFilled: (filled: FilledPages) => void) {
+    this.#world = world;
+    this.#onFilled = onFilled;
+  }
+
+  onExchange(request: IncomingRequest, reply: OutgoingReply): void {
+    if (request.method === 'fillPages' && reply.method === 'fillPages' && reply.body.refusal === null) {
+      const { volume, firstPage, data } = request.body;
+      const pages = this.#sent.get(volume) ?? new Map<PageNumber, Uint8Array>();
+      this.#sent.set(volume, pages);
+      for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES)
+        pages.set((firstPage + at / PAGE_SIZE_BYTES) as PageNumber, data.slice(at, at + PAGE_SIZE_BYTES));
+    }
+    if (request.method === 'checkFilling' && !this.#told.has(request.body.volume)) {
+      const { volume, epoch, committedAtMicros } = request.body;
+      this.#told.add(volume);
+      this.#onFilled({ volume, epoch, committedAtMicros, pages: this.#sent.get(volume) ?? new Map() });
+    }
+  }
+
+  onStoreSynced(node: NodeId, ops: readonly KvOp[]): void {
+    for (const { type, key } of ops) {
+      if (type !== 'put' || key[0] !== KIND.page) continue;
+      const { page, lsn, kind } = parsePageKey(key);
+      if (lsn !== FILLED_LSN || kind !== IMAGE) continue;
+      const name = `${node} ${parseKey(key)?.volume}`;
+      const pages = this.#kept.get(name) ?? new Set();
+      this.#kept.set(name, pages.add(page));
+    }
+  }
+
+  /** A volume's first. */
+  onManifestChosen({ volume, pgPages, pgs }: ManifestValue): void {
+    const pages = [...(this.#sent.get(volume)?.keys() ?? [])];
+    for (const { pg, members } of pgs) {
+      const own = pages.filter((page) => pgOfPage(page, pgPages) === pg);
+      const whole = members.filter((node) => {
+        const kept = this.#kept.get(`${node} ${volume}`);
+        return own.every((page) => kept?.has(page) === true);
+      });
+      if (whole.length < WRITE_QUORUM)
+        this.#world.violate('filled', `${volume}/${pg} appears with its pages on ${whole.length} disks`);
+    }
+  }
+}

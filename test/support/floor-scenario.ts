@@ -1,0 +1,281 @@
+/**
+ * A writer's floor keeper over a retention register that others change too: they pin, take pins away, set
+ * other windows, always between its look and its write. Readers of the past come and go, some from before its
+ * time; backtracks take long. What it commits must keep all that the window, the readers and the others'
+ * changes ask for, and storage nodes hear of nothing that is not committed.
+ */
+import { FloorKeeper, READER_EXPIRY_MS } from '../../compute-node/log/write/io/floor-keeper.ts';
+import type { Registers } from '../../compute-node/cluster/io/registers.ts';
+import { Backtracks } from '../../compute-node/volumes/timelines/backtrack.ts';
+import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
+import type { MomentResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import { isBacktrackPin } from '../../compute-node/volumes/timelines/pins.ts';
+import { silentLogger } from '../../src/adapters/logger.ts';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import type { Lsn, NodeId, RunId, VolumeId } from '../../src/log/lsn.ts';
+import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
+import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
+import { isKept } from '../../src/timeline/retained.ts';
+import type { ReadPoint } from '../../src/log/run.ts';
+import { SeededRandom } from './seeded-random.ts';
+import { run } from './takeover-fixtures.ts';
+
+const VOLUME = 'vol00000' as VolumeId;
+const WINDOWS_MS = [READER_EXPIRY_MS, 60_000, 300_000] as const;
+const NODES = ['a', 'b', 'c'] as NodeId[];
+const OPENED_MS = 1_000_000;
+const CALM_MS = 1_000_000;
+const RUNS = [run(0, 1, null)];
+
+interface Reader {
+  readonly lsn: Lsn;
+  readonly untilMs: number;
+}
+
+export class FloorLife {
+  /** What went wrong. */
+  readonly faults: string[] = [];
+  raises = 0;
+  readonly #random: SeededRandom;
+  readonly #keeper: FloorKeeper;
+  #nowMs = OPENED_MS;
+  /** What was the VDL from when on, since long before the opening. */
+  readonly #vdls: { readonly atMs: number; readonly lsn: Lsn }[] = [];
+  #engineLowest: Lsn;
+  readonly #readers = new Map<string, Reader>();
+  /** From before the opening: it has not told this writer yet. */
+  #untold: string | null = 'from before';
+  #register: Uint8Array;
+  readonly #committed = new Set<string>();
+  readonly #backtracks: Backtracks;
+  /** Ends the take-over of the backtrack that is under way. */
+  #install: (() => void) | null = null;
+  /** Goes on with the write that is on its way to the register. */
+  #arrive: (() => void) | null = null;
+  #sequence = 0;
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+    for (let atMs = 0, lsn = 0; atMs <= OPENED_MS; atMs += 10_000, lsn += this.#random.below(20))
+      this.#vdls.push({ atMs, lsn: lsn as Lsn });
+    this.#engineLowest = this.#vdl;
+    this.#readers.set('from before', { lsn: this.#vdlAt(500_000), untilMs: OPENED_MS + 200_000 });
+    const retention: RetentionValue = {
+      format: REGISTER_FORMAT,
+      volume: VOLUME,
+      floor: this.#vdlAt(400_000),
+      windowMs: this.#random.pick(WINDOWS_MS),
+      dropped: false,
+      pins: [],
+    };
+    this.#register = encodeRetention(retention);
+    this.#committed.add(textOf(this.#register));
+    this.#keeper = new FloorKeeper({
+      registers: { changeVolume: this.#changeVolume },
+      name: { format: 1, name: 'main', volume: VOLUME, registerMembers: NODES, registerGeneration: 0 },
+      retention,
+      openedAtLsn: this.#vdl,
+      now: { monotonicMs: OPENED_MS, wallMicros: OPENED_MS * 1_000 },
+      logger: silentLogger,
+      stateAt: async (micros) => {
+        if (this.#random.chance(0.2)) throw new TidemarkError('NO_QUORUM', 'nobody can say');
+        return { lsn: this.#vdlAt(micros / 1_000), micros };
+      },
+      onCommitted: () => {},
+      onDropped: () => {},
+    });
+    this.#keeper.reportReadPoint(this.#engineLowest);
+    this.#backtracks = this.#makeBacktracks();
+  }
+
+  async step(): Promise<void> {
+    const dice = this.#random.next();
+    if (dice < 0.35) this.#pass(this.#random.pick([100, 1_000, 8_000, 30_000]));
+    else if (dice < 0.45) this.#moveEngine();
+    else if (dice < 0.55) this.#read();
+    else if (dice < 0.7) this.#changeByOthers();
+    else if (dice < 0.82) this.#heartbeat();
+    else if (dice < 0.86) this.#backtrack();
+    else if (dice < 0.9) this.#install?.();
+    else this.#arrive?.();
+    void this.#keeper.tick(this.#now);
+    await settled();
+  }
+
+  /** Nobody reads any more, nobody else writes: the floor comes after the window. */
+  async finish(): Promise<void> {
+    for (const endMs = this.#nowMs + CALM_MS; this.#nowMs < endMs && this.faults.length === 0; ) {
+      this.#pass(10_000);
+      this.#moveEngine();
+      void this.#keeper.tick(this.#now);
+      await settled();
+      this.#arrive?.();
+      await settled();
+    }
+    const { floor, windowMs } = decodeRetention(this.#register);
+    if (floor < this.#vdlAt(this.#nowMs - 2 * windowMs - 120_000))
+      this.faults.push(`the floor stays at ${floor}`);
+  }
+
+  get #now() {
+    return { monotonicMs: this.#nowMs, wallMicros: this.#nowMs * 1_000 };
+  }
+
+  get #vdl(): Lsn {
+    return this.#vdls.at(-1)?.lsn as Lsn;
+  }
+
+  #vdlAt(atMs: number): Lsn {
+    return this.#vdls.findLast((known) => known.atMs <= atMs)?.lsn ?? (0 as Lsn);
+  }
+
+  #pass(ms: number): void {
+    this.#nowMs += ms;
+    this.#vdls.push({ atMs: this.#nowMs, lsn: (this.#vdl + this.#random.below(20)) as Lsn });
+    this.#keeper.onDurable(this.#vdl, this.#nowMs);
+    if (this.#untold === null || this.#nowMs < OPENED_MS + READER_EXPIRY_MS / 2) return;
+    const { lsn, untilMs } = this.#readers.get(this.#untold) as Reader;
+    this.#keeper.holdReadPoint(this.#untold, lsn, untilMs);
+    this.#untold = null;
+  }
+
+  #moveEngine(): void {
+    this.#engineLowest = (this.#engineLowest + this.#random.below(this.#vdl - this.#engineLowest + 1)) as Lsn;
+    this.#keeper.reportReadPoint(this.#engineLowest);
+  }
+
+  /** Somebody opens a moment of the window, and may stay there for longer than the window reaches back. */
+  #read(): void {
+    const { windowMs } = decodeRetention(this.#register);
+    const lsn = this.#vdlAt(this.#nowMs - this.#random.below(windowMs));
+    const untilMs = this.#nowMs + this.#random.below(400_000);
+    const name = `reader ${this.#random.below(3)}`;
+    if ((this.#readers.get(name)?.untilMs ?? 0) > this.#nowMs) return;
+    this.#readers.set(name, { lsn, untilMs });
+    this.#keeper.holdReadPoint(name, lsn, untilMs);
+  }
+
+  #changeByOthers(): void {
+    const current = decodeRetention(this.#register);
+    const lsn = Math.max(current.floor, this.#vdlAt(this.#nowMs - this.#random.below(current.windowMs)));
+    const point = { volume: VOLUME, run: 0 as RunId, lsn: lsn as Lsn };
+    const pins = current.pins.filter((pin) => isBacktrackPin(pin) || this.#random.chance(0.8));
+    const windowMs = this.#random.chance(0.8) ? current.windowMs : this.#random.pick(WINDOWS_MS);
+    this.#commit({ ...current, windowMs, pins: [...pins, { name: `p${this.#random.id(6)}`, point }] });
+  }
+
+  #backtrack(): void {
+    if (this.#install !== null) return;
+    const { windowMs } = decodeRetention(this.#register);
+    const lsn = this.#vdlAt(this.#nowMs - this.#random.below(windowMs));
+    this.#backtracks.backtrack('main', { kind: 'lsn', lsn }).catch((error: unknown) => {
+      // It went out of the window before it was pinned.
+      if (!isTidemarkError(error, 'GONE')) this.faults.push(String(error));
+    });
+  }
+
+  /**
+   * Of a take-over that lasts until `#install`: the volume goes on from the target then, whose history must
+   * be there.
+   */
+  #makeBacktracks(): Backtracks {
+    const named = { name: 'main', volume: VOLUME, registerMembers: NODES, registerGeneration: 0 };
+    const changeVolume: Registers['changeVolume'] = async (_register, _volume, place, change) => {
+      const next = change(this.#register);
+      if (next !== null) this.#commit(decodeRetention(next));
+      const content = { ballot: { number: 1, writerId: 'o' }, version: 1, value: this.#register };
+      return { content, changed: next !== null, place };
+    };
+    const context = {
+      directory: { registers: { changeVolume } },
+      random: this.#random,
+      logger: silentLogger,
+      volumes: {
+        get: async () => ({}),
+        rewind: async (_named: unknown, { lsn }: ReadPoint) => {
+          await new Promise<void>((resolve) => {
+            this.#install = resolve;
+          });
+          this.#install = null;
+          const { floor, pins } = decodeRetention(this.#register);
+          if (!isKept(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
+            this.faults.push(`went back to ${lsn}, and the floor is ${floor}`);
+          return { leftAtLsn: this.#vdl };
+        },
+      },
+    } as unknown as TimelineContext;
+    const resolver = {
+      resolve: async (_name: string, { lsn }: { readonly lsn: Lsn }) => ({
+        named,
+        manifest: {
+          volume: VOLUME,
+          epoch: { number: 1, writerId: 'w1' },
+          pageSizeBytes: 4_096,
+          pgPages: 100,
+          pgs: [],
+          runs: RUNS,
+          inheritedPgs: 0,
+        },
+        point: { volume: VOLUME, run: 0 as RunId, lsn },
+        committedAtMicros: 0,
+      }),
+    } as unknown as MomentResolver;
+    return new Backtracks(context, resolver);
+  }
+
+  #heartbeat(): void {
+    const node = this.#random.pick(NODES);
+    this.#sequence += 1;
+    const told = this.#keeper.retentionFor(node, this.#sequence);
+    if (told.length > 0 && !this.#committed.has(textOf(told)))
+      this.faults.push(`a node was told of floor ${decodeRetention(told).floor}, which is not committed`);
+    if (this.#random.chance(0.7)) this.#keeper.onHeartbeatAnswered(node, this.#sequence);
+  }
+
+  readonly #changeVolume: Registers['changeVolume'] = async (_register, _volume, place, change) => {
+    for (;;) {
+      const before = this.#register;
+      const next = change(before);
+      const ballot = { number: 1, writerId: 'w' };
+      if (next === null) return { content: { ballot, version: 1, value: before }, changed: false, place };
+      await new Promise<void>((resolve) => {
+        this.#arrive = resolve;
+      });
+      this.#arrive = null;
+      if (this.#random.chance(0.1)) throw new TidemarkError('NO_QUORUM', 'nobody answers');
+      if (this.#register !== before) continue;
+      this.#judge(decodeRetention(before), decodeRetention(next));
+      this.#commit(decodeRetention(next));
+      this.raises += 1;
+      // Committed, and the writer does not hear of it.
+      if (this.#random.chance(0.1)) throw new TidemarkError('NO_QUORUM', 'no answer in time');
+      return { content: { ballot, version: 1, value: this.#register }, changed: true, place };
+    }
+  };
+
+  #commit(value: RetentionValue): void {
+    this.#register = encodeRetention(value);
+    this.#committed.add(textOf(this.#register));
+  }
+
+  #judge(before: RetentionValue, next: RetentionValue): void {
+    const { floor } = next;
+    if (textOf(encodeRetention({ ...next, floor: before.floor })) !== textOf(encodeRetention(before)))
+      this.faults.push('raising the floor undid what somebody else had changed');
+    if (floor <= before.floor) this.faults.push(`floor ${floor} after ${before.floor}`);
+    const windowStart = this.#vdlAt(this.#nowMs - next.windowMs);
+    if (floor > windowStart) this.faults.push(`floor ${floor} in a window from ${windowStart} on`);
+    if (floor > this.#engineLowest)
+      this.faults.push(`floor ${floor} above the engine, which reads at ${this.#engineLowest}`);
+    for (const [name, { lsn, untilMs }] of this.#readers)
+      if (untilMs > this.#nowMs && floor > lsn) this.faults.push(`floor ${floor} above ${name} at ${lsn}`);
+  }
+}
+
+function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes).toString('latin1');
+}
+
+function settled(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}

@@ -1,0 +1,40 @@
+import { describe, expect, it } from 'vitest';
+import { KeyedTurns } from '../../../../compute-node/cluster/io/keyed-mutex.ts';
+
+function held() {
+  let release: (error?: Error) => void = () => undefined;
+  const work = new Promise<void>((resolve, reject) => {
+    release = (error) => (error === undefined ? resolve() : reject(error));
+  });
+  return { work: () => work, release };
+}
+
+describe('turns', () => {
+  it('lets nothing begin before what was asked for earlier about the same is over, failed or not', async () => {
+    const turns = new KeyedTurns();
+    const first = held();
+    const began: string[] = [];
+    const failing = turns.take('a', first.work);
+    const second = turns.take('a', async () => began.push('second'));
+    await turns.take('b', async () => began.push('other'));
+    expect(began).toEqual(['other']);
+    first.release(new Error('no'));
+    await expect(failing).rejects.toThrow('no');
+    await second;
+    expect(began).toEqual(['other', 'second']);
+  });
+
+  it('are settled when all that was asked for is over', async () => {
+    const turns = new KeyedTurns();
+    const one = held();
+    let isSettled = false;
+    void turns.take('a', one.work);
+    const settled = turns.settled().then(() => {
+      isSettled = true;
+    });
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(isSettled).toBe(false);
+    one.release();
+    await settled;
+  });
+});

@@ -1,0 +1,49 @@
+import { expect, it } from 'vitest';
+import { Remembered } from '../../../../compute-node/monitoring/stale-cache.ts';
+import type { Timers } from '../../../../src/env/env.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+import { ManualTimers } from '../../../support/manual-timers.ts';
+
+it('waits for what answered soon, and tells the last answer of what did not', async () => {
+  const clock = new ManualClock();
+  const timers = new ManualTimers();
+  const remembered = new Remembered(clock, timers as unknown as Timers);
+  let answer: (value: string) => void = () => {};
+  let questions = 0;
+  const ask = (): Promise<string> =>
+    remembered.ask('node', () => {
+      questions += 1;
+      return new Promise((resolve) => {
+        answer = resolve;
+      });
+    });
+  const pass = async (ms: number): Promise<void> => {
+    clock.advance(ms);
+    await timers.pass(ms);
+  };
+
+  // Nothing is known yet.
+  const first = ask();
+  await pass(1_500);
+  answer('gone');
+  expect(await first).toBe('gone');
+  // It took long: now nobody waits for it any more.
+  const second = ask();
+  await pass(60);
+  expect(await second).toBe('gone');
+  const third = ask();
+  expect(questions).toBe(2);
+  await pass(60);
+  expect(await third).toBe('gone');
+  answer('back');
+  await pass(0);
+  // An answer that comes in time is told at once.
+  const fourth = ask();
+  answer('well');
+  expect(await fourth).toBe('well');
+  // And is waited for again.
+  const fifth = ask();
+  await pass(100);
+  answer('busy');
+  expect(await fifth).toBe('busy');
+});

@@ -1,0 +1,112 @@
+/**
+ * The power is cut at every step of a store's mending: the next start mends it all the same, and no doubt is
+ * forgotten.
+ */
+import { cp, mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
+import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
+import { DiskWitness } from '../../../../support/power/disk-witness.ts';
+
+const STORE = 'store';
+const STORES = [STORE, 'store.new', 'store.damaged'];
+
+let root = '';
+/** A store with a table and a log, before it was opened again and after. */
+let before = '';
+let after = '';
+
+beforeAll(async () => {
+  root = await quickDirectory();
+  [before, after] = [join(root, 'before'), join(root, 'after')];
+  const store = await LevelStore.open(before);
+  for (const table of ['first', 'second']) {
+    await store.batch([put(table), put('both')], { sync: false });
+    await store.flush();
+  }
+  await store.batch([put('logged')], { sync: false });
+  await store.close();
+  await cp(before, after, { recursive: true });
+  await (await LevelStore.open(after)).close();
+});
+afterAll(() => rm(root, { recursive: true, force: true }));
+
+function put(key: string) {
+  return { type: 'put', key: Buffer.from(key), value: Buffer.from(`value of ${key}`) } as const;
+}
+
+interface Mended {
+  readonly keys: readonly string[];
+  readonly doubts: readonly string[];
+}
+
+async function mend(home: string): Promise<Mended> {
+  const directory = join(home, STORE);
+  const { doubts } = await mendStore(directory, { isExpected: true });
+  const store = await LevelStore.open(directory);
+  const entries = await store.range({ gte: Buffer.from('a'), lt: Buffer.from('z') });
+  await store.close();
+  return {
+    keys: entries.map(({ key }) => Buffer.from(key).toString()),
+    doubts: [...new Set(doubts.map(({ gte, lt }) => `${Buffer.from(gte)} to ${Buffer.from(lt)}`))].sort(),
+  };
+}
+
+async function namesIn(directory: string, kind: string): Promise<readonly string[]> {
+  return (await readdir(directory)).filter((name) => name.includes(kind)).sort();
+}
+
+it.each<
+  readonly [
+    string,
+    (home: string) => Promise<void>,
+    { readonly keys: readonly string[]; readonly doubts: number },
+  ]
+>([
+  [
+    'whose renaming to CURRENT was lost',
+    async (home) => {
+      await cp(after, join(home, STORE), { recursive: true });
+      const [manifest] = await namesIn(after, 'MANIFEST');
+      const temporary = `${manifest?.slice('MANIFEST-'.length)}.dbtmp`;
+      await rename(join(home, STORE, 'CURRENT'), join(home, STORE, temporary));
+      await cp(join(before, 'CURRENT'), join(home, STORE, 'CURRENT'));
+    },
+    { keys: ['both', 'first', 'logged', 'second'], doubts: 0 },
+  ],
+  [
+    'with a damaged table',
+    async (home) => {
+      await cp(before, join(home, STORE), { recursive: true });
+      const [table] = await namesIn(before, '.ldb');
+      const path = join(home, STORE, table as string);
+      const bytes = await readFile(path);
+      bytes[20] = (bytes[20] as number) ^ 1;
+      await writeFile(path, bytes);
+    },
+    { keys: ['both', 'logged', 'second'], doubts: 1 },
+  ],
+  [
+    'put aside for a new one that is lost',
+    (home) => cp(before, join(home, 'store.damaged'), { recursive: true }),
+    { keys: ['both', 'first', 'logged', 'second'], doubts: 0 },
+  ],
+  ['that is gone', async () => undefined, { keys: [], doubts: 1 }],
+])('a store %s', async (_, damage, expected) => {
+  const home = join(root, 'home');
+  await rm(home, { recursive: true, force: true });
+  await mkdir(home);
+  await damage(home);
+  const { steps, from, mended } = await DiskWitness.watch(home, { stores: STORES }, async (witness) => {
+    const adopted = witness.steps.length;
+    return { steps: witness.steps, from: adopted, mended: await mend(home) };
+  });
+  expect({ ...mended, doubts: mended.doubts.length }).toEqual(expected);
+  const left = join(root, 'left');
+  await cutPowerAtEach(steps, { from, phaseOf: () => 0 }, async (image) => {
+    await writeImage(image, left);
+    expect(await mend(left)).toEqual(mended);
+  });
+});

@@ -1,0 +1,192 @@
+/** Segments that begin with pages: who is whole by that, and who copies from the others. */
+import { describe, expect, test } from 'vitest';
+import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
+import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
+import type { Epoch } from '../../../../../src/log/epoch.ts';
+import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
+import { digestWith } from '../../../../../src/log/page-digest.ts';
+import { encodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
+import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../../../src/register/bulk-loaded.ts';
+import { filledManifest, filledRetention } from '../../../../../compute-node/bulk-load/first-values.ts';
+import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
+
+const VOLUME = 'filled000000001' as VolumeId;
+const PG = 0 as PgIndex;
+const EPOCH: Epoch = { number: 1, writerId: 'filler' };
+const LATER: Epoch = { number: 2, writerId: 'writer' };
+const PAGES = 40;
+const SIX = TEST_NODES.map(({ nodeId }) => nodeId);
+const [LATE, AWAY] = SIX.slice(4) as [NodeId, NodeId];
+const of = { clusterId: TEST_CLUSTER, volume: VOLUME, pg: PG, epoch: EPOCH };
+const manifest = encodeManifest(
+  filledManifest({
+    volume: VOLUME,
+    epoch: EPOCH,
+    pgPages: 100,
+    members: [SIX],
+    committedAtMicros: 77,
+    madeAtMicros: 1_000_000,
+  }),
+);
+const retention = encodeRetention(filledRetention(VOLUME, 60_000));
+
+function pageBytes(first: number, count: number): Uint8Array {
+  const bytes = new Uint8Array(count * PAGE_SIZE_BYTES);
+  for (let i = 0; i < count; i += 1)
+    bytes.fill((first + i) % 251, i * PAGE_SIZE_BYTES, (i + 1) * PAGE_SIZE_BYTES);
+  return bytes;
+}
+
+const expectedDigest = Array.from({ length: PAGES }, (_, i) => i + 1).reduce(
+  (digest, page) => digestWith(nodeCrc32, digest, page as PageNumber, pageBytes(page, 1)),
+  0,
+);
+
+function setUp() {
+  const cluster = new StorageCluster({ limits: { gossipIntervalMs: 50, gossipQuietIntervalMs: 100 } });
+  const send = (node: NodeId, firstPage: number, count: number) => {
+    const data = pageBytes(firstPage, count);
+    const pages = { ...of, firstPage: firstPage as PageNumber, data };
+    return cluster.ask(node, 'fillPages', pages).refusal;
+  };
+  const check = (node: NodeId) =>
+    cluster.ask(node, 'checkFilling', { ...of, committedAtMicros: 77, firstPage: 1, lastPage: PAGES });
+  const fill = (nodes: readonly NodeId[]) => {
+    for (const node of nodes) {
+      expect(cluster.ask(node, 'beginFilling', of).refusal).toBe(null);
+      expect(send(node, 26, 15)).toBe(null);
+      expect(send(node, 1, 25)).toBe(null);
+      expect(check(node)).toEqual({ digest: expectedDigest, refusal: null });
+    }
+  };
+  const install = (node: NodeId) => cluster.ask(node, 'install', { ...of, manifest, retention });
+  const fence = (node: NodeId) =>
+    cluster.ask(node, 'fence', { ...of, epoch: LATER, configVersion: FILLED_CONFIG_VERSION });
+  const read = (node: NodeId) => {
+    const point = { run: 1 as RunId, lsn: FILLED_LSN, requiredScl: FILLED_LSN };
+    const pages = Array.from({ length: PAGES }, (_, i) => (i + 1) as PageNumber);
+    const reply = cluster.ask(node, 'readPages', { ...of, ...point, requestId: 1, pages });
+    if (reply.refusal !== null) return reply.refusal.code;
+    for (const { page, lsn, data } of reply.pages) {
+      expect(lsn).toBe(FILLED_LSN);
+      expect(Buffer.compare(data, pageBytes(page, 1))).toBe(0);
+    }
+    return 'right';
+  };
+  return { cluster, send, check, fill, install, fence, read };
+}
+
+describe('a segment that is filled', () => {
+  test('is whole with the install of its volume, also after a restart; who missed that copies it', () => {
+    const { cluster, fill, install, fence, read } = setUp();
+    const four = SIX.slice(0, 4);
+    // It is of the cluster, and was away.
+    cluster.ask(AWAY, 'fence', { ...of, volume: 'another00000001' as VolumeId, configVersion: 1 });
+    fill(four);
+    for (const node of four) {
+      expect(read(node)).toBe('BEHIND');
+      expect(install(node)).toMatchObject({ refusal: null, hydrated: true, scl: FILLED_LSN });
+      expect(read(node)).toBe('right');
+    }
+    for (const node of four) cluster.restart(node);
+    cluster.advance(500);
+    expect(read(four[0] as NodeId)).toBe('right');
+    expect(fence(four[0] as NodeId)).toMatchObject({ intact: true, scl: FILLED_LSN, vdl: FILLED_LSN });
+    expect(fence(LATE)).toMatchObject({ promised: true, intact: false, scl: 0 });
+    // One has been asked by a writer, the other hears of it from its peers.
+    cluster.advance(20_000);
+    expect(read(AWAY)).toBe('right');
+  });
+
+  test('knows when what it shows was committed', () => {
+    const { cluster, fill, install } = setUp();
+    fill(SIX);
+    for (const node of SIX) install(node);
+    const bounds = {
+      throughLsn: FILLED_LSN,
+      throughMicros: 1_000,
+      requiredScl: FILLED_LSN,
+      fromLsn: FILLED_LSN,
+    };
+    const found = cluster.ask(SIX[0] as NodeId, 'findCommit', { ...of, ...bounds, run: 0 as RunId });
+    expect(found).toEqual({ lsn: FILLED_LSN, commitTimeMicros: 77, refusal: null });
+  });
+
+  test('takes pages until it is checked, and nothing else', () => {
+    const { cluster, send, check } = setUp();
+    const [node] = SIX as [NodeId];
+    expect(send(node, 1, 5)?.code).toBe('NO_SEGMENT');
+    cluster.ask(node, 'beginFilling', of);
+    expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('BAD_REQUEST');
+    expect(send(node, 1, 5)).toBe(null);
+    expect(send(node, 0, 5)?.code).toBe('BAD_REQUEST');
+    expect(send(node, 8, 0)?.code).toBe('BAD_REQUEST');
+    expect(check(node).refusal).toBe(null);
+    expect(send(node, 6, 5)?.code).toBe('BAD_REQUEST');
+  });
+
+  test('is not whole when its node was restarted in the middle, or before the install', () => {
+    const { cluster, fill, send, install, fence } = setUp();
+    const [middle, end] = SIX as [NodeId, NodeId];
+    cluster.ask(middle, 'beginFilling', of);
+    expect(send(middle, 1, 25)).toBe(null);
+    cluster.restart(middle);
+    cluster.advance(500);
+    expect(send(middle, 26, 15)?.code).toBe('NO_SEGMENT');
+    fill([end]);
+    cluster.restart(end);
+    cluster.advance(500);
+    for (const node of [middle, end]) {
+      expect(install(node)).toMatchObject({ refusal: null, hydrated: false });
+      expect(fence(node)).toMatchObject({ intact: false });
+    }
+  });
+
+  test('is not whole without the check', () => {
+    const { cluster, send, install } = setUp();
+    const [node] = SIX as [NodeId];
+    cluster.ask(node, 'beginFilling', of);
+    expect(send(node, 1, PAGES)).toBe(null);
+    expect(install(node)).toMatchObject({ refusal: null, hydrated: false });
+  });
+
+  test('is not whole by the word of whoever takes the volume over before', () => {
+    const { cluster, fill, install, fence } = setUp();
+    const [fenced, taken] = SIX as [NodeId, NodeId];
+    fill([fenced, taken]);
+    expect(fence(fenced)).toMatchObject({ promised: true, intact: false });
+    expect(install(fenced).refusal?.code).toBe('STALE_EPOCH');
+    const reply = cluster.ask(taken, 'install', { ...of, epoch: LATER, manifest, retention });
+    expect(reply).toMatchObject({ refusal: null, hydrated: false });
+  });
+
+  test('copies what a disk has changed since it was written', () => {
+    const { cluster, fill, check } = setUp();
+    const [node] = SIX as [NodeId];
+    fill([node]);
+    const segment = cluster.core(node)?.segments.get(VOLUME, PG);
+    const key = segment?.keys.image(7 as PageNumber, FILLED_LSN) as Uint8Array;
+    cluster.disk(node).write([{ type: 'del', key }]);
+    expect(check(node).digest).not.toBe(expectedDigest);
+    cluster.disk(node).write([{ type: 'put', key, value: new Uint8Array(100) }]);
+    expect(check(node).refusal?.code).toBe('WRONG_FORMAT');
+  });
+
+  test('is deleted with a volume that never had its name', () => {
+    const { cluster, fill, send } = setUp();
+    const [node] = SIX as [NodeId];
+    fill([node]);
+    const dropped = encodeRetention({
+      ...filledRetention(VOLUME, 0),
+      floor: Number.MAX_SAFE_INTEGER as Lsn,
+      dropped: true,
+    });
+    const told = { clusterId: TEST_CLUSTER, volume: VOLUME, retention: dropped };
+    expect(cluster.ask(node, 'tellRetention', told)).toMatchObject({ segments: 0 });
+    cluster.advance(2_000);
+    const all = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
+    expect(cluster.disk(node).query([{ kind: 'range', ...all }])).toEqual([{ kind: 'range', entries: [] }]);
+    expect(send(node, PAGES + 1, 1)?.code).toBe('VOLUME_DROPPED');
+    expect(cluster.ask(node, 'beginFilling', of).refusal?.code).toBe('VOLUME_DROPPED');
+  });
+});
