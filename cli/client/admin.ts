@@ -156,9 +156,13 @@ export class AdminClient {
       if (progress.kind === 'end') return progress;
       onProgress(progress);
     }
-    throw new TidemarkError('UNAVAILABLE', 'the compute node ended before it told how it went', {
-      nextStep: `Ask again: what was begun goes on, and \`tidemark node ${how}\` finds what is left to do.`,
-    });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      'the response from the compute node ended before it reported the result',
+      {
+        nextStep: `Run \`tidemark node ${how}\` again. Moves that have started continue, and the command does the remaining work.`,
+      },
+    );
   }
 
   /** Runs a full scrub and resolves with the final report of every node. */
@@ -173,9 +177,13 @@ export class AdminClient {
       if (progress.done) return progress;
       onProgress(progress);
     }
-    throw new TidemarkError('UNAVAILABLE', 'the compute node ended before it told how the scrub went', {
-      nextStep: 'Ask again: the storage nodes go on with it.',
-    });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      'the response from the compute node ended before it reported the result of the scrub',
+      {
+        nextStep: 'Run the command again. The storage nodes continue the scrub.',
+      },
+    );
   }
 
   /** Requests `path` for a health check. `ok` is true for a 2xx status; other statuses do not throw. */
@@ -231,9 +239,9 @@ export class AdminClient {
     if (outcome === null) {
       throw new TidemarkError(
         'OUTCOME_UNKNOWN',
-        'the compute node ended before it told how the import went',
+        'the response from the compute node ended before it reported the result of the import',
         {
-          nextStep: `Look into volume ${volume} before importing again.`,
+          nextStep: `Check the contents of volume ${volume} before you import again.`,
         },
       );
     }
@@ -295,9 +303,9 @@ export class AdminClient {
     try {
       return JSON.parse(text);
     } catch (cause) {
-      throw new TidemarkError('UNAVAILABLE', `${this.#target.httpOrigin} did not answer in JSON`, {
+      throw new TidemarkError('UNAVAILABLE', `${this.#target.httpOrigin} did not respond with JSON`, {
         cause,
-        nextStep: 'Is that URL a Tidemark compute node?',
+        nextStep: 'Check that the URL points to a Tidemark compute node.',
       });
     }
   }
@@ -311,7 +319,7 @@ export class AdminClient {
       );
       if (timeoutMs !== null) {
         request.setTimeout(timeoutMs, () =>
-          request.destroy(new Error(`no answer within ${timeoutMs / 1000} s`)),
+          request.destroy(new Error(`no response within ${timeoutMs / 1000} s`)),
         );
       }
       request.on('response', resolve);

@@ -59,9 +59,13 @@ export class BackupClient {
       if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;
       cause = error;
     }
-    throw new TidemarkError('OUTCOME_UNKNOWN', 'the compute node ended before it told how the restore went', {
-      cause,
-      nextStep: `Volume ${name} has all of it or nothing: look, and restore again if need be.`,
-    });
+    throw new TidemarkError(
+      'OUTCOME_UNKNOWN',
+      'the response from the compute node ended before it reported the result of the restore',
+      {
+        cause,
+        nextStep: `Volume ${name} was restored either completely or not at all. Check it, and restore again if necessary.`,
+      },
+    );
   }
 }

@@ -46,7 +46,8 @@ export class DatabaseFile {
       if (!(error instanceof SqlFailure)) throw error;
       throw new TidemarkError('CORRUPT', `${path} cannot be opened by SQLite: ${error.message}`, {
         cause: error,
-        nextStep: "Check it with sqlite3's integrity_check; .recover may save what is left.",
+        nextStep:
+          'Check the file with PRAGMA integrity_check in sqlite3. Its .recover command may salvage some data.',
       });
     }
   }
@@ -74,9 +75,13 @@ export class DatabaseFile {
 
   #refuseChanged(): void {
     if (stateOf(this.path) === this.#state) return;
-    throw new TidemarkError('IN_USE', `${this.path} was written to while it was read; nothing was imported`, {
-      nextStep: `Close the programs that use it, or import a copy: sqlite3 '${this.path}' ".backup copy.sqlite"`,
-    });
+    throw new TidemarkError(
+      'IN_USE',
+      `${this.path} was modified while it was being read; nothing was imported`,
+      {
+        nextStep: `Close the programs that use it, or import a copy: sqlite3 '${this.path}' ".backup copy.sqlite"`,
+      },
+    );
   }
 }
 

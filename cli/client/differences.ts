@@ -37,9 +37,13 @@ export class DifferencesClient {
       yield event;
       if (event.kind === 'end') return;
     }
-    throw new TidemarkError('UNAVAILABLE', 'the compute node ended before it told all differences', {
-      nextStep: 'Ask again.',
-    });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      'the response from the compute node ended before the diff was complete',
+      {
+        nextStep: 'Run the command again.',
+      },
+    );
   }
 
   async changeset(compared: Compared): Promise<Changeset> {

@@ -103,8 +103,11 @@ export class HranaSqlClient implements SqlClient {
       this.#autocommit = true;
       throw new TidemarkError(
         'TRANSACTION_LOST',
-        `the open transaction ended with the connection to ${this.#target.httpOrigin}`,
-        { nextStep: 'Nothing of it was kept, and this statement was not run: begin the transaction again.' },
+        `the open transaction was lost when the connection to ${this.#target.httpOrigin} closed`,
+        {
+          nextStep:
+            'The transaction was rolled back, and this statement did not run. Retry the whole transaction.',
+        },
       );
     }
     const socket = await HranaSocket.open(this.#target);

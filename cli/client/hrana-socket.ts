@@ -100,7 +100,7 @@ export class HranaSocket {
   async #handshake(authToken: string | null): Promise<void> {
     const socket = this.#socket;
     const timer = setTimeout(
-      () => this.abort(this.#unreachable(`no answer within ${CONNECT_TIMEOUT_MS / 1000} s`)),
+      () => this.abort(this.#unreachable(`no response within ${CONNECT_TIMEOUT_MS / 1000} s`)),
       CONNECT_TIMEOUT_MS,
     );
     try {
@@ -122,7 +122,9 @@ export class HranaSocket {
     try {
       message = JSON.parse(String(data)) as ServerMessage;
     } catch (cause) {
-      this.abort(new TidemarkError('BAD_REQUEST', `${this.#where} sent what is not Hrana`, { cause }));
+      this.abort(
+        new TidemarkError('BAD_REQUEST', `${this.#where} sent a message that is not valid Hrana`, { cause }),
+      );
       return;
     }
     switch (message.type) {
@@ -175,7 +177,8 @@ export class HranaSocket {
   #lost(code: number, reason: string): TidemarkError {
     const said = reason === '' ? `code ${code}` : `${reason}, code ${code}`;
     return new TidemarkError('UNAVAILABLE', `the connection to ${this.#where} was closed (${said})`, {
-      nextStep: 'The outcome of a statement that was running is not known; look before running it again.',
+      nextStep:
+        'The outcome of any running statement is unknown. Check whether it took effect before you run it again.',
     });
   }
 }
@@ -189,8 +192,8 @@ export function refusalFromHttp(status: number, body: string, where: string): Ti
   } catch {
     // The body is not from Tidemark, so only the status is reported.
   }
-  return new TidemarkError('UNAVAILABLE', `${where} answered with HTTP status ${status}`, {
-    nextStep: 'Is that URL a Tidemark compute node?',
+  return new TidemarkError('UNAVAILABLE', `${where} responded with HTTP status ${status}`, {
+    nextStep: 'Check that the URL points to a Tidemark compute node.',
   });
 }
 

@@ -28,9 +28,9 @@ export function parseTarget(text: string, authToken: string | null, httpsAgent?:
   const url = parseUrl(text, httpsAgent === undefined ? 'http' : 'https');
   const isSecure = secure(url);
   if (isSecure === null) {
-    throw badUrl(text, `"${url.protocol.replace(':', '')}" is not a protocol of a compute node`);
+    throw badUrl(text, `the protocol "${url.protocol.replace(':', '')}" is not supported`);
   }
-  if (url.hostname === '') throw badUrl(text, 'it names no host');
+  if (url.hostname === '') throw badUrl(text, 'it has no host');
   const path = decodePath(url.pathname, text);
   const volume = path === '' ? DEFAULT_VOLUME : path;
   checkVolume(volume.replace(/[~@].*$/s, ''));
@@ -77,13 +77,17 @@ export function targetUrl({ httpOrigin, volume }: Target): string {
 
 export function checkVolume(name: string): void {
   if (RESERVED_VOLUME_NAMES.has(name)) {
-    throw new TidemarkError('BAD_NAME', `"${name}" is a path of the client protocol, not a volume`, {
-      nextStep: 'Choose another name.',
-    });
+    throw new TidemarkError(
+      'BAD_NAME',
+      `"${name}" is reserved by the client protocol and cannot be a volume name`,
+      {
+        nextStep: 'Choose another name.',
+      },
+    );
   }
   if (VOLUME_NAME_PATTERN.test(name)) return;
-  throw new TidemarkError('BAD_NAME', `"${name}" cannot be the name of a volume`, {
-    nextStep: 'Use 1 to 63 of a–z, 0–9 and "-", beginning with a letter or digit.',
+  throw new TidemarkError('BAD_NAME', `"${name}" is not a valid volume name`, {
+    nextStep: 'Use 1 to 63 characters from a–z, 0–9 and "-", starting with a letter or digit.',
   });
 }
 
@@ -93,7 +97,7 @@ function parseUrl(text: string, scheme: string): URL {
   try {
     return new URL(spelled);
   } catch (cause) {
-    throw badUrl(text, 'it cannot be read', cause);
+    throw badUrl(text, 'it cannot be parsed', cause);
   }
 }
 
@@ -121,8 +125,8 @@ function decodePath(path: string, text: string): string {
 }
 
 function badUrl(text: string, why: string, cause?: unknown): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `"${text}" is not the URL of a compute node: ${why}`, {
+  return new TidemarkError('BAD_REQUEST', `"${text}" is not a valid compute node URL: ${why}`, {
     cause,
-    nextStep: `Write it like ${DEFAULT_URL} or ${DEFAULT_URL}/VOLUME/.`,
+    nextStep: `Use a URL such as ${DEFAULT_URL} or ${DEFAULT_URL}/VOLUME/.`,
   });
 }

@@ -74,8 +74,8 @@ export function addBackupCommand(program: Command, context: CliContext): void {
         ? trialsInCluster(flags, context)
         : trialsHere(url, flags, context));
       if (trials.length === 0) {
-        throw new TidemarkError('NO_BACKUP', 'there is no such backup to verify', {
-          nextStep: '`tidemark backup list` shows what there is.',
+        throw new TidemarkError('NO_BACKUP', 'no backup was found to verify', {
+          nextStep: 'List the backups with `tidemark backup list`.',
         });
       }
       const verified = [];
@@ -90,7 +90,7 @@ export function addBackupCommand(program: Command, context: CliContext): void {
       if (flags.json === true) stdout.write(json({ verified }));
       else if (url === undefined && verified.some(({ problem }) => problem !== null))
         stdout.write(
-          'The cluster uploads anew what it still has. If it fails again, the fault is not in the store.\n',
+          'The cluster is uploading the data that it still has again. If verification fails again, the backup store is not the cause.\n',
         );
     });
 }

@@ -64,7 +64,7 @@ export function addCertsCommand(program: Command, context: CliContext): void {
     .action(({ dir }: { readonly dir: string }) => {
       const files = existsSync(dir) ? readdirSync(dir).filter((file) => file.endsWith('.crt')) : [];
       if (files.length === 0) {
-        throw bad(`there are no certificates in ${dir}`, 'Make some with `tidemark certs create`.');
+        throw bad(`there are no certificates in ${dir}`, 'Create them with `tidemark certs create`.');
       }
       for (const file of files.sort()) say(describe(join(dir, file)));
     });
@@ -85,16 +85,16 @@ async function create(
   for (const name of names) {
     if (!NAME.test(name) || /^ca$/i.test(name) || resolve(pathsOf(name).key) === resolve(caPaths.key)) {
       throw bad(
-        `"${name}" cannot name a certificate`,
-        "Use letters, digits and hyphens, and not the CA's name.",
+        `"${name}" is not a valid certificate name`,
+        "Use letters, digits and hyphens, and do not use the CA's name.",
       );
     }
   }
   const { issueCa, issueCertificate } = await import('../../src/adapters/tls/issue.ts');
   if (!existsSync(caPaths.cert) && !existsSync(caPaths.key)) {
     writePair(caPaths, issueCa(Date.now() + CA_DAYS * DAY_MS));
-    say(`Made ${describe(caPaths.cert)}`);
-    say(`Keep ${caPaths.key} off the cluster's machines: whoever has it can join the cluster.`);
+    say(`Created ${describe(caPaths.cert)}`);
+    say(`Keep ${caPaths.key} off the cluster's machines: anyone who has it can join the cluster.`);
   }
   const ca = readCa(caPaths);
   const expiryMs = Math.min(Date.now() + days * DAY_MS, ca.expiryMs);
@@ -104,7 +104,7 @@ async function create(
     const hosts = [...new Set([...(wanted ?? (isThere ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
     const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
     if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
-    say(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Made'} ${describe(paths.cert)}`);
+    say(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
   }
   const { cert, key } = pathsOf(names.length === 1 ? String(names[0]) : 'NAME');
   say(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);
@@ -116,16 +116,16 @@ function readCa(paths: KeyPair): KeyPair & { readonly expiryMs: number } {
   const missing = [paths.cert, paths.key].find((path) => !existsSync(path));
   if (missing !== undefined) {
     throw bad(
-      `only half of the CA is there: ${missing} is missing`,
-      'Bring it back (--ca-key FILE names a key elsewhere), or make a new CA in another --dir.',
+      `the CA is incomplete: ${missing} is missing`,
+      'Restore the file (use --ca-key FILE if the key is elsewhere), or create a new CA in another --dir.',
     );
   }
   const pem = { cert: readPem(paths.cert), key: readPem(paths.key) };
   const [cert] = checkPair(paths, pem);
   if (!cert.ca || cert.publicKey.asymmetricKeyType !== 'ec') {
     throw bad(
-      `${paths.cert} is no CA with an ECDSA key`,
-      'Sign with the tool that made it, or use another --dir.',
+      `${paths.cert} is not a CA certificate with an ECDSA key`,
+      'Sign certificates with the tool that created this CA, or use another --dir.',
     );
   }
   return { ...pem, expiryMs: expiryMsOf(cert) };
@@ -177,7 +177,7 @@ function formerHosts(path: string): readonly string[] {
   } catch (error) {
     throw bad(
       `${(error as Error).message}, so its hosts cannot be kept`,
-      'Name them with --host, or delete the file.',
+      'Specify the hosts with --host, or delete the file.',
     );
   }
 }
@@ -196,7 +196,10 @@ function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
 function parseHost(host: string): string {
   if (isIP(host) === 6) return new SocketAddress({ address: host, family: 'ipv6' }).address;
   if (HOST.test(host)) return host.toLowerCase();
-  throw bad(`"${host}" is no host`, 'Write it without scheme and port, like db.example.com or 10.0.2.1.');
+  throw bad(
+    `"${host}" is not a valid host`,
+    'Give the host without a scheme or port, such as db.example.com or 10.0.2.1.',
+  );
 }
 
 function bad(message: string, nextStep: string): TidemarkError {

@@ -30,12 +30,15 @@ const DEFAULT_PORT = 8080;
 
 function labelText(value: string): string {
   if (value === NEARBY) {
-    throw new TidemarkError('BAD_REQUEST', `"${value}" cannot be a label: /VOLUME~${value}/ reads anywhere`);
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `"${value}" is reserved and cannot be a label: /VOLUME~${value}/ reads from any compute node`,
+    );
   }
   if (LABEL_PATTERN.test(value)) return value;
   throw new TidemarkError(
     'BAD_REQUEST',
-    `"${value}" is no label: use lower-case letters, digits and hyphens`,
+    `"${value}" is not a valid label: use lower-case letters, digits and hyphens`,
   );
 }
 

@@ -30,13 +30,14 @@ export function addConsoleCommand(program: Command, context: CliContext): void {
       if (!ok && status !== NOT_FOUND) throw refusalFromHttp(status, body, target.httpOrigin);
       if (!ok) {
         throw new TidemarkError('UNSUPPORTED', `the compute node at ${target.httpOrigin} has no console`, {
-          nextStep: 'Start one of this release, or build it with `npm ci && npm run build`.',
+          nextStep:
+            'Start a compute node of this release, or build the console with `npm ci && npm run build`.',
         });
       }
       const address = consoleUrl(target);
       context.stdout.write(`${address}\n`);
       if (flags.open !== false && !(await openBrowser(address)))
-        context.stderr.write('No browser could be opened here: go to that address in yours.\n');
+        context.stderr.write('Could not open a browser. Open the URL above in your browser.\n');
     });
 }
 

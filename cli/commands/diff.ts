@@ -63,11 +63,13 @@ async function save(
 ): Promise<void> {
   const { bytes, rows, leftOut, schemaChanges } = await client.changeset(compared);
   if (force !== true && existsSync(file))
-    throw new TidemarkError('IO_ERROR', `${file} exists`, { nextStep: 'Name another file, or add --force.' });
+    throw new TidemarkError('IO_ERROR', `${file} already exists`, {
+      nextStep: 'Choose another file, or add --force to overwrite it.',
+    });
   await writeWhole(file, (handle) => handle.writeFile(bytes)).catch((cause: Error) => {
     throw new TidemarkError('IO_ERROR', `cannot write ${file}: ${cause.message}`, {
       cause,
-      nextStep: 'Name a place that may be written to.',
+      nextStep: 'Choose a writable location.',
     });
   });
   if (json === true) {
@@ -75,8 +77,9 @@ async function save(
     context.stdout.write(`${printableJson(summary)}\n`);
     return;
   }
-  context.stdout.write(`${rows} changed rows into ${printable(file)} (${formatBytes(bytes.length)})\n`);
-  if (leftOut > 0) context.stdout.write(`${leftOut} rows left out: no changeset can tell them apart\n`);
+  context.stdout.write(`Wrote ${rows} changed rows to ${printable(file)} (${formatBytes(bytes.length)})\n`);
+  if (leftOut > 0)
+    context.stdout.write(`${leftOut} rows were omitted, because a changeset cannot identify them\n`);
   if (schemaChanges > 0)
-    context.stdout.write(`${schemaChanges} changes of the schema are not in it: see tidemark diff\n`);
+    context.stdout.write(`${schemaChanges} schema changes are not in the changeset: see tidemark diff\n`);
 }

@@ -28,7 +28,7 @@ export function addFailoverCommand(program: Command, context: CliContext): void 
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(moved)}\n`
-          : printable(`${moved.name} is at compute node ${moved.to} now (${moved.url}).\n`),
+          : printable(`The primary of ${moved.name} is now compute node ${moved.to} (${moved.url}).\n`),
       );
     });
 }

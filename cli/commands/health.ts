@@ -74,7 +74,7 @@ async function storageHealth(
     if (startProgressOf(error) === null) throw error;
     throw new TidemarkError('UNAVAILABLE', (error as Error).message, {
       cause: error,
-      nextStep: 'Wait: it serves as soon as it has read its store.',
+      nextStep: 'Wait until the storage node has read its store.',
     });
   } finally {
     client.close();
@@ -84,9 +84,10 @@ async function storageHealth(
 function requireVoting({ nodeId, incarnation, segments }: StatusReply): void {
   const notYet = (why: string): TidemarkError =>
     new TidemarkError('UNAVAILABLE', `storage node ${nodeId} is up, but does not vote yet: ${why}`, {
-      nextStep: 'Wait, and stop no other storage node meanwhile; `tidemark status` shows them all.',
+      nextStep:
+        'Wait, and do not stop another storage node in the meantime. `tidemark status` shows all nodes.',
     });
-  if (incarnationCounter(incarnation) === 0) throw notYet('too few of its peers have answered it');
+  if (incarnationCounter(incarnation) === 0) throw notYet('too few of its peers have responded');
   const unfit = segments.filter(({ isBase, quarantined, hydrated }) => !isBase && (quarantined || !hydrated));
   if (unfit.length > 0) throw notYet(`it is copying ${unfit.length} of its ${segments.length} segments`);
 }

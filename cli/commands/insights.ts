@@ -52,9 +52,9 @@ function lengthMs(text: string): number {
   } catch (error) {
     if (!(error instanceof TidemarkError)) throw error;
   }
-  throw bad(`--last ${text}`, 'a while, such as 15m or 1h');
+  throw bad(`--last ${text}`, 'a duration, such as 15m or 1h');
 }
 
 function bad(what: string, wanted: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `"${what}" cannot be read: it takes ${wanted}`);
+  return new TidemarkError('BAD_REQUEST', `"${what}" is not valid: expected ${wanted}`);
 }

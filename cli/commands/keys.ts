@@ -32,7 +32,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       }
       await writeNew(file, text);
       const { id } = parseMasterKeys(text, file).newest;
-      say(`Master key ${id} is in ${file}.\nKeep a copy elsewhere: without it nobody can read the data.\n`);
+      say(`Wrote master key ${id} to ${file}.\nKeep a copy elsewhere: the data cannot be read without it.\n`);
     });
 
   keys
@@ -53,8 +53,8 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       await replace(file, text, `${fresh}${text}`);
       const { id } = parseMasterKeys(fresh, file).newest;
       say(
-        `Master key ${id} is the newest in ${file}; those before it are still there.\n` +
-          `Once every storage node has taken it: tidemark keys retire ${file}\n`,
+        `Added master key ${id} to ${file}. The file still contains the older keys.\n` +
+          `When every storage node has adopted the new key, run: tidemark keys retire ${file}\n`,
       );
     });
 
@@ -77,8 +77,8 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
     await replace(file, text, `${lineOfNewest(text)}\n`);
     say(
-      `${file} has master key ${id} alone.\n` +
-        'Copies of disks or of a backup from before the rotation, and backups that this cluster does not write to, still need an old key.\n',
+      `${file} now contains only master key ${id}.\n` +
+        'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
     );
   });
 }
@@ -86,9 +86,13 @@ export function addKeysCommand(program: Command, context: CliContext): void {
 function refuseUnlessAllAnswer(nodes: readonly NodeReport[]): void {
   const unheard = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
   if (unheard.length > 0) {
-    throw new TidemarkError('UNAVAILABLE', `which master key ${unheard.join(', ')} needs is not known`, {
-      nextStep: 'Start these storage nodes, or remove them from the cluster, and try again.',
-    });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `cannot determine which master key is needed by ${unheard.join(', ')}`,
+      {
+        nextStep: 'Start these storage nodes, or remove them from the cluster, and try again.',
+      },
+    );
   }
 }
 
@@ -96,9 +100,9 @@ function refuseUnlessAllAnswer(nodes: readonly NodeReport[]): void {
 function refuseUnrelatedCluster({ url, nodes, backup }: ClusterReport, keys: MasterKeys, file: string): void {
   const used = [...nodes.map(({ status }) => status?.masterKey), backup?.masterKey];
   if (keys.ids.some((id) => used.includes(id))) return;
-  throw new TidemarkError('WRONG_CLUSTER', `the cluster at ${url} uses no master key of ${file}`, {
+  throw new TidemarkError('WRONG_CLUSTER', `the cluster at ${url} does not use any master key in ${file}`, {
     nextStep:
-      'No key was removed. Start the cluster that is encrypted with this file, and name it with --url.',
+      'No key was removed. Start the cluster that is encrypted with this file, and specify it with --url.',
   });
 }
 
@@ -109,7 +113,7 @@ function refuseWhileNeeded(nodes: readonly NodeReport[], newest: string): void {
     'IN_USE',
     `an older master key is still needed by ${behind.map(({ nodeId }) => nodeId).join(', ')}`,
     {
-      nextStep: `Give them master key ${newest} as well, as the first; those that get it by a command take it at a start.`,
+      nextStep: `Give these nodes master key ${newest} as their first key. Nodes that get their keys from a command need a restart.`,
     },
   );
 }
@@ -119,9 +123,9 @@ async function readKeys(file: string): Promise<{ readonly keys: MasterKeys; read
   try {
     text = await readFile(file, 'utf8');
   } catch (cause) {
-    throw new TidemarkError('IO_ERROR', `${file} cannot be read: ${(cause as Error).message}`, {
+    throw new TidemarkError('IO_ERROR', `cannot read ${file}: ${(cause as Error).message}`, {
       cause,
-      nextStep: 'Make one with `tidemark keys create FILE`.',
+      nextStep: 'Create a key file with `tidemark keys create FILE`.',
     });
   }
   return { keys: parseMasterKeys(text, file), text };
@@ -141,10 +145,12 @@ async function writeNew(file: string, text: string): Promise<void> {
     const isThere = code === 'EEXIST' && syscall === 'open';
     throw new TidemarkError(
       'IO_ERROR',
-      isThere ? `${file} is there already` : `${file} cannot be written: ${(cause as Error).message}`,
+      isThere ? `${file} already exists` : `cannot write ${file}: ${(cause as Error).message}`,
       {
         cause,
-        nextStep: isThere ? 'To exchange its key: tidemark keys rotate FILE.' : 'Choose another place.',
+        nextStep: isThere
+          ? 'To rotate its key, run `tidemark keys rotate FILE`.'
+          : 'Choose another location.',
       },
     );
   }
@@ -159,8 +165,8 @@ function replace(file: string, before: string, text: string): Promise<void> {
     await handle.writeFile(text);
     // A key that was added in the meantime may be in use already.
     if ((await readKeys(file)).text === before) return;
-    throw new TidemarkError('IN_USE', `${file} was changed while this command ran`, {
-      nextStep: 'The command left the file as it is. Run it again.',
+    throw new TidemarkError('IN_USE', `${file} was modified while this command was running`, {
+      nextStep: 'This command did not change the file. Run it again.',
     });
   });
 }

@@ -41,7 +41,7 @@ export function addNodeCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify({ added })}\n`
-          : `${id} belongs to the cluster now. New volumes and protection groups are placed on it; move what is there with 'tidemark node replace OLD ${id}'.\n`,
+          : `Added ${id} to the cluster. It will receive new volumes and protection groups. To move existing segments to it, run 'tidemark node replace OLD ${id}'.\n`,
       );
     });
 
@@ -87,17 +87,17 @@ async function changeNode(
 
 function progressText(nodeId: string, progress: OperationProgress): string {
   if (progress.kind === 'end') return '';
-  if (progress.kind === 'registers') return `${progress.volume}: its registers moved`;
+  if (progress.kind === 'registers') return `${progress.volume}: registers moved`;
   if (progress.kind === 'clearing')
-    return `${nodeId} deletes ${count(progress.segments, 'segment')} it has left`;
+    return `${nodeId} is deleting ${count(progress.segments, 'segment')} that it no longer hosts`;
   const { volume, pg, phase, to, doneSegments, totalSegments } = progress;
   const what = `${volume} PG ${pg}`;
   const where = to === null ? '' : ` to ${to}`;
   const doing = {
-    waiting: `${what}: waits for another change of its members`,
-    proposing: `${what}: proposes the move${where}`,
-    filling: `${what}: copies${where}`,
-    ending: `${what}: ends the move${where}`,
+    waiting: `${what}: waiting for another membership change`,
+    proposing: `${what}: proposing the move${where}`,
+    filling: `${what}: copying${where}`,
+    ending: `${what}: finishing the move${where}`,
     done: `${what}: moved`,
   }[phase];
   return `[${doneSegments}/${totalSegments}] ${doing}`;
@@ -106,7 +106,7 @@ function progressText(nodeId: string, progress: OperationProgress): string {
 function endText({ node, movedSegments, revertedChanges, notes }: OperationEnd): string {
   const outcome =
     revertedChanges > 0
-      ? `${count(revertedChanges, 'change')} taken back; what had been moved stays where it is.`
+      ? `${count(revertedChanges, 'change')} reverted; completed moves were not undone.`
       : movedSegments > 0
         ? `${count(movedSegments, 'segment')} moved off ${node}.`
         : `Nothing was left to do for ${node}.`;

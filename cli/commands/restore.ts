@@ -65,8 +65,8 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
       const { file } = flags;
       const into = volume ?? file;
       if (into === undefined || (volume !== undefined && file !== undefined)) {
-        throw new TidemarkError('BAD_REQUEST', 'a restore makes either a volume or a file', {
-          nextStep: 'Name the new volume, or give --file FILE.',
+        throw new TidemarkError('BAD_REQUEST', 'a restore needs exactly one target: a volume or a file', {
+          nextStep: 'Specify either the new volume or --file FILE.',
         });
       }
       const { url } = parseLocation(address);
@@ -105,7 +105,9 @@ async function toFile(
 ): Promise<RebuiltState> {
   const path = resolve(file);
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
-    throw new TidemarkError('BAD_REQUEST', `${path} is a directory`, { nextStep: 'Name a file in it.' });
+    throw new TidemarkError('BAD_REQUEST', `${path} is a directory`, {
+      nextStep: 'Specify the path of a file.',
+    });
   if (flags.force !== true) await refuseExisting(path);
   const masters = await mastersOf(flags, context);
   return interruptible((signal) => rebuildFile({ ...restore, masters, signal }, path));

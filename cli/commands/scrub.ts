@@ -71,7 +71,7 @@ function progressText(nodes: readonly NodeScrub[]): string {
 }
 
 function endText(nodes: readonly NodeScrub[], style: Style): string {
-  const head = ['node', 'outcome', 'pages', 'files', 'damaged', 'in doubt'];
+  const head = ['node', 'outcome', 'pages', 'files', 'damaged', 'suspect'];
   const rows = nodes.map((node) => [
     node.nodeId,
     outcomeText(node, style),
@@ -87,7 +87,7 @@ function endText(nodes: readonly NodeScrub[], style: Style): string {
 }
 
 function outcomeText({ error, scrub }: NodeScrub, style: Style): string {
-  if (error !== null || scrub === null) return style.red(`not reachable: ${error ?? 'no answer'}`);
+  if (error !== null || scrub === null) return style.red(`not reachable: ${error ?? 'no response'}`);
   if (scrub.unequalRanges > 0) return style.red('copies differ, and no three agree');
   if (scrub.pagesInDoubt > 0) return style.yellow('repair not finished');
   return scrub.damagedPages > 0 ? style.yellow('repaired') : style.green('intact');

@@ -40,7 +40,11 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
         moment === null ? null : formatMoment(moment),
       );
       const where = `${made.volume}@${made.name}`;
-      say(flags, made, `${where} is ${momentText(made.lsn, made.committedAtMicros)}, kept until dropped.\n`);
+      say(
+        flags,
+        made,
+        `Created snapshot ${where} at ${momentText(made.lsn, made.committedAtMicros)}. It is kept until you drop it.\n`,
+      );
     });
 
   sub('list', 'List the snapshots of a volume.')
@@ -57,6 +61,6 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     .action(async (volume: string, name: string, flags: SnapshotFlags) => {
       checkVolume(volume);
       const dropped = await new TimelinesClient(targetOf(flags, context)).dropSnapshot(volume, name);
-      say(flags, dropped, `Snapshot ${dropped.name} of ${dropped.volume} is dropped.\n`);
+      say(flags, dropped, `Dropped snapshot ${dropped.name} of ${dropped.volume}.\n`);
     });
 }

@@ -95,7 +95,7 @@ export async function runShellScript(
 
 /** A truncated script, such as half a dump, must not appear to have loaded successfully. */
 function leftOpen(): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', 'the script ended inside a transaction, which is rolled back', {
+  return new TidemarkError('BAD_REQUEST', 'the script ended inside a transaction, which was rolled back', {
     nextStep: 'Check that the script is complete, and end the transaction with COMMIT or ROLLBACK.',
   });
 }
@@ -116,7 +116,7 @@ export async function runShellInteractive(
       history: new History(flags.history ?? defaultHistoryPath(context.env)),
       input: context.stdin,
       output: context.stdout,
-      greeting: `${bold('Tidemark')} at ${targetUrl(target)}   ${dim('.help shows commands, Ctrl-D leaves')}\n`,
+      greeting: `${bold('Tidemark')} at ${targetUrl(target)}   ${dim('.help lists commands, Ctrl-D exits')}\n`,
       ...(stopped === undefined ? {} : { stopped }),
     });
   } finally {
@@ -172,7 +172,7 @@ function modeOf(flags: ShellFlags): Mode {
   if (flags.mode === undefined) return 'table';
   const mode = MODES.find((known) => known === flags.mode);
   if (mode !== undefined) return mode;
-  throw new TidemarkError('BAD_REQUEST', `"${flags.mode}" is not a mode`, {
+  throw new TidemarkError('BAD_REQUEST', `"${flags.mode}" is not a valid output mode`, {
     nextStep: `Choose one of ${MODES.join(', ')}.`,
   });
 }

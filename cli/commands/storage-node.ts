@@ -164,14 +164,19 @@ async function serveSeveral(
 ): Promise<Served> {
   const wrong = OF_ONE.find((name) => settings[name] !== undefined);
   if (wrong !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', `--${flagOf(SETTINGS[wrong])} is for one storage node`, {
-      nextStep: 'Leave it out: each listens at its address in --nodes. Or start a process for each.',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `--${flagOf(SETTINGS[wrong])} cannot be used with more than one storage node`,
+      {
+        nextStep:
+          'Omit the flag, so that each node listens on its address in --nodes, or start one process per node.',
+      },
+    );
   }
   const nodes = required(settings.nodes, SETTINGS.nodes);
   const unlisted = nodeIds.find((nodeId) => !nodes.some((node) => node.nodeId === nodeId));
   if (unlisted !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', `storage node ${unlisted} is not in the list of nodes`);
+    throw new TidemarkError('BAD_REQUEST', `storage node ${unlisted} is not in the node list`);
   }
   const dataDir = required(settings.dataDir, SETTINGS.dataDir);
   const [{ startStorageNode }, { hostStorageNodes }, { serveWithMetrics }] = await Promise.all([
@@ -232,7 +237,7 @@ function configOf(
 
 function tellHappening(nodeId: NodeId, happening: NodeHappening, logger: Logger): void {
   if (happening.kind === 'restarted') {
-    logger.log('info', 'the storage node runs again');
+    logger.log('info', 'the storage node restarted');
     tellParent({ nodeId, notice: happening });
     return;
   }
@@ -262,5 +267,5 @@ function checkedAddress(options: { readonly allowPortZero?: boolean }): (value: 
 function parseNodeIds(list: string): readonly NodeId[] {
   const nodeIds = list.split(',').map(parseNodeId);
   if (new Set(nodeIds).size === nodeIds.length) return nodeIds;
-  throw new TidemarkError('BAD_REQUEST', `"${list}" names a storage node twice`);
+  throw new TidemarkError('BAD_REQUEST', `"${list}" lists a storage node twice`);
 }

@@ -36,7 +36,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         flags,
         clone,
         `Volume ${clone.name} is a clone of ${from.name} at ${momentText(from.point.lsn, from.committedAtMicros)}.\n` +
-          `It is at ${targetUrl(withVolume(target, clone.name))}, and shares with ${from.name} whatever neither changes.\n`,
+          `Its URL is ${targetUrl(withVolume(target, clone.name))}. It shares unchanged data with ${from.name}.\n`,
       );
     });
 
@@ -55,13 +55,13 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         const target = targetOf(flags, context);
         if (
           flags.yes !== true &&
-          !(await isConfirmed(context, `Drop volume ${name}? Only a backup brings it back.`))
+          !(await isConfirmed(context, `Drop volume ${name}? Only a backup can restore it.`))
         ) {
           context.stdout.write('Nothing was dropped.\n');
           return;
         }
         const dropped = await new TimelinesClient(target).drop(name, flags.force === true);
-        say(context, flags, dropped, `Volume ${dropped.name} is dropped.\n`);
+        say(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
       },
     );
 
@@ -82,8 +82,8 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         context,
         flags,
         done,
-        `Volume ${done.name} is back at ${momentText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
-          `It was at ${done.undo}. To go forward again:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
+        `Backtracked volume ${done.name} to ${momentText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
+          `It was at ${done.undo}. To undo the backtrack:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
       );
     });
 

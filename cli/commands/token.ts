@@ -57,7 +57,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         json === true
           ? `${JSON.stringify(files)}\n`
-          : `${files.privateKey} signs tokens: keep it to yourself.\n${files.publicKey} is for compute nodes: start each with --auth-keys ${files.publicKey}\n`,
+          : `${files.privateKey} signs tokens: keep it secret.\n${files.publicKey} verifies them: start each compute node with --auth-keys ${files.publicKey}\n`,
       );
     });
 
@@ -111,7 +111,7 @@ function newKeys(algorithm: string): { readonly privateKey: KeyObject; readonly 
     case 'RS256':
       return generateKeyPairSync('rsa', { modulusLength: 3_072 });
     default:
-      throw bad(`"${algorithm}" is no algorithm for tokens`, `Use one of ${ALGORITHMS.join(', ')}.`);
+      throw bad(`"${algorithm}" is not a supported token algorithm`, `Use one of ${ALGORITHMS.join(', ')}.`);
   }
 }
 
@@ -121,7 +121,11 @@ async function writeNew(path: string, content: string | Buffer, mode: number): P
     await writeFile(path, content, { flag: 'wx', mode });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause;
-    throw bad(`${path} is there already, and its tokens with it`, 'Give the keys another name.', cause);
+    throw bad(
+      `${path} already exists, and replacing it would invalidate its tokens`,
+      'Choose another name for the keys.',
+      cause,
+    );
   }
 }
 
@@ -131,16 +135,16 @@ async function readPrivateKey(path: string): Promise<KeyObject> {
     text = await readFile(path, 'utf8');
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
-    const nextStep = 'Make one with `tidemark token keygen`, or name yours with --key FILE.';
-    throw bad(`there is no key ${path} to sign with`, nextStep, cause);
+    const nextStep = 'Create one with `tidemark token keygen`, or specify yours with --key FILE.';
+    throw bad(`the signing key ${path} does not exist`, nextStep, cause);
   }
   try {
     return createPrivateKey(text);
   } catch (cause) {
     const nextStep = text.includes('PUBLIC KEY-----')
-      ? 'That is the public one: the other file of the pair signs.'
-      : 'It takes a private key in PEM, without a passphrase.';
-    throw bad(`${path} holds no private key`, nextStep, cause);
+      ? 'This is the public key. Use the private key of the pair.'
+      : 'Use a private key in PEM format, without a passphrase.';
+    throw bad(`${path} does not contain a private key`, nextStep, cause);
   }
 }
 
@@ -150,21 +154,22 @@ function algorithmOf(key: KeyObject, path: string): string {
   try {
     return parseTokenKeys(pem)[0]?.algorithms[0] ?? '';
   } catch (cause) {
-    throw bad(`no compute node would take tokens of ${path}`, (cause as Error).message, cause);
+    throw bad(`compute nodes would not accept tokens signed with ${path}`, (cause as Error).message, cause);
   }
 }
 
 function readGrant(text: string): Grant {
   const [volumes = '', role = '', ...more] = text.split('=');
-  if (more.length > 0 || role === '') throw bad(`"${text}" grants nothing`, "Write it like 'app-*=read'.");
+  if (more.length > 0 || role === '')
+    throw bad(`"${text}" is not a valid grant`, "Use the form PATTERN=ROLE, such as 'app-*=read'.");
   return grantOf(volumes, role);
 }
 
 function grantOf(volumes: string, role: string): Grant {
-  if (!isRole(role)) throw bad(`"${role}" is no role`, `Use one of ${ROLES.join(', ')}.`);
+  if (!isRole(role)) throw bad(`"${role}" is not a valid role`, `Use one of ${ROLES.join(', ')}.`);
   if (isVolumePattern(volumes)) return { volumes, role };
   throw bad(
-    `"${volumes}" is no name of volumes`,
+    `"${volumes}" is not a valid volume name or pattern`,
     "Use lower-case letters, digits, hyphens, and * for any characters: 'app-*'.",
   );
 }
@@ -172,7 +177,10 @@ function grantOf(volumes: string, role: string): Grant {
 function lifeSeconds(text: string): number {
   const seconds = Math.round(durationMs(text) / 1_000);
   if (seconds > 0) return seconds;
-  throw bad(`a token that is good for ${text} is good for nothing`, 'Write it like 15m, 12h or 90d.');
+  throw bad(
+    `a token with a lifetime of ${text} would expire immediately`,
+    'Use a duration such as 15m, 12h or 90d.',
+  );
 }
 
 function bad(message: string, nextStep: string, cause?: unknown): TidemarkError {

@@ -98,8 +98,8 @@ export async function refuseExisting(path: string): Promise<void> {
     () => false,
   );
   if (exists) {
-    throw new TidemarkError('IO_ERROR', `${path} exists already`, {
-      nextStep: 'Give --force to overwrite it.',
+    throw new TidemarkError('IO_ERROR', `${path} already exists`, {
+      nextStep: 'Add --force to overwrite it.',
     });
   }
 }
@@ -119,7 +119,7 @@ async function saveDatabase(
     }
     if (sizeBytes === null || bytes === sizeBytes) return bytes;
     throw new TidemarkError('UNAVAILABLE', `the export ended after ${bytes} of ${sizeBytes} bytes`, {
-      nextStep: 'Run it again; nothing was left behind.',
+      nextStep: 'No partial file was left. Run the export again.',
     });
   };
   try {
@@ -131,7 +131,8 @@ async function saveDatabase(
       `cannot write ${path}: ${cause instanceof Error ? cause.message : cause}`,
       {
         cause,
-        nextStep: 'Nothing was left behind. Is the compute node up, and the disk not full?',
+        nextStep:
+          'No partial file was left. Check that the compute node is running and that the disk has free space.',
       },
     );
   }

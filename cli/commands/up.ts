@@ -95,8 +95,8 @@ async function up(flags: UpFlags, context: CliContext): Promise<void> {
   const backupUrl = flags.backup ?? (context.env.TIDEMARK_BACKUP || null);
   const backup = backupUrl === null ? '' : BACKUP_SETTINGS.backup.parse(backupUrl);
   if (flags.ephemeral === true && flags.data !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', '--ephemeral and --data exclude each other', {
-      nextStep: 'Leave out one of them.',
+    throw new TidemarkError('BAD_REQUEST', '--ephemeral and --data cannot be used together', {
+      nextStep: 'Omit one of them.',
     });
   }
   const tlsSettings = resolveSharedSettings(SHARED_SETTINGS, flags, context.env);
@@ -253,7 +253,8 @@ class Reporter {
         this.say(
           `${isNew ? 'New cluster' : 'Cluster'} in ${directory}: ${nodes.length} storage nodes in 3 zones`,
         );
-        if (movedNodes.length > 0) this.say(`Ports taken by others; moved ${movedNodes.join(', ')}`);
+        if (movedNodes.length > 0)
+          this.say(`Some ports were in use; assigned new ports to ${movedNodes.join(', ')}`);
         return;
       }
       case 'storage-node-ready':
@@ -273,18 +274,18 @@ class Reporter {
       case 'died':
         this.say(
           yellow(
-            `${event.name} ended (${event.reason}); starting it again in ${formatDuration(event.restartInMs)}`,
+            `${event.name} exited (${event.reason}); restarting it in ${formatDuration(event.restartInMs)}`,
           ),
         );
         return;
       case 'restart-failed': {
         const { code, message } = errorBody(event.error);
-        this.say(red(`${event.name} does not start: ${printable(message)} (${code})`));
-        this.say(`trying again in ${formatDuration(event.restartInMs)}`);
+        this.say(red(`${event.name} failed to start: ${printable(message)} (${code})`));
+        this.say(`retrying in ${formatDuration(event.restartInMs)}`);
         return;
       }
       case 'restarted':
-        this.say(green(`${event.name} is back`));
+        this.say(green(`${event.name} is running again`));
         return;
     }
   }
@@ -312,7 +313,8 @@ class Reporter {
     this.output.write(`  ${dim(`import { createClient } from '@libsql/client'`)}\n`);
     this.output.write(`  ${dim(`const db = createClient({ url: '${connect}' })`)}\n\n`);
     this.output.write(`  Console: ${connect}/-/\n\n`);
-    if (ca !== undefined) this.output.write(`  Programs trust it with NODE_EXTRA_CA_CERTS=${ca}\n\n`);
+    if (ca !== undefined)
+      this.output.write(`  To trust the certificate in Node.js, set NODE_EXTRA_CA_CERTS=${ca}\n\n`);
     const trust = ca === undefined ? '' : ` --tls-ca ${ca}`;
     const hint = hasShell ? '' : ` Shell: tidemark sql ${connect}${trust}. Ctrl-C stops.`;
     this.output.write(`Ready in ${seconds} s. Logs: ${join(this.directory, 'logs')}.${hint}\n`);
@@ -324,7 +326,7 @@ class Reporter {
    */
   private reading(): void {
     if (!this.isStarting) return;
-    const text = `Storage nodes read their stores  ${this.notices.percentRead} %`;
+    const text = `Storage nodes are reading their stores  ${this.notices.percentRead} %`;
     const nowMs = performance.now();
     const isDue = nowMs - this.toldReadingMs >= READING_INTERVAL_MS;
     if (isDue) this.toldReadingMs = nowMs;

@@ -43,16 +43,18 @@ export function addUpgradeCommand(program: Command, context: CliContext): void {
 function questionOf({ level, possible }: LevelReport): string {
   return (
     `Raise the cluster from level ${level} to ${possible}? ` +
-    'Releases that do not know it can neither open its data nor join it any more.'
+    'Releases that do not support that level will be unable to open its data or join it.'
   );
 }
 
 function endText(before: LevelReport, { level, highest, hindrances }: LevelReport): string {
   const outcome =
     level === before.level
-      ? `The cluster is at level ${level} already.`
-      : `The cluster is at level ${level} now; it was at ${before.level}.`;
+      ? `The cluster is already at level ${level}.`
+      : `The cluster is now at level ${level}; it was at level ${before.level}.`;
   const rest =
-    level === highest ? [] : [`Level ${highest} has to wait:`, ...hindrances.map((why) => `  ${why}`)];
+    level === highest
+      ? []
+      : [`Level ${highest} is not available yet:`, ...hindrances.map((why) => `  ${why}`)];
   return `${[outcome, ...rest].join('\n')}\n`;
 }

@@ -46,7 +46,7 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(created)}\n`
-          : `Volume ${name} is at ${targetUrl(withVolume(target, name))}\n`,
+          : `Created volume ${name} at ${targetUrl(withVolume(target, name))}\n`,
       );
     });
   addTargetOptions(volumes.command('set').description('Change the settings of a volume.'))
@@ -61,7 +61,7 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(settings)}\n`
-          : `Volume ${name} ${foreignKeys ? 'enforces foreign keys. Rows that break one already stay: PRAGMA foreign_key_check lists them' : 'enforces no foreign keys'}.\n`,
+          : `Volume ${name} ${foreignKeys ? 'enforces foreign keys. Existing rows that violate them are kept: PRAGMA foreign_key_check lists them' : 'does not enforce foreign keys'}.\n`,
       );
     });
 }

@@ -63,7 +63,7 @@ export function backupConfigOf(settings: Settings<typeof BACKUP_SETTINGS>): Back
 function patterns(value: string): readonly string[] {
   const all = value.split(',').map((pattern) => pattern.trim());
   if (all.every(isVolumePattern)) return all;
-  throw new TidemarkError('BAD_REQUEST', `"${value}" is no list of volumes`, {
-    nextStep: 'Write names, or patterns with *, with commas between: main,app-*.',
+  throw new TidemarkError('BAD_REQUEST', `"${value}" is not a valid list of volumes`, {
+    nextStep: 'Use names or patterns with *, separated by commas: main,app-*.',
   });
 }

@@ -35,7 +35,7 @@ export async function nodesToJoin(cluster: Target, self: ClusterNode): Promise<r
   if (namesake.az === self.az && namesake.address === self.address) return nodes;
   throw new TidemarkError(
     'BAD_REQUEST',
-    `the cluster knows ${self.nodeId} in ${namesake.az} at ${namesake.address}, not in ${self.az} at ${self.address}`,
-    { nextStep: 'Give it a name of its own, or start it where the cluster knows it.' },
+    `the cluster has ${self.nodeId} registered in ${namesake.az} at ${namesake.address}, not in ${self.az} at ${self.address}`,
+    { nextStep: 'Give this node a different id, or start it with the registered zone and address.' },
   );
 }

@@ -36,10 +36,10 @@ export async function serve(kind: ProcessKind, logger: Logger, start: () => Prom
     onStop();
   };
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => stop(signal));
-  if (process.send !== undefined) process.on('disconnect', () => stop('parent gone'));
+  if (process.send !== undefined) process.on('disconnect', () => stop('parent process exited'));
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => {
-      logger.log('error', 'a bug ended the process', { error });
+      logger.log('error', 'the process is exiting because of a bug', { error });
       process.exit(EXIT_FAILURE);
     });
   }
@@ -59,13 +59,13 @@ export async function serve(kind: ProcessKind, logger: Logger, start: () => Prom
   await stopped;
   logger.log('info', 'stopping', { reason: stopReason });
   setTimeout(() => {
-    logger.log('error', 'closing took too long; ending without it', { timeoutMs: CLOSE_PROCESS_TIMEOUT_MS });
+    logger.log('error', 'shutdown timed out; exiting now', { timeoutMs: CLOSE_PROCESS_TIMEOUT_MS });
     process.exit(EXIT_FAILURE);
   }, CLOSE_PROCESS_TIMEOUT_MS).unref();
   try {
     await served.close();
   } catch (error) {
-    logger.log('error', 'closing failed', { error });
+    logger.log('error', 'shutdown failed', { error });
     process.exit(EXIT_FAILURE);
   }
   logger.log('info', 'stopped');

@@ -54,7 +54,7 @@ export function byteCount(): (value: string) => number {
     ];
     if (match === null || unit === undefined) {
       throw new TidemarkError('BAD_REQUEST', `"${value}" is not a number of bytes`, {
-        nextStep: 'Write it like 268435456 or 256MiB.',
+        nextStep: 'Use a size such as 268435456 or 256MiB.',
       });
     }
     return Number(match[1]) * unit;
@@ -133,7 +133,7 @@ export function resolveSettings<D extends Definitions>(
 export function required<T>(value: T | undefined, definition: SettingDefinition<unknown>): T {
   if (value !== undefined) return value;
   throw new TidemarkError('BAD_REQUEST', `${definition.key} is not set`, {
-    nextStep: `Give --${flagOf(definition)} ${definition.placeholder}, or set ${variableOf(definition)}.`,
+    nextStep: `Pass --${flagOf(definition)} ${definition.placeholder}, or set ${variableOf(definition)}.`,
   });
 }
 
@@ -144,22 +144,22 @@ function readConfig(path: string, definitions: Definitions): Readonly<Record<str
   } catch (cause) {
     if (cause instanceof TidemarkError) throw cause;
     const why = cause instanceof Error ? cause.message : String(cause);
-    throw new TidemarkError('BAD_REQUEST', `the configuration ${path} cannot be read: ${why}`, {
+    throw new TidemarkError('BAD_REQUEST', `cannot read the configuration file ${path}: ${why}`, {
       cause,
-      nextStep: 'It must be a JSON object of settings.',
+      nextStep: 'The file must contain a JSON object of settings.',
     });
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new TidemarkError('BAD_REQUEST', `the configuration ${path} is not a JSON object`);
+    throw new TidemarkError('BAD_REQUEST', `the configuration file ${path} does not contain a JSON object`);
   }
   const known = new Set(Object.values(definitions).map(({ key }) => key));
   const unknown = Object.keys(parsed).filter((key) => !known.has(key));
   if (unknown.length > 0) {
     throw new TidemarkError(
       'BAD_REQUEST',
-      `the configuration ${path} has unknown settings: ${unknown.join(', ')}`,
+      `the configuration file ${path} has unknown settings: ${unknown.join(', ')}`,
       {
-        nextStep: `Known are ${[...known].join(', ')}.`,
+        nextStep: `The valid settings are ${[...known].join(', ')}.`,
       },
     );
   }

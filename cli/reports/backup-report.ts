@@ -32,13 +32,13 @@ export function backupStatusText({ url, keepMs, masterKey, volumes }: BackupStat
     ...volumes.flatMap(({ backup }) => (backup === null ? [] : troubles(backup, style))),
     ...new Set(errors),
     isWaiting
-      ? '  Volumes take turns. One that stays waiting is held by a compute node without --backup.\n'
+      ? '  Volumes wait in a queue. If one keeps waiting, its primary is running without --backup.\n'
       : '',
   ].join('');
 }
 
 export function backupListText(backups: readonly BackupSummary[], style: Style): string {
-  if (backups.length === 0) return 'There are no backups there.\n';
+  if (backups.length === 0) return 'No backups were found.\n';
   const rows = backups.map((backup) => [
     backup.name,
     backup.id,
@@ -91,7 +91,7 @@ function troubles(backup: BackupSummary, style: Style): readonly string[] {
   const lines = gapLines(backup);
   if (verified?.problem != null)
     lines.push(
-      `${name} failed its trial restore of ${second(verified.atMicros)}: ${printable(verified.problem)}`,
+      `${name} failed its trial restore at ${second(verified.atMicros)}: ${printable(verified.problem)}`,
     );
   return lines.map((line) => `  ${style.yellow(line)}\n`);
 }

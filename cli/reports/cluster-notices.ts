@@ -39,10 +39,13 @@ export class ClusterNotices {
     if (!this.#isToldShort && disks.length > 0) {
       this.#isToldShort = true;
       const text = shortageText(new Map(disks.map(([node, { disk }]) => [node, disk])));
-      return { isShort: true, text: `No room for writes: ${text}. They go on by themselves once there is.` };
+      return {
+        isShort: true,
+        text: `Not enough free space for writes: ${text}. Writes resume automatically when space is available.`,
+      };
     }
     if (!this.#isToldShort || this.#shortages.size > 0) return null;
     this.#isToldShort = false;
-    return { isShort: false, text: 'There is room for writes again.' };
+    return { isShort: false, text: 'There is enough free space for writes again.' };
   }
 }

@@ -61,8 +61,7 @@ export class DiffText {
   end(): string {
     const { insert, update, delete: deleted } = this.#counts;
     if (insert + update + deleted + this.#schemaChanges + this.#numbers === 0) return 'No differences.\n';
-    const schema =
-      this.#schemaChanges === 0 ? '' : `, ${plural(this.#schemaChanges, 'change')} of the schema`;
+    const schema = this.#schemaChanges === 0 ? '' : `, ${plural(this.#schemaChanges, 'schema change')}`;
     const text = `${insert} inserted, ${update} changed, ${deleted} deleted in ${plural(this.#tables, 'table')}${schema}\n`;
     return this.#style.dim(text);
   }
@@ -87,7 +86,7 @@ export class DiffText {
 }
 
 function numberText({ name, table, before, after }: ToldNumber): string {
-  const what = table === null ? name : `highest key given out in ${printableLine(table)}`;
+  const what = table === null ? name : `highest key assigned in ${printableLine(table)}`;
   return `${what} ${before === null ? 'none' : valueText(before)} → ${after === null ? 'none' : valueText(after)}`;
 }
 
@@ -125,11 +124,12 @@ export function mergeText(
 
 function outcomeText(merge: ToldMerge, into: string, isDryRun: boolean, { green, red }: Style): string {
   if (merge.applied) return green(`Merged into ${into} (LSN ${merge.lsn}).\n`);
-  if (merge.unsettled === 0 && isDryRun) return `Would be merged into ${into}; nothing was changed.\n`;
+  if (merge.unsettled === 0 && isDryRun)
+    return `Dry run: the changes would be merged into ${into}; nothing was changed.\n`;
   const hint =
     merge.policy === 'abort'
       ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
-      : '  No policy settles these; change the rows first.\n';
+      : '  No policy can resolve these conflicts; change the rows first.\n';
   return `${red(`Nothing was merged: ${plural(merge.unsettled, 'conflict')}.`)}\n${hint}`;
 }
 
@@ -139,20 +139,24 @@ function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, d
     const parent = printableLine(conflict.parent);
     const problem = conflict.isReassigned
       ? `would refer to a different row of ${parent}, which has the same key on the other side`
-      : `refers to a row of ${parent} that is not there`;
+      : `refers to a row of ${parent} that does not exist`;
     return `  ${yellow(printableLine(`${conflict.table} ${key.join(', ')}`))}  ${problem}\n`;
   }
-  if (conflict.table === null) return `  ${yellow('references would be left without their row')}\n`;
+  if (conflict.table === null) return `  ${yellow('some foreign keys would refer to missing rows')}\n`;
   const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
-  const why = { changed: 'changed on both sides', gone: 'deleted there', exists: 'inserted on both sides' };
+  const why = {
+    changed: 'changed on both sides',
+    gone: 'deleted in the target',
+    exists: 'inserted on both sides',
+  };
   const kind =
-    conflict.kind === 'constraint' ? 'against a constraint' : why[conflict.kind as keyof typeof why];
+    conflict.kind === 'constraint' ? 'violates a constraint' : why[conflict.kind as keyof typeof why];
   const differing = conflict.columns.flatMap((name, index) => {
     const [ours, theirs] = [conflict.ours?.[index] ?? null, conflict.theirs?.[index] ?? null];
     if (conflict.ours === null || conflict.theirs === null) return [];
     return JSON.stringify(ours) === JSON.stringify(theirs)
       ? []
-      : [`${printableLine(name)} ${valueText(ours)} there, ${valueText(theirs)} merged`];
+      : [`${printableLine(name)} ${valueText(ours)} in the target, ${valueText(theirs)} in the source`];
   });
   const settled = policy === 'abort' || conflict.kind === 'constraint' ? '' : dim(`  (${policy})`);
   const detail =
@@ -170,15 +174,15 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
   const there =
     unchanged === 0
       ? ''
-      : `, ${plural(unchanged, 'row')} there as ${unchanged === 1 ? 'it was' : 'they were'}`;
-  if (restore.found === 0) return 'The SELECT found no row at that moment.\n';
+      : `, ${plural(unchanged, 'row')} already as ${unchanged === 1 ? 'it was' : 'they were'}`;
+  if (restore.found === 0) return 'The SELECT found no rows at that point in time.\n';
   const done = `${plural(inserted, 'row')} inserted, ${overwritten} overwritten in ${table}${there}`;
   // A compute node of an earlier release does not send the field.
   const omitted = (restore.omittedColumns ?? []).map(printableLine).join(', ');
   const note =
     omitted === '' ? '' : `Not restored, because ${table} no longer has these columns: ${omitted}.\n`;
   if (restore.applied) return green(`${done} (LSN ${restore.lsn}).\n`) + note;
-  if (different === overwritten && isDryRun) return `Would be: ${done}; nothing was changed.\n${note}`;
+  if (different === overwritten && isDryRun) return `Dry run: ${done}; nothing was changed.\n${note}`;
   const keys = restore.differentKeys
     .slice(0, MAX_KEYS_SHOWN)
     .map((key) =>
@@ -188,9 +192,9 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
     );
   const more = different > keys.length ? dim(`  … and ${different - keys.length} more\n`) : '';
   return (
-    `${red(`Nothing was brought back: ${plural(different, 'row')} of ${table} ${different === 1 ? 'has' : 'have'} other values by now.`)}\n` +
+    `${red(`Nothing was restored: ${plural(different, 'row')} of ${table} now ${different === 1 ? 'has' : 'have'} different values.`)}\n` +
     keys.map((key) => `  ${key}\n`).join('') +
-    `${more}  --overwrite gives them their old values.\n`
+    `${more}  Add --overwrite to restore the old values.\n`
   );
 }
 

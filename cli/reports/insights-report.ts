@@ -8,7 +8,7 @@ import { tableText } from './status-report.ts';
 const WORTH_TELLING = 0.1;
 
 export function insightsText({ statements }: InsightsReport, limit: number, style: Style): string {
-  if (statements.length === 0) return 'No statement ran in that time.\n';
+  if (statements.length === 0) return 'No statements ran in that period.\n';
   const all = statements.reduce((sum, { totalMs }) => sum + totalMs, 0);
   const rows = statements
     .slice(0, limit)
@@ -23,9 +23,9 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
       statement.volume,
       lineOf(statement.sql),
     ]);
-  const head = ['time', 'calls', 'p50', 'p99', 'rows read', 'pages read', 'goes to', 'volume', 'statement'];
+  const head = ['time', 'calls', 'p50', 'p99', 'rows read', 'pages read', 'spent on', 'volume', 'statement'];
   const more = statements.length - rows.length;
-  const rest = more === 0 ? '' : `  ${style.dim(`and ${more} that took less`)}\n`;
+  const rest = more === 0 ? '' : `  ${style.dim(`and ${more} more that took less time`)}\n`;
   return `${tableText(head, rows, new Set([0, 1, 2, 3, 4, 5]), style)}${rest}`;
 }
 

@@ -24,13 +24,15 @@ export function statementsText(statements: readonly RunningStatement[], style: S
     ]);
   const head = ['id', 'volume', 'age', 'waits for', 'statement'];
   const more = statements.length - rows.length;
-  const rest = more === 0 ? '' : `  ${style.dim(`and ${more} younger ones`)}\n`;
+  const rest = more === 0 ? '' : `  ${style.dim(`and ${more} more that started later`)}\n`;
   return `\n${style.bold('Running statements')}\n${tableText(head, rows, new Set([2]), style)}${rest}`;
 }
 
 export function killedText({ id, volume, ageMs, sql, ended }: KilledStatement): string {
   const what = `${id} of volume ${volume}, after ${formatDuration(ageMs)}: ${lineOf(sql)}`;
-  return ended ? `Ended ${what}\n` : `Told to end, which it has not done yet: ${what}\n`;
+  return ended
+    ? `Cancelled ${what}\n`
+    : `Cancellation requested, but the statement is still running: ${what}\n`;
 }
 
 /** Collapses SQL to one line and truncates it to `MAX_SQL_COLUMNS` terminal columns. */

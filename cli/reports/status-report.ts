@@ -34,7 +34,8 @@ export function renderStatus(received: ClusterReport, style: Style): string {
 function levelText({ level: levels }: ClusterReport, style: Style): string {
   if (levels === undefined) return '';
   const { level, possible } = levels;
-  const next = possible > level ? style.yellow(` (all know ${possible}: see tidemark upgrade)`) : '';
+  const next =
+    possible > level ? style.yellow(` (all processes support level ${possible}: see tidemark upgrade)`) : '';
   return `   level ${level}${next}`;
 }
 
@@ -64,7 +65,7 @@ function computeNodes({ computeNodes: nodes = [] }: ClusterReport, style: Style)
     const state = reachable ? style.green('up') : style.red('unreachable');
     return [computeId, url, label ?? '', state, listText(held), listText(followed)];
   });
-  const head = ['compute node', 'address', 'label', 'state', 'holds', 'follows'];
+  const head = ['compute node', 'address', 'label', 'state', 'primary of', 'replica of'];
   return [style.bold('Compute nodes'), tableText(head, rows, new Set(), style)];
 }
 
@@ -116,7 +117,7 @@ function stateText(node: NodeReport, style: Style): string {
   const troubles = [
     ...(disk != null && isShort(disk) ? ['its disk is nearly full'] : []),
     ...(quarantined > 0 ? [`${quarantined} quarantined`] : []),
-    ...(doubted > 0 ? [`${doubted} pages in doubt`] : []),
+    ...(doubted > 0 ? [`${doubted} suspect pages`] : []),
     ...(hydrating.length > 0 ? [`${hydrating.length} hydrating${shareText(hydrating)}`] : []),
   ];
   return troubles.length > 0 ? style.yellow(troubles.join(', ')) : style.green('up');
@@ -158,12 +159,12 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
     );
     const where =
       elsewhere === undefined
-        ? 'not open: opened when it is used'
-        : `held by compute node ${elsewhere.computeId}`;
+        ? 'not open: opens on first use'
+        : `its primary is compute node ${elsewhere.computeId}`;
     return `  ${style.bold(volume.name)}   ${style.dim(volume.open ? 'opening' : where)}\n`;
   }
   const lines = [
-    `  ${style.bold(volume.name)}   VDL ${status.vdl}   VCL ${status.vcl}   head ${status.headLsn}   floor ${status.floor}   ` +
+    `  ${style.bold(volume.name)}   VDL ${status.vdl}   VCL ${status.vcl}   head ${status.headLsn}   GC horizon ${status.floor}   ` +
       `epoch ${status.epoch.number}.${status.epoch.writerId}   ${status.pgCount} PG   ` +
       `read lease ${status.hasReadLease ? style.green('held') : style.yellow('not held')}`,
   ];
@@ -178,9 +179,9 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
         `${engine.openTransactions} open transactions`,
     );
   }
-  if (status.obstacle != null) lines.push(`  ${style.red(`no write can begin: ${status.obstacle.why}`)}`);
+  if (status.obstacle != null) lines.push(`  ${style.red(`writes are blocked: ${status.obstacle.why}`)}`);
   if (status.stampsAheadMs !== undefined) {
-    const warning = `Warning: commit stamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks; until then, name recent points in time by LSN or snapshot.`;
+    const warning = `Warning: commit timestamps are ${formatDuration(status.stampsAheadMs)} ahead of this compute node's clock. Check the clocks. Until they agree, specify recent points in time by LSN or snapshot.`;
     lines.push(`  ${style.yellow(warning)}`);
   }
   lines.push(`  ${historyText(report, volume)}`);

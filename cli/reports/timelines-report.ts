@@ -38,16 +38,16 @@ export function renderSnapshots(snapshots: readonly Snapshot[], volume: string, 
     `lsn:${lsn}`,
     timeText(committedAtMicros),
   ]);
-  return tableText(['snapshot', 'moment', 'committed'], rows, new Set(), style);
+  return tableText(['snapshot', 'point in time', 'committed'], rows, new Set(), style);
 }
 
 export function renderWindow(volume: string, window: HistoryWindow): string {
   const { windowMs, floorLsn, oldestMicros, newestLsn, newestMicros } = window;
   const kept =
     windowMs === 0
-      ? `${volume} keeps no history but its snapshots.`
+      ? `${volume} keeps no history except its snapshots.`
       : `${volume} keeps ${formatWindow(windowMs)} of history.`;
-  return `${kept}\nIt can be read and taken back from ${momentText(floorLsn, oldestMicros)} to ${momentText(newestLsn, newestMicros)}.\n`;
+  return `${kept}\nYou can read or backtrack to any point in time from ${momentText(floorLsn, oldestMicros)} to ${momentText(newestLsn, newestMicros)}.\n`;
 }
 
 interface TreeRow {

@@ -39,7 +39,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.bail',
     usage: '.bail on|off',
-    help: 'Stop scripts at their first error (on), or go on (off)',
+    help: 'Stop scripts at the first error (on), or continue (off)',
     completes: ON_OFF,
     run: (shell, args) => {
       shell.settings.bail = onOff(args, '.bail');
@@ -54,7 +54,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
       const { dim } = shell.options.style;
       const here = shell.target.volume.replace(/@.*$/s, '');
       for (const { name } of volumes) {
-        await shell.options.write(`${name}${name === here ? dim('  (here)') : ''}\n`);
+        await shell.options.write(`${name}${name === here ? dim('  (current)') : ''}\n`);
       }
     },
   },
@@ -74,11 +74,11 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
       shell.settings.headers = onOff(args, '.headers');
     },
   },
-  { name: '.help', usage: '.help', help: 'Show this', run: (shell) => shell.options.write(helpText()) },
+  { name: '.help', usage: '.help', help: 'Show this help', run: (shell) => shell.options.write(helpText()) },
   {
     name: '.import',
     usage: IMPORT_USAGE,
-    help: 'Load rows of a CSV, TSV or JSON file; makes the table when it is missing',
+    help: 'Load rows from a CSV, TSV or JSON file; creates the table if needed',
     completes: ['TABLE'],
     run: runImport,
   },
@@ -101,7 +101,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.mode',
     usage: `.mode ${MODES.join('|')} [SEPARATOR]`,
-    help: 'How results are shown',
+    help: 'Show or set the output format',
     completes: MODES,
     run: async (shell, args) => {
       if (args.length === 0) return shell.options.write(`${shell.settings.mode}\n`);
@@ -115,7 +115,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.nullvalue',
     usage: '.nullvalue TEXT',
-    help: 'What stands for NULL; without TEXT the mode’s own marker',
+    help: 'Set the text shown for NULL; omit TEXT for the mode’s default',
     run: (shell, args) => {
       shell.settings.nullText = args[0] ?? null;
     },
@@ -123,7 +123,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.open',
     usage: '.open VOLUME[@WHEN]|URL',
-    help: 'Go to another volume, or to a moment: .open main@-15m',
+    help: 'Switch to another volume or point in time: .open main@-15m',
     completes: ['VOLUME'],
     run: async (shell, args) => {
       // A point in time may contain a space, as in 2026-11-21 10:00.
@@ -135,14 +135,14 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.print',
     usage: '.print TEXT…',
-    help: 'Print the words',
+    help: 'Print the text',
     run: (shell, args) => shell.options.write(`${args.join(' ')}\n`),
   },
   {
     name: '.quit',
     aliases: ['.exit', '.q'],
     usage: '.quit',
-    help: 'Leave the shell (so does Ctrl-D)',
+    help: 'Exit the shell (or press Ctrl-D)',
     run: (shell) => {
       shell.isQuitting = true;
     },
@@ -150,7 +150,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.read',
     usage: '.read FILE [--encoding NAME]',
-    help: 'Run the SQL and commands of a file',
+    help: 'Run the SQL and commands in a file',
     run: (shell, args) => {
       const parsed = parseOptions(args, { encoding: 'with-value' });
       const path = fileOf(parsed?.words ?? []);
@@ -169,7 +169,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.separator',
     usage: '.separator TEXT',
-    help: 'What stands between fields: of list and csv mode, and of files for .import',
+    help: 'Set the field separator for list and csv mode, and for .import',
     run: (shell, args) => {
       if (args[0] === undefined) throw usage('.separator TEXT');
       shell.setSeparator(unescapeBlanks(args[0]));
@@ -188,7 +188,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.tables',
     usage: '.tables [PATTERN]',
-    help: 'List tables and views (PATTERN as of LIKE)',
+    help: 'List tables and views (PATTERN uses LIKE syntax)',
     run: async (shell, args) => {
       const wanted = args[0] === undefined ? null : like(args[0]);
       const tables = await listTables(shell.client);
@@ -210,7 +210,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   {
     name: '.volumes',
     usage: '.volumes',
-    help: 'Show the volumes, each below the one it was cloned from',
+    help: 'Show the volumes, with each clone below its parent',
     run: async (shell) => {
       const volumes = await new TimelinesClient(shell.target).volumes();
       await shell.options.write(renderVolumes(volumes, shell.options.style));
@@ -265,7 +265,7 @@ function helpText(): string {
       : `${command.usage.padEnd(width)}  ${command.help}`,
   );
   const statements = Object.values(STATEMENT_FORMS).map((form) => `  ${form};`);
-  return `${lines.join('\n')}\n\nBeside SQL, volumes have statements of their own (a moment is '-15m', a time, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and may take several lines. Ctrl-C drops it, or stops what runs.\n`;
+  return `${lines.join('\n')}\n\nThese statements manage volumes (a point in time is '-15m', a timestamp, 'lsn:N' or a snapshot):\n${statements.join('\n')}\n\nA statement ends with ";" and can span several lines. Ctrl-C discards the input, or cancels the running statement.\n`;
 }
 
 /** Lays out names in columns, as `ls` does. */

@@ -65,7 +65,7 @@ async function askWhich(shell: Shell, what: string, choices: readonly Choice[]):
   const list = choices.map(({ label }, i) => `  ${i + 1}  ${printableLine(label)}\n`).join('');
   await shell.options.writeError(`${printable(what)}\n${list}`);
   const range = choices.length === 1 ? '1' : `1–${choices.length}`;
-  const answer = await shell.ask?.(`Which is it? [${range}, or nothing to stop] `);
+  const answer = await shell.ask?.(`Choose an option [${range}, or Enter to cancel] `);
   return choices[Number(answer) - 1] ?? null;
 }
 

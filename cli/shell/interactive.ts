@@ -137,7 +137,7 @@ class InteractiveSession {
     const wasEmpty = this.#readline.line === '' && !this.#splitter.isPending;
     this.#splitter.reset();
     this.#earlier = '';
-    output.write(wasEmpty ? '^C  (Ctrl-D or .quit leaves)\n' : '^C\n');
+    output.write(wasEmpty ? '^C  (Ctrl-D or .quit exits)\n' : '^C\n');
     // Readline has no method to clear its line, so this simulates Ctrl-E and Ctrl-U.
     this.#readline.write(null, { ctrl: true, name: 'e' });
     this.#readline.write(null, { ctrl: true, name: 'u' });

@@ -121,8 +121,8 @@ export class Shell {
   /** Runs a script and returns false if it stopped at an error. `name` precedes line numbers in errors. */
   async runScript(chunks: AsyncIterable<string> | Iterable<string>, name: string | null): Promise<boolean> {
     if (this.#depth >= MAX_READ_DEPTH) {
-      throw new TidemarkError('BAD_REQUEST', `.read within .read is ${MAX_READ_DEPTH} deep`, {
-        nextStep: 'Does a file read itself?',
+      throw new TidemarkError('BAD_REQUEST', `.read is nested ${MAX_READ_DEPTH} levels deep`, {
+        nextStep: 'Check whether a file reads itself.',
       });
     }
     if (this.#depth === 0) this.#stop = new AbortController();
@@ -254,9 +254,13 @@ export class Shell {
 
 /** A terminal that is not set to UTF-8 sends invalid bytes, which arrive as U+FFFD. */
 function notTyped(): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', 'the line holds U+FFFD, which stands for what is not UTF-8', {
-    nextStep: 'Set the terminal to UTF-8. For the character itself write char(65533).',
-  });
+  return new TidemarkError(
+    'BAD_REQUEST',
+    'the line contains U+FFFD, which usually replaces input that is not UTF-8',
+    {
+      nextStep: 'Set the terminal to UTF-8. To enter the character itself, write char(65533).',
+    },
+  );
 }
 
 /** Formats a position as `load.sql:12`, or as `line 12` for an unnamed script. */
@@ -269,11 +273,11 @@ function findCommand(name: string): DotCommand {
   if (exact !== undefined) return exact;
   const near = DOT_COMMANDS.filter((command) => name.length > 1 && command.name.startsWith(name));
   if (near.length === 1) return near[0]!;
-  throw new TidemarkError('BAD_REQUEST', `"${name}" is not a command of the shell`, {
+  throw new TidemarkError('BAD_REQUEST', `"${name}" is not a shell command`, {
     nextStep:
       near.length > 1
         ? `Did you mean ${near.map((n) => n.name).join(' or ')}?`
-        : 'See .help for all of them.',
+        : 'Enter .help to list the commands.',
   });
 }
 
@@ -308,7 +312,7 @@ class ScriptRun {
       await this.#flush();
       const error = new TidemarkError(
         'BAD_REQUEST',
-        'the input ends within a string, a quoted name or a comment',
+        'the input ends inside a string, a quoted name or a comment',
       );
       await this.#shell.failWith(error, placeText(this.#name, left.statement.line));
       return false;
@@ -324,9 +328,9 @@ class ScriptRun {
       await this.#flush();
       const error = new TidemarkError(
         'BAD_REQUEST',
-        'the line holds a NUL character, at which SQL text ends',
+        'the line contains a NUL character, which would truncate the SQL',
         {
-          nextStep: 'Take it out, or write it as char(0).',
+          nextStep: 'Remove it, or write it as char(0).',
         },
       );
       await this.#shell.failWith(error, placeText(this.#name, this.#line));

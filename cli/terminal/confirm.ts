@@ -6,9 +6,13 @@ import type { CliContext } from './context.ts';
 /** Returns true if the user answers yes. Throws BAD_REQUEST if stdin is not a terminal. */
 export async function isConfirmed(context: CliContext, question: string): Promise<boolean> {
   if (context.stdin.isTTY !== true) {
-    throw new TidemarkError('BAD_REQUEST', `nobody is there to be asked: ${question}`, {
-      nextStep: 'Add --yes.',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `cannot ask for confirmation, because stdin is not a terminal: ${question}`,
+      {
+        nextStep: 'Add --yes to confirm.',
+      },
+    );
   }
   const readline = createInterface({ input: context.stdin, output: context.stderr });
   try {

@@ -29,8 +29,8 @@ export function durationMs(text: string): number {
   if (text === '0') return 0;
   const moment = /^\d/.test(text) && !text.includes(':') ? tryMoment(`-${text}`) : null;
   if (moment?.kind === 'ago') return moment.micros / 1_000;
-  throw new TidemarkError('BAD_REQUEST', `"${text}" is no duration`, {
-    nextStep: 'Write it like 72h, 90m or 1d12h.',
+  throw new TidemarkError('BAD_REQUEST', `"${text}" is not a valid duration`, {
+    nextStep: 'Use a duration such as 72h, 90m or 1d12h.',
   });
 }
 

@@ -20,7 +20,7 @@ export function checkArguments(args: readonly string[], given: Uint8Array | null
   const near = changed.slice(Math.max(0, at - SHOWN_CHARS), at + SHOWN_CHARS).replaceAll(/\s+/g, ' ');
   throw new TidemarkError('BAD_REQUEST', `the command line is not UTF-8 text: …${near}…`, {
     nextStep:
-      'Use a terminal that is set to UTF-8, or put the SQL into a file: tidemark sql --encoding NAME < FILE.',
+      'Use a terminal that is set to UTF-8, or put the SQL in a file: tidemark sql --encoding NAME < FILE.',
   });
 }
 

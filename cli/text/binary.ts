@@ -14,23 +14,23 @@ const KINDS: readonly (Binary & { readonly head: readonly number[] })[] = [
   },
   {
     head: [0x50, 0x4b, 0x03, 0x04],
-    what: 'a ZIP archive, as workbooks of Excel (.xlsx) and LibreOffice (.ods) are',
-    nextStep: 'Save the sheet as CSV UTF-8, or unpack the archive, and take that file.',
+    what: 'a ZIP archive, such as an Excel (.xlsx) or LibreOffice (.ods) workbook',
+    nextStep: 'Save the sheet as CSV UTF-8, or unpack the archive, and use the resulting file.',
   },
   {
     head: [0xd0, 0xcf, 0x11, 0xe0],
-    what: 'a workbook or document of an old Office (.xls)',
-    nextStep: 'Save the sheet as CSV UTF-8, and take that file.',
+    what: 'a workbook or document in an old Office format (.xls)',
+    nextStep: 'Save the sheet as CSV UTF-8, and use that file.',
   },
   { head: [0x1f, 0x8b], what: 'compressed by gzip', nextStep: 'Unpack it with gunzip first.' },
   { head: [0x28, 0xb5, 0x2f, 0xfd], what: 'compressed by zstd', nextStep: 'Unpack it with unzstd first.' },
   { head: [0xfd, 0x37, 0x7a, 0x58, 0x5a], what: 'compressed by xz', nextStep: 'Unpack it with unxz first.' },
   { head: [...latin1Bytes('BZh')], what: 'compressed by bzip2', nextStep: 'Unpack it with bunzip2 first.' },
-  { head: [...latin1Bytes('PAR1')], what: 'a Parquet file', nextStep: 'Write it as CSV or JSON first.' },
+  { head: [...latin1Bytes('PAR1')], what: 'a Parquet file', nextStep: 'Convert it to CSV or JSON first.' },
   {
     head: [...latin1Bytes('%PDF-')],
     what: 'a PDF document',
-    nextStep: 'Take the data that it was made from.',
+    nextStep: 'Use the data that the document was created from.',
   },
 ];
 

@@ -78,8 +78,8 @@ export function encodingNamed(asked: string): Encoding {
       decoder: () => (page === undefined ? new PlatformDecoder(name) : new PageDecoder(page)),
     };
   }
-  throw new TidemarkError('BAD_REQUEST', `"${asked}" is no encoding that is known here`, {
-    nextStep: `Known are, among others, ${COMMON_ENCODINGS}.`,
+  throw new TidemarkError('BAD_REQUEST', `"${asked}" is not a supported encoding`, {
+    nextStep: `Supported encodings include ${COMMON_ENCODINGS}.`,
   });
 }
 
@@ -91,7 +91,7 @@ function platformName(label: string): string | null {
   }
 }
 
-const WITHOUT_CHARACTER = 'a byte that stands for no character';
+const WITHOUT_CHARACTER = 'a byte is not valid in this encoding';
 
 /**
  * The standard maps unassigned bytes to these control characters, so they indicate that the text is in

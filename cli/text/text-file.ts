@@ -88,7 +88,7 @@ export async function fileSize(path: string): Promise<number> {
     throw unreadable(path, cause);
   }
   if (found.isFile()) return found.size;
-  throw new TidemarkError('IO_ERROR', `${path} is not a file`, { nextStep: 'Name a file of text.' });
+  throw new TidemarkError('IO_ERROR', `${path} is not a file`, { nextStep: 'Specify a text file.' });
 }
 
 function unreadable(path: string, cause: unknown): TidemarkError {
@@ -97,7 +97,7 @@ function unreadable(path: string, cause: unknown): TidemarkError {
     `cannot read ${path}: ${cause instanceof Error ? cause.message : cause}`,
     {
       cause,
-      nextStep: 'Name a file that exists and may be read.',
+      nextStep: 'Specify a file that exists and is readable.',
     },
   );
 }

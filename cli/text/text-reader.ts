@@ -113,8 +113,8 @@ export class TextReader {
     } catch (cause) {
       throw new TidemarkError(
         'BAD_REQUEST',
-        `${this.#source.name} is not whole as ${this.#encodingName} text: from line ${this.#lines + 1} on there are bytes that stand for no character`,
-        { cause, nextStep: 'Is it in that encoding, and complete?' },
+        `${this.#source.name} is not valid ${this.#encodingName} text: there are invalid bytes at or after line ${this.#lines + 1}`,
+        { cause, nextStep: 'Check that the input is complete and uses that encoding.' },
       );
     }
   }
@@ -126,10 +126,10 @@ export class TextReader {
     const readings = readingsOf(bytes);
     const [best] = readings;
     if (isStray) {
-      const as = best === undefined ? '' : `, as in ${best.encoding.name} "${best.word}" has it`;
+      const as = best === undefined ? '' : `, which in ${best.encoding.name} gives "${best.word}"`;
       return this.#refusal(
-        `is UTF-8 text but for a few bytes: ${where}${as}`,
-        'Mend these places: two files in different encodings were put together, or a program cut a character in two.',
+        `is UTF-8 text except for a few bytes: ${where}${as}`,
+        'Fix these bytes. Either files with different encodings were joined, or a program split a character.',
         [],
       );
     }
@@ -185,8 +185,8 @@ function conversion({ path, takesEncoding }: TextSource, iconvName: string | nul
       : `${iconv} ${shellWord(path)} > ${shellWord(path.replace(/(\.[^./\\]*)?$/, '-utf8$1'))}`;
   const hasOption = takesEncoding && (name !== undefined || iconvName === null);
   return hasOption
-    ? `Say which encoding it is in: --encoding ${name ?? 'NAME'}. Or convert it: ${command}`
-    : `Convert it: ${command}`;
+    ? `Specify the encoding with --encoding ${name ?? 'NAME'}, or convert the text: ${command}`
+    : `Convert the text: ${command}`;
 }
 
 /** Quotes `text` for a POSIX shell. */

@@ -122,13 +122,13 @@ describe('the command line', () => {
     [['up', '--port', 'x'], 2, /--port: "x" is not a whole number/],
     [['up', '--storage-nodes', '5'], 2, /from 6 to 60/],
     [['up', '--storage-processes', 'x'], 2, /--storage-processes: "x" is not a whole number/],
-    [['up', '--ephemeral', '--data', 'x'], 2, /exclude each other/],
-    [['sql', 'ftp://x'], 2, /not the URL of a compute node/],
-    [['sql', '--mode', 'fancy', 'http://127.0.0.1:1'], 2, /not a mode/],
+    [['up', '--ephemeral', '--data', 'x'], 2, /cannot be used together/],
+    [['sql', 'ftp://x'], 2, /not a valid compute node URL/],
+    [['sql', '--mode', 'fancy', 'http://127.0.0.1:1'], 2, /not a valid output mode/],
     [
       ['status', '--url', 'http://127.0.0.1:1'],
       1,
-      /no compute node answers.*\(UNAVAILABLE\)\n.*tidemark up/s,
+      /cannot reach a compute node.*\(UNAVAILABLE\)\n.*tidemark up/s,
     ],
     [['health', '--url', 'http://127.0.0.1:1'], 1, /UNAVAILABLE/],
     [['health', '--storage-node', '127.0.0.1:1'], 1, /Error/],
@@ -137,7 +137,7 @@ describe('the command line', () => {
     [['import', MAIN], 1, /NOT_A_DATABASE/],
     [['storage-node', '--node-id', 'a b'], 2, /--node-id/],
     [['storage-node'], 2, /nodeId is not set/],
-    [['compute-node', '--config', '/nowhere.json'], 2, /cannot be read/],
+    [['compute-node', '--config', '/nowhere.json'], 2, /cannot read the configuration file/],
   ])('%j ends with %d', async (args, code, message) => {
     const result = await run(args);
     expect(result.err).toMatch(message);
@@ -152,9 +152,9 @@ describe('the command line', () => {
   });
 
   it.each([
-    [['--node-id=a,a', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /names a storage node twice/],
-    [['--node-id=a,b', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /b is not in the list/],
-    [['--node-id=a,b', '--listen=127.0.0.1:1'], /--listen is for one storage node/],
+    [['--node-id=a,a', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /lists a storage node twice/],
+    [['--node-id=a,b', '--data=x', '--nodes=a=az1@127.0.0.1:1'], /b is not in the node list/],
+    [['--node-id=a,b', '--listen=127.0.0.1:1'], /--listen cannot be used with more than one storage node/],
   ])('refuses several storage nodes told %j', async (args, message) => {
     const { code, err } = await run(['storage-node', ...args]);
     expect(code).toBe(2);
@@ -246,8 +246,8 @@ describe('a cluster that stays', () => {
       // A zone whose process is killed is reported and started again; writes go on.
       process.kill(pidOf(`--data=${join(data, 'nodes')}`, '--node-id=az1-a,az1-b'), 'SIGKILL');
       expect(await run(['sql', '-e', "insert into t(b) values ('ø')"], '', env)).toMatchObject({ code: 0 });
-      await until(() => up.out.includes('az1 is back'), 'az1 back');
-      expect(up.out).toContain('az1 ended (SIGKILL); starting it again');
+      await until(() => up.out.includes('az1 is running again'), 'az1 back');
+      expect(up.out).toContain('az1 exited (SIGKILL); restarting it');
       expect(await run(['sql', '-e', "delete from t where b = 'ø'"], '', env)).toMatchObject({ code: 0 });
 
       const file = join(folder, 'out.sqlite');
@@ -292,7 +292,7 @@ describe('a cluster that stays', () => {
       up = launch(['up', '--data', data, '--port', port, '--storage-processes', '6']);
       await until(() => up.out.includes('Ready in'), 'ready after a kill');
       process.kill(pidOf(`--data=${join(data, 'nodes', 'az1-a')}`), 'SIGKILL');
-      await until(() => up.out.includes('az1-a is back'), 'az1-a back');
+      await until(() => up.out.includes('az1-a is running again'), 'az1-a back');
       expect(await run(['sql', '--csv', '-e', 'select b from t'], '', env)).toMatchObject({
         code: 0,
         out: 'b\né\n',

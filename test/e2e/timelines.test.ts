@@ -118,7 +118,7 @@ describe('a walk through timelines', () => {
       await main.execute("DELETE FROM city WHERE name = 'Atlantis'");
       const tree = await told('volumes');
       expect(tree).toMatch(/^ {2}main .*\n {2}└─ dev .* lsn:\d+$/m);
-      expect(await told('drop', 'dev', '--yes', '--force')).toBe('Volume dev is dropped.\n');
+      expect(await told('drop', 'dev', '--yes', '--force')).toBe('Dropped volume dev.\n');
     },
     SLOW_MS,
   );
@@ -139,7 +139,7 @@ describe('a walk through timelines', () => {
       expect(differs).toContain('1 inserted, 21 changed, 1 deleted in 1 table\n');
       const dry = await told('merge', 'work', 'main', '--dry-run');
       expect(dry).toContain('city  1 inserted, 20 changed, 1 deleted\n');
-      expect(dry).toContain('Would be merged into main; nothing was changed.');
+      expect(dry).toContain('Dry run: the changes would be merged into main; nothing was changed.');
       expect(await count(main, "country = 'XX'")).toBe(0);
       expect(await told('merge', 'work', 'main')).toMatch(/Merged into main \(LSN \d+\)\.\n$/);
       expect(await count(main, "country = 'XX'")).toBe(21);
@@ -202,7 +202,7 @@ describe('a walk through timelines', () => {
       await main.execute('DELETE FROM city');
       expect(await count(main)).toBe(0);
       const back = await told('backtrack', 'main', '--to', before);
-      const [, undo] = /It was at (lsn:\d+)\. To go forward again:\n {2}tidemark (.*)\n$/.exec(back) ?? [];
+      const [, undo] = /It was at (lsn:\d+)\. To undo the backtrack:\n {2}tidemark (.*)\n$/.exec(back) ?? [];
       expect(await count(main)).toBe(cities.length);
       // What was undone can be read where it is.
       expect(await count(clientOf(`main@${undo}`))).toBe(0);
@@ -214,7 +214,7 @@ describe('a walk through timelines', () => {
       exported.close();
 
       const forward = await told(...back.trim().split('\n').at(-1)!.trim().split(' ').slice(1));
-      expect(forward).toContain(`Volume main is back at ${undo}`);
+      expect(forward).toContain(`Backtracked volume main to ${undo}`);
       expect(await count(main)).toBe(0);
 
       // The shell, too, is at one moment and then at another; and goes on in the session that went back.

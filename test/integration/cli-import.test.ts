@@ -56,7 +56,7 @@ describe('an import that is stopped', () => {
     const count = await countOf('t');
     expect([0, 60_000]).toContain(count);
     expect(ok).toBe(count > 0);
-    if (count === 0) expect(err).toMatch(/Interrupted\n {2}Nothing of .*long.csv is in t\.\n/);
+    if (count === 0) expect(err).toMatch(/Interrupted\n {2}No rows of .*long.csv were imported into t\.\n/);
   });
 
   it('within an open transaction takes back its own rows only', async () => {
@@ -113,14 +113,14 @@ describe('an import by parts', () => {
     expect(await countOf('t')).toBe(4_000);
     const again = file('large.csv', `n\n${rows.map(({ values }) => values[0]).join('\n')}\n`);
     const asked = await here.script(`.import ${again} t`);
-    expect(asked.err).toContain(`the first 4000 rows of ${path} are in t: an import was stopped on its way`);
-    expect(asked.err).toContain('--resume (go on behind them)');
+    expect(asked.err).toContain(`an interrupted import already loaded the first 4000 rows of ${path} into t`);
+    expect(asked.err).toContain('--resume (continue after those rows)');
     expect((await here.script(`.import ${again} t --resume`)).out).toMatch(/^1500 rows into t/);
     expect(await query(client, 'SELECT count(*), count(DISTINCT n), sum(n) FROM t')).toEqual([
       [5_500n, 5_500n, BigInt((5_499 * 5_500) / 2)],
     ]);
     expect((await here.script('.tables')).out).toBe('t\n');
-    expect((await here.script(`.import ${again} t --resume`)).err).toContain('no import of');
+    expect((await here.script(`.import ${again} t --resume`)).err).toContain('no interrupted import of');
   });
 
   it('goes on with no other file', async () => {
@@ -129,7 +129,7 @@ describe('an import by parts', () => {
     await first.begin();
     for (const row of rows.slice(0, 2_100)) await first.add(row);
     const { err } = await here.script(`.import ${file('large.csv', `n\n${'0\n'.repeat(5_500)}`)} t --resume`);
-    expect(err).toContain('have changed since');
+    expect(err).toContain('have changed in the file');
     expect(await countOf('t')).toBe(2_000);
   });
 });

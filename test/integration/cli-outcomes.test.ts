@@ -69,7 +69,7 @@ describe('keys', () => {
 
   it('create makes the folder, and overwrites no key', async () => {
     expect((await tidemark('', ['keys', 'create', 'etc/tidemark/key'])).code).toBe(0);
-    expect((await tidemark('', ['keys', 'create', 'etc/tidemark/key'])).text).toContain('is there already');
+    expect((await tidemark('', ['keys', 'create', 'etc/tidemark/key'])).text).toContain('already exists');
   });
 });
 

@@ -95,7 +95,7 @@ describe('scripts', () => {
   it('tell an unfinished string, and do not run it', async () => {
     const { ok, err } = await here.script("create table t(a);\ninsert into t values('x");
     expect(ok).toBe(false);
-    expect(err).toContain('line 2: Error: the input ends within a string');
+    expect(err).toContain('line 2: Error: the input ends inside a string');
   });
 
   it('keep a transaction over statements and know it', async () => {
@@ -151,7 +151,7 @@ describe('commands', () => {
 
   it.each([
     ['.mode tabel', 'usage: .mode'],
-    ['.nope', '".nope" is not a command'],
+    ['.nope', '".nope" is not a shell command'],
     ['.import x', 'usage: .import'],
     ['.timer maybe', 'usage: .timer on|off'],
     [".print 'a", 'a quote is not closed'],
@@ -166,7 +166,7 @@ describe('commands', () => {
   });
 
   it('complete from a beginning that says enough', async () => {
-    expect((await here.script('.databas')).err).not.toContain('not a command');
+    expect((await here.script('.databas')).err).not.toContain('not a shell command');
     expect((await here.script('.he')).err).toContain('.headers or .help');
     expect((await here.script('.hel')).out).toContain('.import FILE TABLE');
   });
@@ -292,10 +292,10 @@ describe('.import', () => {
   it.each([
     ['ragged.csv', 'a,b\n1,2\n3\n', 'ragged.csv:3: the row has 1 fields'],
     ['twice.csv', 'a,A\n1,2\n', 'names "A" twice'],
-    ['none.csv', '', 'holds no rows'],
+    ['none.csv', '', 'contains no rows'],
     ['bad.json', '[{"a":1},{"a":]', 'line 1'],
     ['wide.json', '[{"a":1,"nope":2}]', 'no column "nope"'],
-    ['huge.json', '[{"a":92233720368547758080}]', 'does not fit into 64 bits'],
+    ['huge.json', '[{"a":92233720368547758080}]', 'does not fit in 64 bits'],
   ])('refuses %s before anything is written', async (name, content, message) => {
     await here.script('create table old(a);');
     const { ok, err } = await here.script(

@@ -68,7 +68,7 @@ describe('a script', () => {
   it('may not hold a NUL, at which SQL would end', async () => {
     const { ok, err } = await here.script("create table t(a);\ninsert into t values ('a\0b');");
     expect(ok).toBe(false);
-    expect(err).toContain('line 2: Error: the line holds a NUL character');
+    expect(err).toContain('line 2: Error: the line contains a NUL character');
     expect((await here.script('select count(*) from t;')).out).toBe('0\n');
   });
 

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 
-it('a storage node is up by itself, and votes once its peers have answered', async () => {
+it('a storage node is up by itself, and votes once its peers have responded', async () => {
   const real = await RealCluster.start({ environment: { TIDEMARK_JOURNAL_BYTES: '8MiB' } });
   onTestFinished(() => real.destroy());
   const [first, ...others] = STORAGE_NODES;
@@ -15,7 +15,7 @@ it('a storage node is up by itself, and votes once its peers have answered', asy
   await real.killAll();
   await real.startStorage(first);
   expect(await health()).toContain('is up');
-  await expect(health('--voting')).rejects.toThrow(/does not vote yet: too few of its peers have answered/);
+  await expect(health('--voting')).rejects.toThrow(/does not vote yet: too few of its peers have responded/);
   await Promise.all(others.map((name) => real.startStorage(name)));
   await expect.poll(() => health('--voting'), { timeout: 60_000 }).toContain('is up');
 }, 120_000);

@@ -111,7 +111,7 @@ async function add(to: RealCluster, name: StorageNodeName): Promise<void> {
   await to.startSpare(name);
   const { code, stdout, stderr } = await node(to, 'add', to.listEntry(name));
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-  expect(stdout).toContain(`${name} belongs to the cluster now`);
+  expect(stdout).toContain(`Added ${name} to the cluster`);
 }
 
 describe('the storage nodes of a cluster', () => {

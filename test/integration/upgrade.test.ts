@@ -71,7 +71,7 @@ it('a cluster goes from one release to the next process by process, and its leve
   db.close();
   db = createClient({ url });
   const writing = writeDuring(db, upgrade('--yes'));
-  expect((await writing).stdout).toContain(`is at level ${NEXT_LEVEL} now`);
+  expect((await writing).stdout).toContain(`is now at level ${NEXT_LEVEL};`);
   expect(await formats()).toEqual(STORAGE_NODES.map(() => NEXT_LEVEL));
   // Brought to its level while the nodes ran.
   for (const node of STORAGE_NODES) expect(await readdir(join(directory, node))).toContain('log-store');

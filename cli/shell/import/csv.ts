@@ -66,9 +66,9 @@ export class CsvParser {
     if (this.#where === 'quoted') {
       throw new TidemarkError(
         'BAD_REQUEST',
-        `the quoted field of the row at line ${this.#rowLine} is never closed`,
+        `a quoted field in the row at line ${this.#rowLine} is not closed`,
         {
-          nextStep: 'Close it with ", and double every " within it.',
+          nextStep: 'Close the field with ", and double every " inside it.',
         },
       );
     }
@@ -108,9 +108,13 @@ export class CsvParser {
         if (char === this.#form.separator || char === this.#form.newline)
           return this.#delimiter(char, at, rows, this.#text);
         if (char === '\r' || char === ' ') return at + 1;
-        throw new TidemarkError('BAD_REQUEST', `line ${this.#line}: "${char}" stands behind a closed quote`, {
-          nextStep: 'Double every " within a quoted field.',
-        });
+        throw new TidemarkError(
+          'BAD_REQUEST',
+          `line ${this.#line}: unexpected "${char}" after a closing quote`,
+          {
+            nextStep: 'Double every " inside a quoted field.',
+          },
+        );
     }
   }
 

@@ -67,9 +67,12 @@ function refuseDoubt(best: Cut, even: readonly Cut[]): void {
   );
   if (!isDecimal) return;
   const name = separatorName(other.form.separator);
-  throw new ImportQuestion(`the rows can be cut at "," and at ${name}`, [
-    { label: `${name} separates, "," is a decimal comma`, options: { separator: other.form.separator } },
-    { label: '"," separates', options: { separator: ',' } },
+  throw new ImportQuestion(`the field separator could be "," or ${name}`, [
+    {
+      label: `${name} is the separator, "," is a decimal comma`,
+      options: { separator: other.form.separator },
+    },
+    { label: '"," is the separator', options: { separator: ',' } },
   ]);
 }
 

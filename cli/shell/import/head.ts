@@ -40,16 +40,13 @@ export function findHead(sampled: Sampled, target: Target): Head {
     return headFor(rows, Math.max(0, from), target) ?? { ...first, hasNames: false };
   if (from > 0 && looksLikeNames(rows[from]!.fields)) {
     if (!isSurelyAbove(rows, from)) {
-      throw new ImportQuestion(
-        `line ${rows[0]!.line} may be a title or the names of the columns: ${shown(rows[0]!)}`,
-        [
-          {
-            label: `a title; line ${rows[from]!.line} has the names`,
-            options: { skip: rows[from]!.line - 1 },
-          },
-          { label: 'the names', options: { header: true } },
-        ],
-      );
+      throw new ImportQuestion(`line ${rows[0]!.line} could be a title or the header: ${shown(rows[0]!)}`, [
+        {
+          label: `it is a title, and line ${rows[from]!.line} is the header`,
+          options: { skip: rows[from]!.line - 1 },
+        },
+        { label: 'it is the header', options: { header: true } },
+      ]);
     }
     return { line: rows[from]!.line, hasNames: true, title: titleOf(rows[0]!) };
   }
@@ -68,10 +65,10 @@ function headFor(rows: readonly CsvRow[], from: number, target: Target): Head | 
     return { line: rows[at]!.line, hasNames: true, title: at === 0 ? null : titleOf(rows[0]!) };
   if (at > 0 && namesIn(rows[at]!).length > 1) {
     throw new ImportQuestion(
-      `line ${rows[at]!.line} names the columns, but other rows stand above it: ${shown(rows[0]!)}`,
+      `line ${rows[at]!.line} looks like the header, but there are other rows above it: ${shown(rows[0]!)}`,
       [
-        { label: 'they are no part of the table', options: { skip: rows[at]!.line - 1 } },
-        { label: 'all rows are alike', options: { header: false } },
+        { label: 'skip the rows above it', options: { skip: rows[at]!.line - 1 } },
+        { label: 'all rows are data', options: { header: false } },
       ],
     );
   }
@@ -94,21 +91,21 @@ function refuseStrangeNames(
   const list = strange.map((field) => `"${field}"`).join(', ');
   const isSameCount = row.fields.length === columns.length;
   throw new ImportQuestion(
-    `line ${row.line} names some columns of ${name}, but ${list} ${strange.length === 1 ? 'is' : 'are'} none`,
+    `line ${row.line} names some columns of ${name}, but ${list} ${strange.length === 1 ? 'is' : 'are'} not among its columns`,
     [
       ...(isSameCount
         ? [
             {
-              label: `it names them otherwise; the fields go to ${columns.join(', ')}`,
+              label: `it is a header with different names; load the fields into ${columns.join(', ')}`,
               options: { skip: row.line, header: false },
             },
           ]
         : []),
       {
-        label: `leave out ${list}`,
+        label: `skip ${list}`,
         options: { ...(isBelowTitle ? { skip: row.line - 1 } : {}), header: true, skipUnknown: true },
       },
-      { label: 'it is a row like the others', options: { header: false } },
+      { label: 'it is a data row', options: { header: false } },
     ],
   );
 }
@@ -137,10 +134,10 @@ function refuseTwoRowsOfNames([groups, names]: readonly CsvRow[]): void {
   const gaps = groups.fields.filter((field) => field === null).length;
   if (gaps < 2 || gaps <= names.fields.filter((field) => field === null).length) return;
   throw new ImportQuestion(
-    `lines ${groups.line} and ${names.line} may both name the columns: ${shown(groups)}`,
+    `line ${groups.line} or line ${names.line} could be the header: ${shown(groups)}`,
     [
-      { label: `line ${names.line} names them`, options: { skip: names.line - 1 } },
-      { label: `line ${groups.line} does`, options: { header: true } },
+      { label: `line ${names.line} is the header`, options: { skip: names.line - 1 } },
+      { label: `line ${groups.line} is the header`, options: { header: true } },
     ],
   );
 }

@@ -73,7 +73,7 @@ export class JsonRowParser {
   end(): void {
     if (this.#depth > 0 || this.#inString) throw bad(this.#rowLine, 'the last object is not closed');
     if (this.#isInArray && !this.#hasEnded) throw bad(this.#line, 'the array is not closed');
-    if (!this.#isInArray && this.#rowCount === 0) throw bad(1, 'there is no JSON in the file');
+    if (!this.#isInArray && this.#rowCount === 0) throw bad(1, 'the file contains no JSON');
   }
 
   /** Handles a character outside of any object. Returns true if it opens an object. */
@@ -81,20 +81,19 @@ export class JsonRowParser {
     if (char === 32 || char === 9 || char === 10 || char === 13) return false;
     const wasFirst = this.#isFirst;
     this.#isFirst = false;
-    if (this.#hasEnded) throw bad(this.#line, 'something follows the end of the array');
+    if (this.#hasEnded) throw bad(this.#line, 'unexpected text after the end of the array');
     switch (char) {
       case 91: // [
         if (!wasFirst) throw bad(this.#line, 'an element is an array; rows must be objects');
         this.#isInArray = true;
         return false;
       case 93: // ]
-        if (!this.#isInArray || this.#expects === 'element')
-          throw bad(this.#line, '"]" stands where it should not');
+        if (!this.#isInArray || this.#expects === 'element') throw bad(this.#line, 'unexpected "]"');
         this.#hasEnded = true;
         return false;
       case 44: // ,
         if (!this.#isInArray || this.#expects !== 'comma')
-          throw bad(this.#line, 'a comma stands where an object should');
+          throw bad(this.#line, 'expected an object, but found a comma');
         this.#expects = 'element';
         return false;
       case 123: // {
@@ -102,7 +101,7 @@ export class JsonRowParser {
           throw bad(this.#line, 'a comma is missing between two objects');
         return true;
       default:
-        throw bad(this.#line, `"${String.fromCharCode(char)}" stands where an object should begin`);
+        throw bad(this.#line, `expected an object, but found "${String.fromCharCode(char)}"`);
     }
   }
 

@@ -55,8 +55,9 @@ export async function layoutOf({ path, read, options, separator, target }: Look)
     first: separator ?? (/^(?:tsv|tab)$/.test(extension) ? '\t' : null),
   });
   if (!isKnown && only === null && found.columnCount === 1) {
-    throw new TidemarkError('BAD_REQUEST', `nothing separates fields in ${path}`, {
-      nextStep: 'Say --csv to load it as a table of one column, or name what separates: --separator TEXT.',
+    throw new TidemarkError('BAD_REQUEST', `no field separator was found in ${path}`, {
+      nextStep:
+        'Add --csv to load the file as a single column, or specify the separator with --separator TEXT.',
     });
   }
   const { form, rows } = found;

@@ -48,7 +48,7 @@ export async function importRows(client: SqlClient, request: ImportRequest): Pro
   } catch (cause) {
     // An interrupt without a next step happened before the first row was sent.
     if (!isTidemarkError(cause, 'INTERRUPTED') || cause.nextStep !== undefined) throw cause;
-    const nextStep = `Nothing of ${request.path} is in ${request.table}.`;
+    const nextStep = `No rows of ${request.path} were imported into ${request.table}.`;
     throw new TidemarkError('INTERRUPTED', cause.message, { cause, nextStep });
   }
 }
@@ -63,7 +63,7 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
   const onProgress = (done: number): void => {
     if (signal.aborted) {
       throw new TidemarkError('INTERRUPTED', 'interrupted', {
-        nextStep: `Nothing of ${path} is in ${table}.`,
+        nextStep: `No rows of ${path} were imported into ${table}.`,
       });
     }
     request.onProgress('check', done, sizeBytes);
@@ -108,16 +108,20 @@ async function importFile(client: SqlClient, request: ImportRequest): Promise<Im
  */
 function checkAgain(unfinished: Unfinished | null, { path, table, options }: ImportRequest): void {
   if (unfinished === null && options.again === 'resume') {
-    throw new TidemarkError('BAD_REQUEST', `no import of ${path} into ${table} was stopped on its way`, {
-      nextStep: 'Without --resume all of its rows are loaded.',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `there is no interrupted import of ${path} into ${table} to resume`,
+      {
+        nextStep: 'Omit --resume to load all rows.',
+      },
+    );
   }
   if (unfinished === null || options.again !== null) return;
   throw new ImportQuestion(
-    `the first ${unfinished.rowCount} rows of ${path} are in ${table}: an import was stopped on its way`,
+    `an interrupted import already loaded the first ${unfinished.rowCount} rows of ${path} into ${table}`,
     [
-      { label: 'go on behind them', options: { again: 'resume' } },
-      { label: 'load all rows, those once more', options: { again: 'restart' } },
+      { label: 'continue after those rows', options: { again: 'resume' } },
+      { label: 'load all rows, including those again', options: { again: 'restart' } },
     ],
   );
 }
@@ -133,12 +137,12 @@ function hashed(read: ReadText, hash: Hash): ReadText {
 }
 
 function changed(path: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `${path} was changed while it was read`, {
-    nextStep: 'Import it again when it is complete.',
+  return new TidemarkError('BAD_REQUEST', `${path} was modified while it was being read`, {
+    nextStep: 'Import the file again when it is complete.',
   });
 }
 
 function emptyRowsNote({ emptyAtEnd, rowCount }: Survey): string[] {
   if (emptyAtEnd === 0 || emptyAtEnd === rowCount) return [];
-  return [emptyAtEnd === 1 ? 'the last row holds no value' : `the last ${emptyAtEnd} rows hold no values`];
+  return [emptyAtEnd === 1 ? 'the last row is empty' : `the last ${emptyAtEnd} rows are empty`];
 }

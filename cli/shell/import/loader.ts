@@ -124,18 +124,18 @@ export class Loader {
   #state(isUnknown: boolean): string {
     const { path, table, options } = this.#options;
     if (!this.#isOwnTransaction)
-      return `Nothing of ${path} is in ${table}; the transaction goes on unless it was said to be rolled back.`;
+      return `No rows of ${path} were imported into ${table}. The transaction is still open, unless a rollback was reported.`;
     const { rows, line } = this.#done;
     if (rows === 0 && !this.#hasRecord) {
       return isUnknown
-        ? `Whether the rows of ${path} are in ${table} is not known: look before you import them again.`
-        : `Nothing of ${path} is in ${table}.`;
+        ? `It is unknown whether the rows of ${path} were imported into ${table}. Check the table before you import them again.`
+        : `No rows of ${path} were imported into ${table}.`;
     }
     const words = [path, table].map((word) => (/^[^\s'"]+$/.test(word) ? word : `'${word}'`));
     const command = `.import ${words.join(' ')} ${optionsText({ ...options, again: 'resume' })}`;
     return isUnknown
-      ? `How many of its rows are in ${table} is recorded there. To go on behind them: ${command}`
-      : `The first ${rows} rows, to line ${line}, are in ${table}. To go on behind them: ${command}`;
+      ? `The database records how many rows were imported into ${table}. To continue after them: ${command}`
+      : `The first ${rows} rows, up to line ${line}, were imported into ${table}. To continue after them: ${command}`;
   }
 
   #mark(): void {
@@ -187,7 +187,12 @@ export class Loader {
 }
 
 function otherFile(path: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `the rows of ${path} that were loaded before have changed since`, {
-    nextStep: 'Take the file as it was; or delete what is in the table, and load all of it with --restart.',
-  });
+  return new TidemarkError(
+    'BAD_REQUEST',
+    `the rows of ${path} that were already loaded have changed in the file`,
+    {
+      nextStep:
+        'Use the original file, or delete the rows from the table and load the whole file with --restart.',
+    },
+  );
 }

@@ -19,7 +19,9 @@ export function textNote(column: FileColumn, name: string, { numbers, decimal }:
   const what = `${name} is TEXT, ${AS_TEXT}`;
   const likely = likelyNumber(column);
   if (likely !== undefined)
-    return [`${what}: ${quoted(likely)} stays as it is written; --numbers makes numbers`];
+    return [
+      `${what}: ${quoted(likely)} is stored as written; use --numbers to convert such values to numbers`,
+    ];
   const text = seen.get('text');
   const comma = seen.get('comma');
   if (text !== undefined && FORMATTED.test(text.value))
@@ -29,7 +31,9 @@ export function textNote(column: FileColumn, name: string, { numbers, decimal }:
   if (comma !== undefined && decimal === null && text === undefined) {
     const grouped =
       numberIn(comma.value, '.') === null ? '' : ' (or --numbers --decimal . if it separates thousands)';
-    return [`${what}: ${quoted(comma)} has a decimal comma; --decimal , makes numbers${grouped}`];
+    return [
+      `${what}: ${quoted(comma)} has a decimal comma; use --decimal , to convert such values to numbers${grouped}`,
+    ];
   }
   // Columns of words, and 007 without --numbers, are rarely meant as numbers.
   const isMeant =

@@ -86,14 +86,14 @@ export function unescapeBlanks(text: string): string {
 function oneCharacter(text: string): string {
   const separator = text === 'tab' ? '\t' : unescapeBlanks(text);
   if (separator.length === 1 && !/["\r\n]/.test(separator)) return separator;
-  throw new TidemarkError('BAD_REQUEST', `"${text}" cannot separate the fields of a file`, {
-    nextStep: "Name one character: --separator ';', or '\\t' for tabs.",
+  throw new TidemarkError('BAD_REQUEST', `"${text}" is not a valid field separator`, {
+    nextStep: "Specify one character, such as --separator ';', or '\\t' for tabs.",
   });
 }
 
 function lineCount(text: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw new TidemarkError('BAD_REQUEST', `--skip ${text}: not a number of lines`, {
-    nextStep: 'Say how many lines stand above the table: --skip 2.',
+    nextStep: 'Specify the number of lines above the table, such as --skip 2.',
   });
 }

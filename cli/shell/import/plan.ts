@@ -88,7 +88,7 @@ function converterOf(type: string, { numbers, decimal }: ImportOptions): (text: 
 function askAboutNumbers(column: FileColumn, name: string, { numbers, decimal }: ImportOptions): void {
   if (numbers === false) return;
   const asText = {
-    label: 'text, as it is written; it compares and sorts as text',
+    label: 'text, as written; it compares and sorts as text',
     options: { numbers: false },
   };
   const comma = decimal === null && !column.seen.has('text') ? column.seen.get('comma') : undefined;
@@ -150,7 +150,7 @@ function byName({ survey, existing, table, options }: PlanRequest): Match[] {
     .filter(({ name }) => !known.has(name?.toLowerCase() ?? ''))
     .map(({ name, index }) => (name === null ? `for field ${index + 1}, which has no name` : `"${name}"`));
   throw new TidemarkError('BAD_REQUEST', `table ${table} has no column ${names.join(', ')}`, {
-    nextStep: `Its columns are ${existing.map(({ name }) => name).join(', ')}. --skip-unknown leaves out the others.`,
+    nextStep: `Its columns are ${existing.map(({ name }) => name).join(', ')}. Add --skip-unknown to ignore other fields.`,
   });
 }
 
@@ -161,7 +161,7 @@ function inOrder({ path, survey, existing, table }: PlanRequest): Match[] {
   if (columns.length === existing.length) return columns.map((from, i) => ({ from, to: existing[i]! }));
   throw new TidemarkError(
     'BAD_REQUEST',
-    `${path} has ${columns.length} fields a row, table ${table} has ${existing.length} columns`,
+    `${path} has ${columns.length} fields per row, but table ${table} has ${existing.length} columns`,
     { nextStep: 'Name the columns in a header row, or import into a new table.' },
   );
 }
@@ -178,13 +178,13 @@ function refuseLikelyNames(columns: readonly FileColumn[], { table, existing, la
   if (!isAllText || !isAlone || layout.kind === 'json') return;
   const words = columns.map(({ seen }) => `"${seen.get('text')?.value}"`).join(', ');
   throw new ImportQuestion(
-    `line ${layout.firstLine} seems to name the columns, but ${table} has none of ${words}`,
+    `line ${layout.firstLine} looks like a header, but ${table} has none of the columns ${words}`,
     [
       {
-        label: `it names them otherwise; the fields go to ${existing.map(({ name }) => name).join(', ')}`,
+        label: `it is a header with different names; load the fields into ${existing.map(({ name }) => name).join(', ')}`,
         options: { skip: layout.firstLine, header: false },
       },
-      { label: 'it is a row like the others', options: { header: false } },
+      { label: 'it is a data row', options: { header: false } },
     ],
   );
 }
@@ -200,7 +200,7 @@ function refuseDecimalComma(
     `${name} is ${type}, and ${comma.value} (line ${comma.line}) has a decimal comma`,
     [
       { label: `the number ${withPoint(comma.value)}`, options: { decimal: ',' } },
-      { label: 'text, as it is written', options: { decimal: '.' } },
+      { label: 'text, as written', options: { decimal: '.' } },
     ],
   );
 }

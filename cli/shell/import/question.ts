@@ -14,7 +14,7 @@ export class ImportQuestion extends TidemarkError {
 
   constructor(what: string, choices: readonly Choice[]) {
     const ways = choices.map(({ label, options }) => `${optionsText(options)} (${label})`);
-    super('BAD_REQUEST', what, { nextStep: `Nothing was imported. Say which it is: ${ways.join(', or ')}.` });
+    super('BAD_REQUEST', what, { nextStep: `Nothing was imported. Choose one: ${ways.join(', or ')}.` });
     this.choices = choices;
   }
 }

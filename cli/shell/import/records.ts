@@ -99,8 +99,8 @@ function fromJson(value: unknown, line: number): SqlValue {
 function integer(digits: string, line: number): SqlValue {
   const value = BigInt(digits);
   if (value <= MAX_INTEGER && value >= -MAX_INTEGER - 1n) return value;
-  throw new TidemarkError('BAD_REQUEST', `line ${line}: ${digits} does not fit into 64 bits`, {
-    nextStep: 'Write it as a string to load its digits.',
+  throw new TidemarkError('BAD_REQUEST', `line ${line}: ${digits} does not fit in 64 bits`, {
+    nextStep: 'Write it as a JSON string to keep its digits.',
   });
 }
 
@@ -123,10 +123,10 @@ function wellFormed(text: string, line: number): string {
   if (!/\p{Surrogate}/u.test(text)) return text;
   throw new TidemarkError(
     'BAD_REQUEST',
-    `line ${line}: a text holds half of a surrogate pair, which is no character`,
+    `line ${line}: a string contains an unpaired surrogate, which is not a valid character`,
     {
       nextStep:
-        'The program that wrote the file cut a character in two: take \\ud800 to \\udfff out where they stand alone.',
+        'The program that wrote the file split a character. Remove the unpaired escapes (\\ud800 to \\udfff).',
     },
   );
 }

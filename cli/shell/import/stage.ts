@@ -169,7 +169,7 @@ export class Stage {
       [this.#table],
     );
     if (row === undefined) return new RowError(error, null);
-    const message = `${error.error.message}: it refers to a row of ${row[1]} that is not there`;
+    const message = `${error.error.message}: it refers to a row of ${row[1]} that does not exist`;
     return new RowError(new StatementError({ ...error.error, message }, error.sql), Number(row[0]));
   }
 }

@@ -85,7 +85,7 @@ export async function surveyFile({
     if (doneBytes > 0) onProgress(doneBytes);
   }
   if (columns.count === 0) {
-    throw new TidemarkError('BAD_REQUEST', `${path} holds no rows`, { nextStep: 'Nothing was changed.' });
+    throw new TidemarkError('BAD_REQUEST', `${path} contains no rows`, { nextStep: 'Nothing was changed.' });
   }
   const filled = columns.filled();
   return {
@@ -182,7 +182,7 @@ function ragged({ line, values }: FileRow, expected: number, path: string): Tide
   const shown = text.length <= 40 ? text : `${text.slice(0, 39)}…`;
   return new TidemarkError(
     'BAD_REQUEST',
-    `${path}:${line}: the row has ${values.length} fields, the first has ${expected}: ${shown}`,
-    { nextStep: 'Nothing was imported. Mend that row, or say what separates the fields: --separator TEXT.' },
+    `${path}:${line}: the row has ${values.length} fields, but the first row has ${expected}: ${shown}`,
+    { nextStep: 'Nothing was imported. Fix that row, or specify the separator with --separator TEXT.' },
   );
 }

@@ -78,7 +78,7 @@ describe('commands', () => {
   it('clone volumes and moments of them', async () => {
     expect(await run(['clone', 'main@-40s', 'dev'])).toBe(
       'Volume dev is a clone of main at lsn:60 (1970-01-01T00:01:00Z).\n' +
-        `It is at ${url}/dev/, and shares with main whatever neither changes.\n`,
+        `Its URL is ${url}/dev/. It shares unchanged data with main.\n`,
     );
     expect(await json('clone', 'dev', 'dev-2')).toEqual({
       name: 'dev-2',
@@ -95,22 +95,22 @@ describe('commands', () => {
   it('take a volume back, and tell how to go forward again', async () => {
     const out = await run(['backtrack', 'main', '--to', 'lsn:50']);
     expect(out).toBe(
-      'Volume main is back at lsn:50 (1970-01-01T00:00:50Z).\n' +
-        `It was at lsn:100. To go forward again:\n  tidemark backtrack main --to lsn:100 --url ${url}\n`,
+      'Backtracked volume main to lsn:50 (1970-01-01T00:00:50Z).\n' +
+        `It was at lsn:100. To undo the backtrack:\n  tidemark backtrack main --to lsn:100 --url ${url}\n`,
     );
     const again = out.trim().split('\n').at(-1)!.trim().split(' ').slice(1);
-    expect(await run(again)).toContain('Volume main is back at lsn:100');
+    expect(await run(again)).toContain('Backtracked volume main to lsn:100');
     expect(await json('backtrack', 'main', '--to', '-1m')).toMatchObject({ undo: 'lsn:100' });
   });
 
   it('drop only what is confirmed', async () => {
     await run(['clone', 'main', 'dev']);
     await expect(run(['drop', 'dev'])).rejects.toEqual(
-      expect.objectContaining({ code: 'BAD_REQUEST', nextStep: 'Add --yes.' }),
+      expect.objectContaining({ code: 'BAD_REQUEST', nextStep: 'Add --yes to confirm.' }),
     );
     expect(await run(['drop', 'dev'], 'no')).toContain('Nothing was dropped.');
     expect(timelines.calls).not.toContain('drop dev');
-    expect(await run(['drop', 'dev'], 'y')).toContain('Volume dev is dropped.');
+    expect(await run(['drop', 'dev'], 'y')).toContain('Dropped volume dev.');
     await expect(run(['drop', 'dev', '--yes'])).rejects.toEqual(code('VOLUME_NOT_FOUND'));
     timelines.inUse.add('main');
     await expect(run(['drop', 'main', '--yes'])).rejects.toEqual(code('IN_USE'));
@@ -120,7 +120,7 @@ describe('commands', () => {
   it('show and change whether a volume enforces foreign keys', async () => {
     expect(await run(['volumes'])).not.toContain('foreign keys');
     expect(await run(['volumes', 'set', 'main', '--foreign-keys', 'off'])).toBe(
-      'Volume main enforces no foreign keys.\n',
+      'Volume main does not enforce foreign keys.\n',
     );
     expect(await run(['volumes'])).toMatch(/foreign keys\n.*main .*off/);
     expect(await json('volumes')).toMatchObject({ volumes: [{ name: 'main', foreignKeys: false }] });
@@ -136,22 +136,24 @@ describe('commands', () => {
   it('keep, list and drop snapshots', async () => {
     expect(await run(['snapshot', 'list'])).toBe('main has no snapshots.\n');
     expect(await run(['snapshot', 'create', 'main@-10s', 'before'])).toBe(
-      'main@before is lsn:90 (1970-01-01T00:01:30Z), kept until dropped.\n',
+      'Created snapshot main@before at lsn:90 (1970-01-01T00:01:30Z). It is kept until you drop it.\n',
     );
     await expect(run(['snapshot', 'create', 'main', 'before'])).rejects.toEqual(code('SNAPSHOT_EXISTS'));
     await expect(run(['snapshot', 'create', 'main', 'B'])).rejects.toEqual(code('BAD_NAME'));
-    expect(await run(['snapshot', 'list', 'main'])).toContain('before    lsn:90  1970-01-01T00:01:30Z');
+    expect(await run(['snapshot', 'list', 'main'])).toContain(
+      'before    lsn:90         1970-01-01T00:01:30Z',
+    );
     expect(await json('snapshot', 'list')).toEqual({
       snapshots: [{ name: 'before', volume: 'main', lsn: 90, committedAtMicros: 90_000_000 }],
     });
-    expect(await run(['snapshot', 'drop', 'main', 'before'])).toBe('Snapshot before of main is dropped.\n');
+    expect(await run(['snapshot', 'drop', 'main', 'before'])).toBe('Dropped snapshot before of main.\n');
     await expect(run(['snapshot', 'drop', 'main', 'before'])).rejects.toEqual(code('SNAPSHOT_NOT_FOUND'));
   });
 
   it('show and set the window', async () => {
     expect(await run(['window', 'main'])).toBe(
       'main keeps 1h of history.\n' +
-        'It can be read and taken back from lsn:10 (1970-01-01T00:00:10Z) to lsn:100 (1970-01-01T00:01:40Z).\n',
+        'You can read or backtrack to any point in time from lsn:10 (1970-01-01T00:00:10Z) to lsn:100 (1970-01-01T00:01:40Z).\n',
     );
     expect(await run(['window', 'main', '1d12h'])).toContain('main keeps 36h of history.');
     expect(await json('window', 'main', '90m')).toMatchObject({ windowMs: 5_400_000, floorLsn: 10 });

@@ -40,7 +40,7 @@ it('knows a node that joined before, and refuses its name to another', async () 
   const target = await cluster('secret');
   expect(await nodesToJoin(target, self('az1-c'))).toHaveLength(3);
   await expect(nodesToJoin(target, self('az1-c', 'elsewhere:7100'))).rejects.toThrow(
-    'the cluster knows az1-c in az1 at az1-c:7100, not in az1 at elsewhere:7100',
+    'the cluster has az1-c registered in az1 at az1-c:7100, not in az1 at elsewhere:7100',
   );
 });
 

@@ -56,8 +56,8 @@ describe('settings', () => {
 
   it.each([
     ['{"dataDri":"x"}', /unknown settings: dataDri/],
-    ['[]', /not a JSON object/],
-    ['{', /cannot be read/],
+    ['[]', /does not contain a JSON object/],
+    ['{', /cannot read the configuration file/],
   ])('refuse the file %s', (content, message) => {
     writeFileSync(file, content);
     expect(() => resolveSettings(SETTINGS, { config: file }, {})).toThrow(message);

@@ -30,7 +30,7 @@ t (id)
   ~ id 1: name 'it''s' → NULL
 log (rowid)
   - rowid 7, line 'gone'
-0 inserted, 1 changed, 1 deleted in 2 tables, 1 change of the schema
+0 inserted, 1 changed, 1 deleted in 2 tables, 1 schema change
 `);
   });
 
@@ -86,8 +86,8 @@ describe('a merge as text', () => {
   t  1 inserted, 2 changed, 0 deleted
   user_version 1 → 2
 Conflicts with main:
-  t id 5  changed on both sides: name 'a' there, 'b' merged
-  t id 6  deleted there
+  t id 5  changed on both sides: name 'a' in the target, 'b' in the source
+  t id 6  deleted in the target
   … and 1 more
 Nothing was merged: 3 conflicts.
   --policy theirs takes the rows of the merged volume, --policy ours keeps those of main.
@@ -97,7 +97,7 @@ Nothing was merged: 3 conflicts.
   test('says what a dry run would have done', () => {
     const clean = { ...MERGE, conflicts: [], conflictCount: 0, unsettled: 0 };
     expect(mergeText(clean, 'dev', 'main', true, PLAIN)).toMatch(
-      /Would be merged into main; nothing was changed/,
+      /Dry run: the changes would be merged into main; nothing was changed/,
     );
     expect(mergeText({ ...clean, applied: true, lsn: 9 as Lsn }, 'dev', 'main', false, PLAIN)).toMatch(
       /Merged into main \(LSN 9\)/,
@@ -123,16 +123,16 @@ describe('rows brought back, as text', () => {
   test('names rows that stand in the way', () => {
     expect(
       restoreText(RESTORE, false, PLAIN),
-    ).toBe(`Nothing was brought back: 1 row of t has other values by now.
+    ).toBe(`Nothing was restored: 1 row of t now has different values.
   id 9
-  --overwrite gives them their old values.
+  Add --overwrite to restore the old values.
 `);
   });
 
   test('counts what was done', () => {
     const done = { ...RESTORE, applied: true, overwritten: 1, lsn: 12 as Lsn };
     expect(restoreText(done, false, PLAIN)).toBe(
-      '2 rows inserted, 1 overwritten in t, 1 row there as it was (LSN 12).\n',
+      '2 rows inserted, 1 overwritten in t, 1 row already as it was (LSN 12).\n',
     );
     expect(restoreText({ ...RESTORE, found: 0 }, false, PLAIN)).toMatch(/found no row/);
   });

@@ -19,13 +19,15 @@ it('shows the oldest statements, each on one line that cannot drive the terminal
     '  id           volume            age  waits for  statement',
     `  k7m2qxab-12  main@lsn:7  1 min 1 s  client     SELECT * FROM t -- \\x1b[2J ${'x'.repeat(52)}…`,
   ]);
-  expect(lines.at(-2)).toBe('  and 11 younger ones');
+  expect(lines.at(-2)).toBe('  and 11 more that started later');
   expect(statementsText([], style)).toBe('');
 });
 
 it('tells whether a killed statement has ended', () => {
   expect(killedText({ ...statement, sql: 'SELECT 1', ended: true })).toBe(
-    'Ended k7m2qxab-12 of volume main@lsn:7, after 1 min 1 s: SELECT 1\n',
+    'Cancelled k7m2qxab-12 of volume main@lsn:7, after 1 min 1 s: SELECT 1\n',
   );
-  expect(killedText({ ...statement, ended: false })).toMatch(/^Told to end, which it has not done yet: k7m/);
+  expect(killedText({ ...statement, ended: false })).toMatch(
+    /^Cancellation requested, but the statement is still running: k7m/,
+  );
 });

@@ -71,7 +71,7 @@ describe('other text', () => {
       'a file.sql is not UTF-8 text: line 1 has the byte E4, in windows-1252 it reads "Städte"',
     );
     expect(nextStep).toBe(
-      "Say which encoding it is in: --encoding windows-1252. Or convert it: iconv -f WINDOWS-1252 -t UTF-8 'a file.sql' > 'a file-utf8.sql'",
+      "Specify the encoding with --encoding windows-1252, or convert the text: iconv -f WINDOWS-1252 -t UTF-8 'a file.sql' > 'a file-utf8.sql'",
     );
   });
 
@@ -91,14 +91,14 @@ describe('other text', () => {
   it('with one wrong byte among right ones is to be mended, not converted', () => {
     const bytes = Buffer.concat([Buffer.from('Zürich\nBogotá\n'), Buffer.from('J\xf6rg', 'latin1')]);
     const { message, nextStep } = refusal(bytes);
-    expect(message).toContain('UTF-8 text but for a few bytes: line 3 has the byte F6');
+    expect(message).toContain('UTF-8 text except for a few bytes: line 3 has the byte F6');
     expect(nextStep).not.toContain('iconv');
   });
 
   it('that ends within a character is refused, in UTF-16 too', () => {
     expect(() => read(Buffer.from('abcü').subarray(0, -1))).toThrow('not UTF-8');
-    expect(() => read(Buffer.from('\ufeffab', 'utf16le').subarray(0, -1))).toThrow('not whole as utf-16le');
-    expect(() => read(Buffer.from('\ufeffa\ud800b', 'utf16le'))).toThrow('not whole as utf-16le');
+    expect(() => read(Buffer.from('\ufeffab', 'utf16le').subarray(0, -1))).toThrow('not valid utf-16le text');
+    expect(() => read(Buffer.from('\ufeffa\ud800b', 'utf16le'))).toThrow('not valid utf-16le text');
   });
 
   it('is told from files that are none', () => {
@@ -125,7 +125,7 @@ describe('a named encoding', () => {
   it('is refused where bytes have no character in it', () => {
     for (const name of ['windows-1252', 'iso-8859-2', 'shift_jis'])
       expect(() => read(Buffer.of(97, 10, 0x81), { encoding: encodingNamed(name) }), name).toThrow(
-        'bytes that stand for no character',
+        'there are invalid bytes',
       );
   });
 
@@ -134,6 +134,6 @@ describe('a named encoding', () => {
   });
 
   it('that nobody knows is refused', () => {
-    expect(() => encodingNamed('utf-9')).toThrow('"utf-9" is no encoding');
+    expect(() => encodingNamed('utf-9')).toThrow('"utf-9" is not a supported encoding');
   });
 });

@@ -46,13 +46,13 @@ describe('rows of JSON', () => {
     ['[{"a":1}', /not closed/],
     ['{"a":1', /not closed/],
     ['', /no JSON/],
-    ['[1]', /where an object should begin/],
-    ['[{"a":1},]', /where it should not/],
+    ['[1]', /expected an object, but found "1"/],
+    ['[{"a":1},]', /unexpected "]"/],
     ['[{"a":1} {"a":2}]', /comma is missing/],
     ['[,{"a":1}]', /comma/],
-    ['[{"a":1}] x', /follows the end/],
+    ['[{"a":1}] x', /after the end of the array/],
     ['[\n{"a":1},\n{"a" 1}]', /line 3/],
-    ['hello', /"h" stands where/],
+    ['hello', /but found "h"/],
   ])('%j is refused', (text, message) => {
     expect(() => rowsOf(text, 3)).toThrow(message);
   });

@@ -76,7 +76,7 @@ describe('the same table', () => {
     expect(await rowsOf(tabs, { name: 'a.txt' })).toEqual(CLEAN);
     expect(await rowsOf(CSV, { name: 'a.tsv' })).toEqual(CLEAN);
     expect(await rowsOf('[{"id":1}]', { name: 'a.txt' })).toEqual([[1n]]);
-    await expect(rowsOf('one\ntwo\n', { name: 'a.txt' })).rejects.toThrow('nothing separates fields');
+    await expect(rowsOf('one\ntwo\n', { name: 'a.txt' })).rejects.toThrow('no field separator was found');
     expect(await rowsOf('one\ntwo\n', { name: 'a.txt', words: '--csv' })).toEqual([['one'], ['two']]);
   });
 
@@ -121,8 +121,10 @@ describe('names of columns', () => {
 
   it('of which the table has some are asked about', async () => {
     const { message, nextStep, choices } = await questionOf('name,years\nAnna,3\n', { columns });
-    expect(message).toBe('line 1 names some columns of t, but "years" is none');
-    expect(nextStep).toContain('--no-header --skip 1 (it names them otherwise; the fields go to name, age)');
+    expect(message).toBe('line 1 names some columns of t, but "years" is not among its columns');
+    expect(nextStep).toContain(
+      '--no-header --skip 1 (it is a header with different names; load the fields into name, age)',
+    );
     expect(choices).toHaveLength(3);
     expect(await rowsOf('name,years\nAnna,3\n', { columns, words: '--skip 1 --no-header' })).toEqual([
       'no names',
@@ -133,13 +135,13 @@ describe('names of columns', () => {
 
 describe('questions', () => {
   it.each([
-    ['1;2,5\n2;3,5\n', 'the rows can be cut at "," and at ";"', "--separator ';'"],
+    ['1;2,5\n2;3,5\n', 'the field separator could be "," or ";"', "--separator ';'"],
     [
       'Details,,,Values,\nid,name,town,price,tax\n1,Anna,Wien,2,3\n',
-      'lines 1 and 2 may both name',
+      'line 1 or line 2 could be the header',
       '--skip 1',
     ],
-    ['address\nMain St,Springfield\nOak Ave,Shelbyville\n', 'line 1 may be a title', '--header'],
+    ['address\nMain St,Springfield\nOak Ave,Shelbyville\n', 'line 1 could be a title', '--header'],
   ])('%j', async (content, message, way) => {
     const question = await questionOf(content);
     expect(question.message).toContain(message);

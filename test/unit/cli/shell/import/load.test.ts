@@ -26,8 +26,8 @@ it('refuses a file that changes between the two passes and keeps its number of r
   const { signal } = new AbortController();
   const request = { ...parseImport([path, 't'], null)!, separator: null, canAsk: false, signal };
   await expect(importRows(client, { ...request, onProgress: () => undefined })).rejects.toMatchObject({
-    message: `${path} was changed while it was read`,
-    nextStep: `Nothing of ${path} is in t.`,
+    message: `${path} was modified while it was being read`,
+    nextStep: `No rows of ${path} were imported into t.`,
   });
   expect(sent.filter((sql) => /^(?:CREATE TABLE|COMMIT)/.test(sql))).toEqual([]);
 });

@@ -139,6 +139,6 @@ describe('csv', () => {
     expect(() => new CsvParser().push('a\n"b"c\n')).toThrow(/line 2/);
     const open = new CsvParser();
     open.push('a\n"b\n');
-    expect(() => open.end()).toThrow(/line 2 is never closed/);
+    expect(() => open.end()).toThrow(/line 2 is not closed/);
   });
 });
