@@ -1,5 +1,5 @@
-/** Where the console begins. */
-// What all share comes first: screens refine it.
+/** The console's entry point. */
+// Shared styles come first, so that screens can override them.
 import './design/tokens.css';
 import './design/base.css';
 import './design/controls.css';

@@ -1,4 +1,4 @@
-/** What can be done with a volume: one question each, with the command that does the same. */
+/** The dialogs for actions on a volume. Each one shows the equivalent command. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
@@ -84,7 +84,9 @@ function NameField({ label, value, onInput }: NameFieldProps) {
         onInput={(event) => onInput(event.currentTarget.value.trim())}
       />
       {value !== '' && !NAME.test(value) && (
-        <span class="hint">1 to 63 of a–z, 0–9 and "-", beginning with a letter or digit</span>
+        <span class="hint">
+          Use 1 to 63 characters from a–z, 0–9 and "-", starting with a letter or digit
+        </span>
       )}
     </label>
   );
@@ -105,7 +107,9 @@ function CreateVolume() {
         go({ volume: name, moment: null, screen: 'data' });
       }}
     >
-      <p class="soft">A database of its own. To begin with the data of another one, clone that instead.</p>
+      <p class="soft">
+        Creates an empty database. To start with the data of another volume, clone that volume instead.
+      </p>
       <NameField label="Name" value={name} onInput={setName} />
     </ActionDialog>
   );
@@ -124,13 +128,13 @@ function CloneVolume({ volume, at }: Of<'clone'>) {
       act={async () => {
         await admin.clone(source, name);
         await refreshVolumes();
-        tell(`${name} is a copy of ${source}`);
+        tell(`Cloned ${name} from ${source}`);
         go({ volume: name, moment: null, screen: place.value.screen });
       }}
     >
       <p class="soft">
-        A writable copy of {at === null ? 'now' : at}, at once, whatever its size. What is written in one is
-        never seen in the other.
+        Creates a writable copy of the volume as of {at === null ? 'now' : at}. Cloning is instant at any
+        size. Later writes to one volume do not affect the other.
       </p>
       <NameField label="Name of the clone" value={name} onInput={setName} />
     </ActionDialog>
@@ -143,19 +147,18 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
   return (
     <ActionDialog
       title="Snapshot"
-      verb="Keep"
+      verb="Create"
       isReady={NAME.test(name)}
       command={`tidemark snapshot create ${quoted(source)} ${name || 'NAME'}`}
       onClose={closeAction}
       act={async () => {
         await admin.createSnapshot(volume, name, at);
         readAgain();
-        tell(`${volume}@${name} is kept until it is dropped`);
+        tell(`Created snapshot ${volume}@${name}. It is kept until you drop it`);
       }}
     >
       <p class="soft">
-        A name for {at === null ? 'this moment' : at} of {volume}, which keeps it until the snapshot is
-        dropped.
+        Keeps the state of {volume} as of {at ?? 'now'}, under a name, until you drop the snapshot.
       </p>
       <NameField label="Name" value={name} onInput={setName} />
     </ActionDialog>
@@ -176,7 +179,7 @@ function DropSnapshot({ volume, name }: Of<'drop-snapshot'>) {
         readAgain();
       }}
     >
-      <p>Its moment is then kept only as long as it lies within the window of {volume}.</p>
+      <p>Its point in time is then kept only while it is in the history window of {volume}.</p>
     </ActionDialog>
   );
 }
@@ -184,8 +187,8 @@ function DropSnapshot({ volume, name }: Of<'drop-snapshot'>) {
 function FailOver({ volume, to }: Of<'failover'>) {
   return (
     <ActionDialog
-      title={`Move ${volume} to ${to}`}
-      verb="Move"
+      title={`Fail over ${volume} to ${to}`}
+      verb="Fail over"
       command={`tidemark failover ${volume} --to ${quoted(to)}`}
       onClose={closeAction}
       act={async () => {
@@ -194,18 +197,18 @@ function FailOver({ volume, to }: Of<'failover'>) {
       }}
     >
       <p>
-        {to} becomes the compute node that writes {volume}. Clients notice a pause.
+        {to} becomes the primary of {volume}. Clients see a pause.
       </p>
     </ActionDialog>
   );
 }
 
 function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
-  const way = isForward ? 'forward' : 'back';
+  const verb = isForward ? 'Go forward' : 'Backtrack';
   return (
     <ActionDialog
-      title={`Take ${volume} ${way}`}
-      verb={`Take ${way}`}
+      title={isForward ? `Move ${volume} forward` : `Backtrack ${volume}`}
+      verb={verb}
       isDangerous
       nameToType={volume}
       command={`tidemark backtrack ${volume} --to ${quoted(to)}`}
@@ -214,7 +217,7 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
         const { undo } = await admin.backtrack(volume, to);
         readAgain();
         go({ ...place.value, moment: null });
-        tell(`${volume} is as it was at ${to}`, [
+        tell(`${volume} now has its state as of ${to}`, [
           {
             label: 'What changed',
             run: () =>
@@ -233,10 +236,12 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
       }}
     >
       <p>
-        <b>{volume}</b> goes on from <b>{to}</b>, in place. What came after is seen by nobody any more,
-        statements that run now are ended, and open transactions are rolled back.
+        <b>{volume}</b> continues from <b>{to}</b>, in place. Later commits are no longer visible, running
+        statements are canceled, and open transactions are rolled back.
       </p>
-      <p class="soft">Nothing is erased: within the window you can return to what it shows now.</p>
+      <p class="soft">
+        Nothing is erased: you can return to the current state while it is in the history window.
+      </p>
     </ActionDialog>
   );
 }
@@ -252,7 +257,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
   const isShorter = now !== null && hours !== null && hours < now;
   return (
     <ActionDialog
-      title={`Window of ${volume}`}
+      title={`History window of ${volume}`}
       verb="Change"
       isReady={hours !== null && hours !== now && hours >= 0 && hours <= MAX_HOURS}
       isDangerous={isShorter}
@@ -262,10 +267,12 @@ function ChangeWindow({ volume }: Of<'window'>) {
       act={async () => {
         await admin.setWindow(volume, Math.round((hours ?? 0) * HOUR_MS));
         readAgain();
-        tell(`${volume} can be read back ${hours} hours from now on`);
+        tell(`${volume} now keeps ${hours} hours of history`);
       }}
     >
-      <p class="soft">How far back the volume can be read and taken back: up to {MAX_HOURS} hours.</p>
+      <p class="soft">
+        The window sets how far back the volume can be read and backtracked. The maximum is {MAX_HOURS} hours.
+      </p>
       <label class="labelled">
         Hours
         <input
@@ -279,7 +286,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </label>
-      {isShorter && <p>What lies before a shorter window is collected, and then gone for good.</p>}
+      {isShorter && <p>History outside the shorter window will be deleted permanently.</p>}
     </ActionDialog>
   );
 }
@@ -297,14 +304,14 @@ function DropVolume({ volume }: Of<'drop'>) {
         const parent = volumes.value?.all.find(({ name }) => name === volume)?.parent?.name;
         await admin.dropVolume(volume);
         await refreshVolumes();
-        tell(`${volume} is dropped`);
+        tell(`Dropped ${volume}`);
         if (place.value.volume === volume)
           go({ volume: parent ?? volumes.value?.all[0]?.name ?? 'main', moment: null, screen: 'data' });
       }}
     >
       <p>
-        <b>{volume}</b> and its whole history go, for good. Whoever uses it is cut off. Its clones keep what
-        they have.
+        <b>{volume}</b> and its history are deleted permanently, and its clients are disconnected. Its clones
+        keep their data.
       </p>
     </ActionDialog>
   );
@@ -331,12 +338,12 @@ function RestoreBackup({ volume, at }: Of<'restore'>) {
             );
         }
         await refreshVolumes();
-        tell(`${name} is ${volume} as it was at ${at}`);
+        tell(`Restored ${name} from the backup of ${volume} at ${at}`);
         go({ volume: name, moment: null, screen: 'data' });
       }}
     >
       <p class="soft">
-        {volume} as it was at {at}, as a new volume. {volume} itself stays as it is.
+        Restores {volume} as of {at} into a new volume. {volume} itself is not changed.
       </p>
       <NameField label="Name of the new volume" value={name} onInput={setName} />
       {progress !== '' && <p role="status">Restoring: {progress}</p>}

@@ -1,4 +1,4 @@
-/** Deleted rows that were ticked, brought back as they were. */
+/** Restores the deleted rows that the user selected. */
 import { admin, type ToldDiffEvent } from '../api/admin.ts';
 import { nameSql } from '../screens/data/literal.ts';
 import { tellCommit } from './committed.ts';
@@ -12,17 +12,17 @@ export interface PickedRow {
   readonly key: RowChange['key'];
 }
 
-/** `from`: VOLUME@WHEN, where the rows still were. */
+/** `from` is a point in time (VOLUME@WHEN) at which the rows still existed. */
 export async function bringBack(volume: string, from: string, rows: readonly PickedRow[]): Promise<void> {
   for (const sql of selectsOf(rows)) {
     const { inserted, table, lsn, applied, different } = await admin.restoreRows(from, sql, false);
     if (!applied && different > 0)
-      throw new Error(`${table} has other rows under these keys now; nothing was brought back`);
-    tellCommit(volume, `${inserted === 1 ? '1 row is' : `${inserted} rows are`} back in ${table}`, lsn);
+      throw new Error(`${table} now has different rows with these keys; nothing was restored`);
+    tellCommit(volume, `Restored ${inserted === 1 ? '1 row' : `${inserted} rows`} in ${table}`, lsn);
   }
 }
 
-/** One for each table. */
+/** Returns one SELECT per table. */
 export function selectsOf(rows: readonly PickedRow[]): readonly string[] {
   const tables = new Map<string, PickedRow[]>();
   for (const row of rows) tables.set(row.table, [...(tables.get(row.table) ?? []), row]);

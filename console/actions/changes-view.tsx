@@ -1,4 +1,4 @@
-/** What two moments differ in: tables, and of each the rows that were put in, changed or deleted. */
+/** Shows the differences between two points in time: schema changes, and the changed rows of each table. */
 import { admin, type ToldDiffEvent } from '../api/admin.ts';
 import { Trouble } from '../design/error-notice.tsx';
 import { NO_PAST } from '../frame/gate.tsx';
@@ -17,7 +17,7 @@ interface ChangedTable {
   readonly columns: readonly string[];
   readonly keyColumns: readonly string[];
   readonly rows: readonly RowChange[];
-  /** Of all that changed, those shown among them. */
+  /** The total number of changed rows, including those that are not shown. */
   readonly count: number;
 }
 
@@ -31,7 +31,7 @@ const ROWS_PER_TABLE = 100;
 interface ChangesViewProps {
   readonly from: string;
   readonly to: string;
-  /** Rows can be ticked: those that were deleted, to be brought back. */
+  /** The deleted rows that are selected for restoring. */
   readonly picked?: ReadonlySet<string>;
   readonly onPick?: (table: ChangedTable, row: RowChange) => void;
 }
@@ -47,7 +47,7 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
   if (changes.error !== null) return <Trouble error={changes.error} again={changes.again} />;
   if (changes.value === null) return <p class="waiting">Comparing…</p>;
   const { schema, tables } = changes.value;
-  if (schema.length === 0 && tables.length === 0) return <p class="soft">No difference.</p>;
+  if (schema.length === 0 && tables.length === 0) return <p class="soft">No differences.</p>;
   return (
     <div class="changes">
       {schema.map(({ change, type, name, sql }) => (
@@ -103,7 +103,7 @@ export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
 }
 
 const SIGNS = { insert: '+', update: '~', delete: '−' } as const;
-const WORDS = { insert: 'put in', update: 'changed', delete: 'deleted' } as const;
+const WORDS = { insert: 'inserted', update: 'changed', delete: 'deleted' } as const;
 
 interface ChangedRowProps {
   readonly row: RowChange;
@@ -118,7 +118,7 @@ function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
     <tr class={kind}>
       <td class="sign">
         {kind === 'delete' && onPick !== undefined ? (
-          <input type="checkbox" aria-label="Bring this row back" checked={isPicked} onChange={onPick} />
+          <input type="checkbox" aria-label="Restore this row" checked={isPicked} onChange={onPick} />
         ) : (
           <span title={WORDS[kind]}>{SIGNS[kind]}</span>
         )}
@@ -140,7 +140,7 @@ function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
   );
 }
 
-/** As the administration writes values. */
+/** Converts a value from the admin API's JSON encoding. */
 function toldCell(value: ToldRow[number]): Cell {
   if (value === null) return { type: 'null' };
   if (typeof value === 'string') return { type: 'text', text: value, isCut: false };

@@ -1,4 +1,4 @@
-/** After a write that was made here: what it changed can be seen, and taken back. */
+/** Reports a commit made in the console, and offers to show or undo its changes. */
 import { admin } from '../api/admin.ts';
 import { ApiError } from '../api/request.ts';
 import { openAction } from '../state/actions.ts';
@@ -6,7 +6,7 @@ import { tell, tellFailure } from '../state/notices.ts';
 import { readAgain } from '../state/revision.ts';
 import { currentRights } from '../state/rights.ts';
 
-/** `lsn`: of the commit; null: nothing had to be written. */
+/** `lsn` is the commit's LSN, or null if nothing had to be written. */
 export function tellCommit(volume: string, text: string, lsn: number | null): void {
   readAgain();
   if (lsn === null) {
@@ -19,27 +19,27 @@ export function tellCommit(volume: string, text: string, lsn: number | null): vo
       label: 'What changed',
       run: () => openAction({ kind: 'changes', from, to, title: 'What changed' }),
     },
-    // Undoing is a merge, and takes its role.
+    // Undo is a merge, so it needs the role that merges need.
     ...(currentRights().has('branch', volume)
       ? [{ label: 'Undo', run: () => void undo(volume, lsn).catch(tellFailure) }]
       : []),
   ]);
 }
 
-/** Before the commit, and with it. */
+/** Returns the points in time just before and at the commit. */
 export function around(volume: string, lsn: number): readonly [string, string] {
   return [`${volume}@lsn:${lsn - 1}`, `${volume}@lsn:${lsn}`];
 }
 
-/** Only that commit is taken back; what came after it stays, and stops it where both touched the same rows. */
+/** Reverts only this commit. Later commits are kept; the undo fails if they changed the same rows. */
 export async function undo(volume: string, lsn: number): Promise<void> {
   const [before, with_] = around(volume, lsn);
   const outcome = await admin.merge({ from: before, base: with_, into: volume }).catch((error) => {
     if (!(error instanceof ApiError) || error.code !== 'MERGE_CONFLICT') throw error;
     throw new ApiError(error.status, {
       code: error.code,
-      message: `that commit cannot be undone by itself (on the way back, ${error.message})`,
-      nextStep: 'reverse it in SQL, or take the whole volume back to the commit before it, in History',
+      message: `this commit cannot be undone on its own (reversing it failed: ${error.message})`,
+      nextStep: 'reverse it in SQL, or backtrack the whole volume to the previous commit in History',
     });
   });
   if (outcome.unsettled > 0) {

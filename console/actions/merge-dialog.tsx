@@ -1,4 +1,4 @@
-/** What changed in one volume comes into another: tried first, without writing anything. */
+/** Merges one volume's changes into another, after a dry run. */
 import { useState } from 'preact/hooks';
 import { admin, type ToldMerge } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
@@ -10,9 +10,9 @@ import { useStore } from '../state/store.ts';
 import { tellCommit } from './committed.ts';
 
 const POLICIES = {
-  abort: 'stop, and write nothing',
-  ours: 'keep what is there',
-  theirs: 'take what comes',
+  abort: 'Abort and write nothing',
+  ours: 'Keep the target’s rows',
+  theirs: 'Take the source’s rows',
 } as const;
 
 interface MergeDialogProps {
@@ -38,7 +38,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
     try {
       const outcome = await admin.merge({ from, into, policy, dryRun });
       if (outcome.applied) {
-        tellCommit(into, `What changed in ${from} is in ${into} now`, outcome.lsn);
+        tellCommit(into, `Merged ${from} into ${into}`, outcome.lsn);
         onClose();
       } else {
         setTried(outcome);
@@ -60,7 +60,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
       footer={
         <>
           <button type="button" class="button" disabled={isBusy || into === ''} onClick={() => ask(true)}>
-            Try it
+            Dry run
           </button>
           <button
             type="button"
@@ -74,8 +74,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
       }
     >
       <p class="soft">
-        What changed in {from} since it and the other volume parted comes over in one transaction, or not at
-        all.
+        Applies the changes made in {from} since the two volumes diverged, in one transaction or not at all.
       </p>
       <label class="labelled">
         Into
@@ -90,7 +89,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
         </select>
       </label>
       <label class="labelled">
-        Where both changed the same
+        If both changed the same row
         <select
           class="field"
           value={policy}
@@ -121,10 +120,11 @@ function Tried({
   readonly outcome: ToldMerge;
   readonly policy: keyof typeof POLICIES;
 }) {
-  if (tables.length === 0 && schema.length === 0) return <p>Nothing has changed there since they parted.</p>;
+  if (tables.length === 0 && schema.length === 0)
+    return <p>The source has not changed since the volumes diverged.</p>;
   return (
     <div role="status">
-      <h3>This is what it would do</h3>
+      <h3>The merge would make these changes</h3>
       <ul>
         {schema.map(({ kind, type, name }) => (
           <li key={`${type} ${name}`}>
@@ -133,13 +133,13 @@ function Tried({
         ))}
         {tables.map(({ table, inserts, updates, deletes }) => (
           <li key={table} class="number">
-            <b>{table}</b>: {inserts} put in, {updates} changed, {deletes} deleted
+            <b>{table}</b>: {inserts} inserted, {updates} changed, {deletes} deleted
           </li>
         ))}
       </ul>
       {conflictCount > 0 && (
         <p>
-          Both changed {conflictCount === 1 ? 'one row' : `${conflictCount} rows`} (
+          Both volumes changed {conflictCount === 1 ? 'one row' : `${conflictCount} rows`} (
           {[...new Set(conflicts.map(({ table }) => table))].join(', ')})
           {unsettled === 0 ? '.' : policy === 'abort' ? ': choose which side wins.' : `. ${UNSETTLED}`}
         </p>

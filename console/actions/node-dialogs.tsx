@@ -1,4 +1,4 @@
-/** Questions about storage nodes, with the commands that do the same. */
+/** The dialogs for actions on storage nodes. Each one shows the equivalent command. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { ActionDialog } from '../design/dialog.tsx';
@@ -31,8 +31,8 @@ function Scrub({ onClose }: { readonly onClose: () => void }) {
       act={async () => scrub()}
     >
       <p>
-        Every storage node compares what it keeps with its checksums and with the other copies, and repairs
-        what is damaged. Reads and writes go on.
+        Every storage node verifies its data against its checksums and the other copies, and repairs any
+        damage. Reads and writes continue.
       </p>
     </ActionDialog>
   );
@@ -50,11 +50,11 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       act={async () => {
         await admin.addNode(node);
         readAgain();
-        tell(`${node.replace(/=.*/, '')} is one of the cluster's storage nodes`);
+        tell(`Added ${node.replace(/=.*/, '')} to the cluster`);
       }}
     >
       <p class="soft">
-        Start it first, with the same settings as the others. New segments are placed on it from then on.
+        Start the node first, with the same settings as the others. New segments can then be placed on it.
       </p>
       <label class="labelled">
         Node, zone and address
@@ -74,15 +74,15 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
 function DrainNode({ nodeId, onClose }: { readonly nodeId: string; readonly onClose: () => void }) {
   return (
     <ActionDialog
-      title={`Empty ${nodeId}`}
-      verb="Empty it"
+      title={`Drain ${nodeId}`}
+      verb="Drain"
       command={`tidemark node drain ${nodeId}`}
       onClose={onClose}
       act={async () => drain(nodeId)}
     >
       <p>
-        What <b>{nodeId}</b> keeps moves to other nodes of its zone, while everything goes on. Nothing new is
-        placed on it. It can be taken back at any time.
+        The segments of <b>{nodeId}</b> move to other nodes in its zone, while reads and writes continue. No
+        new segments are placed on it. You can cancel the drain at any time.
       </p>
     </ActionDialog>
   );
@@ -112,14 +112,14 @@ function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
       act={async () => replace(nodeId, by)}
     >
       <p class="soft">
-        Another node of its zone takes all that {nodeId} keeps, whether it still answers or not.
+        Another node in the same zone takes over all segments of {nodeId}, even if that node does not respond.
       </p>
       {listed.error !== null && <Trouble error={listed.error} again={listed.again} />}
       {listed.value === null ? null : takers.length === 0 ? (
-        <p>Zone {az} has no other node that could take it. Add one first.</p>
+        <p>Zone {az} has no other node that can replace it. Add one first.</p>
       ) : (
         <label class="labelled">
-          By
+          Replacement
           <select class="field" value={by} onChange={(event) => setBy(event.currentTarget.value)}>
             {takers.map((taker) => (
               <option key={taker.nodeId}>{taker.nodeId}</option>

@@ -1,17 +1,17 @@
-/** Storage nodes that are emptied, replaced or checked, and how that ended, in words. */
+/** Drains, replaces and scrubs storage nodes, and describes the outcome. */
 import { admin, type OperationProgress, type ScrubProgress } from '../api/admin.ts';
 import { watch } from '../state/work.ts';
 
 export function drain(nodeId: string): void {
-  void watch(`Emptying ${nodeId}`, admin.drain(nodeId), moved);
+  void watch(`Draining ${nodeId}`, admin.drain(nodeId), moved);
 }
 
 export function stopDraining(nodeId: string): void {
-  void watch(`${nodeId} stays`, admin.drain(nodeId, true), moved);
+  void watch(`Canceling the drain of ${nodeId}`, admin.drain(nodeId, true), moved);
 }
 
 export function replace(nodeId: string, by: string): void {
-  void watch(`${by} takes the place of ${nodeId}`, admin.replace(nodeId, by), moved);
+  void watch(`Replacing ${nodeId} with ${by}`, admin.replace(nodeId, by), moved);
 }
 
 export function scrub(): void {
@@ -24,7 +24,7 @@ function moved(last: OperationProgress): string {
         `${last.movedSegments} ${last.movedSegments === 1 ? 'segment' : 'segments'} moved.`,
         ...last.notes,
       ].join(' ')
-    : 'it goes on';
+    : 'still in progress';
 }
 
 function found({ nodes }: ScrubProgress): string {
@@ -34,5 +34,5 @@ function found({ nodes }: ScrubProgress): string {
   const silent = nodes.filter(({ error }) => error !== null).map(({ nodeId }) => nodeId);
   const repaired = inDoubt === 0 ? 'all repaired' : `${inDoubt} still to be repaired`;
   const damage = damaged === 0 ? 'no damage' : `${damaged} damaged pages, ${repaired}`;
-  return silent.length === 0 ? damage : `${damage}; not asked: ${silent.join(', ')}`;
+  return silent.length === 0 ? damage : `${damage}; not checked: ${silent.join(', ')}`;
 }

@@ -1,4 +1,4 @@
-/** The administration of the compute node. */
+/** The client for the compute node's admin API. */
 import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
@@ -96,7 +96,7 @@ export const admin = {
       { timeoutMs: SOON_MS },
     ),
 
-  /** `rowsPerTable`: of the rest only numbers are told. */
+  /** Rows beyond `rowsPerTable` are only counted. */
   diff: (
     from: string,
     to: string,

@@ -1,15 +1,15 @@
 /**
- * Every request of the page: to the compute node that served it, with the token that the user gave. The token
- * lives in this module's memory only. What goes wrong is an `ApiError` that says what happened and what next.
+ * Sends the page's requests to the compute node that served it, with the user's token. The token is kept only
+ * in this module's memory. Failures become an `ApiError`, which says what happened and what to do.
  */
 
-/** The page stands at `…/-/`, wherever a proxy has put it. */
+/** Returns the base path. The page is served at `…/-/`, and a proxy may add any prefix. */
 export const root = (): string => location.pathname.replace(/-\/.*$/, '');
 
 let token: string | null = null;
 let onRefused: ((error: ApiError) => void) | null = null;
 
-/** `whenRefused` is called when a request with this token is not let in: it is wrong, or has expired. */
+/** Sets the token. `whenRefused` is called if a request is rejected because the token is wrong or expired. */
 export function showToken(given: string | null, whenRefused: (error: ApiError) => void): void {
   token = given;
   onRefused = whenRefused;
@@ -24,12 +24,12 @@ export class ApiError extends Error {
   readonly code: string;
   readonly status: number;
   readonly nextStep: string | null;
-  /** Where in the statement, counted in characters. */
+  /** The position of the error in the statement, in characters. */
   readonly offset: number | null;
 
   constructor(status: number, body: ErrorBody) {
     const nextStep = body.nextStep ?? body.next_step ?? null;
-    super(withoutNextStep(body.message ?? `the compute node answered with status ${status}`, nextStep));
+    super(withoutNextStep(body.message ?? `the compute node responded with status ${status}`, nextStep));
     this.name = 'ApiError';
     this.status = status;
     this.code = body.extended_code ?? body.code ?? 'UNAVAILABLE';
@@ -38,7 +38,7 @@ export class ApiError extends Error {
   }
 }
 
-/** Nothing came from the compute node itself. */
+/** The compute node itself sent no response. */
 class NoAnswer extends ApiError {}
 
 export interface ErrorBody {
@@ -52,14 +52,14 @@ export interface ErrorBody {
 
 export interface Question {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** Sent as JSON. */
+  /** The request body, which is sent as JSON. */
   readonly body?: unknown;
   readonly signal?: AbortSignal;
-  /** Absent: as long as it takes. */
+  /** By default the request has no timeout. */
   readonly timeoutMs?: number;
 }
 
-/** Rejects ApiError, and AbortError where `signal` says so. */
+/** Rejects with ApiError, or with AbortError if `signal` aborts. */
 export async function ask(path: string, question: Question = {}): Promise<Response> {
   const { method = 'GET', body, signal, timeoutMs } = question;
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)];
@@ -82,13 +82,13 @@ export async function ask(path: string, question: Question = {}): Promise<Respon
   }
   if (response.ok) return response;
   const told = await errorIn(response);
-  // An error without a code is a proxy's.
+  // An error without a code comes from a proxy.
   const error = new (told.code === undefined ? NoAnswer : ApiError)(response.status, told);
   if (error.status === 401 && shown === token) onRefused?.(error);
   throw error;
 }
 
-/** For a request that commits: when its answer is lost, it may have been carried out all the same. */
+/** Wraps a request that commits. Rejects with OUTCOME_UNKNOWN if the response is lost. */
 export async function committing<T>(request: Promise<T>): Promise<T> {
   try {
     return await request;
@@ -102,7 +102,7 @@ export async function askJson<T>(path: string, question?: Question): Promise<T> 
   return (await response.json()) as T;
 }
 
-/** One JSON object per line, as they come; a line that tells an error is thrown. */
+/** Yields one JSON object per line as the lines arrive. Throws if a line reports an error. */
 export async function* askLines<T>(path: string, question?: Question): AsyncGenerator<T> {
   const response = await ask(path, question);
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
@@ -122,27 +122,27 @@ export async function* askLines<T>(path: string, question?: Question): AsyncGene
       if (done) return;
     }
   } finally {
-    // Whoever has seen enough ends the request, and with it the work behind it.
+    // A caller that stops early cancels the request, which also stops the work on the server.
     reader.cancel().catch(() => undefined);
   }
 }
 
 const ANSWER_LOST: ErrorBody = {
   code: 'OUTCOME_UNKNOWN',
-  message: 'the request ended before its answer came: it may have been written, or not',
-  nextStep: 'look at the data before you repeat it',
+  message: 'the request ended without a response, so the write may or may not have been committed',
+  nextStep: 'check the data before you retry',
 };
 
 const SILENT: ErrorBody = {
   code: 'UNAVAILABLE',
-  message: 'the compute node did not answer in time',
-  nextStep: 'try again; the Cluster screen shows who is there',
+  message: 'the compute node did not respond in time',
+  nextStep: 'try again; the Cluster screen shows which nodes are reachable',
 };
 
 const UNREACHABLE: ErrorBody = {
   code: 'UNAVAILABLE',
   message: 'the compute node cannot be reached',
-  nextStep: 'try again when it is back',
+  nextStep: 'try again when it is reachable',
 };
 
 function isTimeout(error: unknown): boolean {
@@ -158,7 +158,7 @@ async function errorIn(response: Response): Promise<ErrorBody> {
   }
 }
 
-/** Messages carry it, and the offset, for programs that show nothing else. */
+/** Removes the next step and the offset, which the server appends for clients that show only the message. */
 function withoutNextStep(message: string, nextStep: string | null): string {
   const end = `; ${nextStep}`;
   const said = message.endsWith(end) ? message.slice(0, -end.length) : message;

@@ -1,4 +1,4 @@
-/** SQL over Hrana's pipeline and cursor. The console's own statements are marked, so Insights does not list them. */
+/** Runs SQL over Hrana. The console marks its own statements, so that Insights does not list them. */
 import { markInternal } from '../../src/base/internal-sql.ts';
 import { ApiError, ask, askLines, committing, type ErrorBody } from './request.ts';
 import type { Value } from './value.ts';
@@ -15,7 +15,7 @@ export interface Result {
   readonly last_insert_rowid: string | null;
   readonly rows_read: number;
   readonly query_duration_ms: number;
-  /** Of what the statement has committed; null: nothing. */
+  /** The LSN of the statement's commit, or null if it committed nothing. */
   readonly commit_lsn: number | null;
 }
 
@@ -30,10 +30,10 @@ export interface Statement {
   readonly args?: readonly Value[];
 }
 
-/** What a pipeline has done. */
+/** The outcome of a pipeline. */
 export interface Answered {
   readonly results: readonly Result[];
-  /** Of the last commit that it made; null: none. */
+  /** The LSN of its last commit, or null if there was none. */
   readonly commitLsn: number | null;
 }
 
@@ -93,7 +93,7 @@ export async function describe(place: string, sql: string, signal?: AbortSignal)
   return results[0] as Description;
 }
 
-/** In order, each where the one before went well; all of them in one request. Rejects the first error. */
+/** Runs the statements in order in one request. Stops at the first error and rejects with it. */
 export async function executeAll(
   place: string,
   statements: readonly Statement[],
@@ -103,7 +103,7 @@ export async function executeAll(
   return answeredBy(results[0] as BatchResult);
 }
 
-/** An interactive one. It is rolled back when nobody goes on with it. */
+/** An interactive transaction. The server rolls it back if it is abandoned. */
 export class Transaction {
   readonly #place: string;
   #baton: string | null = null;
@@ -112,7 +112,7 @@ export class Transaction {
     this.#place = place;
   }
 
-  /** Begins with the first call. */
+  /** Runs reads in the transaction. The first call begins it. */
   async read(statements: readonly Statement[]): Promise<readonly Result[]> {
     const begin = this.#baton === null ? [{ sql: 'BEGIN IMMEDIATE' }] : [];
     const { results, baton } = await pipeline(this.#place, this.#baton, [
@@ -122,7 +122,7 @@ export class Transaction {
     return resultsOf(results[0] as BatchResult).slice(begin.length);
   }
 
-  /** All of the statements and the end of the transaction, or none of it. */
+  /** Runs the statements and commits, atomically. */
   async commit(statements: readonly Statement[]): Promise<Answered> {
     const requests = [batchRequest(marked([...statements, { sql: 'COMMIT' }])), CLOSE];
     const { results } = await committing(pipeline(this.#place, this.#baton, requests));
@@ -139,7 +139,7 @@ export type CursorEntry =
   | { readonly type: 'row'; readonly row: readonly Value[] }
   | ({ readonly type: 'step_end' } & Omit<Result, 'cols' | 'rows'>);
 
-/** As the rows come. Whoever stops asking ends the statement. */
+/** Yields rows as they arrive. A caller that stops iterating cancels the statement. */
 export async function* readRows(
   place: string,
   { sql, args = [] }: Statement,

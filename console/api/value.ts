@@ -1,4 +1,4 @@
-/** Values as Hrana writes them. Integers stay text: JavaScript would round them beyond 2^53. */
+/** Values in Hrana's encoding. Integers stay strings, because JavaScript would round them beyond 2^53. */
 export type Value =
   | { readonly type: 'null' }
   | { readonly type: 'integer'; readonly value: string }

@@ -1,6 +1,6 @@
-/** A small chart of one figure over time: a line over a wash, and its last value in words beside it. */
+/** A small line chart of one metric over time, with a shaded area. */
 export interface Point {
-  /** Any clock, as long as all have the same. */
+  /** The time, on any clock that all points share. */
   readonly at: number;
   readonly value: number;
 }
@@ -8,10 +8,10 @@ export interface Point {
 interface LineProps {
   readonly label: string;
   readonly points: readonly Point[];
-  /** Shown from here; absent: from the first point. */
+  /** The start of the time axis. The default is the first point. */
   readonly from?: number;
   readonly to?: number;
-  /** Points that lie further apart are not joined. */
+  /** Points that are further apart than this are not joined. */
   readonly maxGap?: number;
   readonly height?: number;
 }

@@ -1,12 +1,12 @@
-/** Load over time, in bars stacked by what statements waited for. Dragging, or Shift with arrows, selects a stretch. */
+/** A chart of load over time, stacked by wait type. Dragging or the arrow keys select a time range. */
 import { useRef, useState } from 'preact/hooks';
 import type { LoadPoint } from '../api/admin.ts';
 import { timeText } from '../state/point-in-time.ts';
 
 export const LAYERS = {
-  cpu: 'Processor',
-  storage: 'Pages from storage',
-  lock: 'Another writer',
+  cpu: 'CPU',
+  storage: 'Storage reads',
+  lock: 'Write lock',
   quorum: 'Quorum',
   client: 'Client',
 } as const;
@@ -28,7 +28,7 @@ interface LoadProps {
 const WIDTH = 1_000;
 const HEIGHT = 200;
 const STEPS = 60;
-/** What one point sums up. */
+/** The interval that one point covers. */
 export const POINT_MS = 10_000;
 
 export function Load({ points, span, selected, onSelect }: LoadProps) {
@@ -74,7 +74,7 @@ export function Load({ points, span, selected, onSelect }: LoadProps) {
       class="load"
       role="application"
       tabIndex={0}
-      aria-label="Load over time: arrows move the selected stretch, Shift with arrows makes it longer or shorter"
+      aria-label="Load over time: arrow keys move the selected range, and Shift with arrow keys resizes it"
       onKeyDown={onKeyDown}
       onPointerDown={(event) => {
         event.currentTarget.setPointerCapture(event.pointerId);
@@ -103,7 +103,7 @@ export function Load({ points, span, selected, onSelect }: LoadProps) {
           />
         )}
       </svg>
-      <span class="load-top number">{top.toFixed(top < 1 ? 2 : 1)} statements at work</span>
+      <span class="load-top number">{top.toFixed(top < 1 ? 2 : 1)} active statements</span>
       <div class="load-times number">
         {[0, 0.5, 1].map((share) => (
           <span key={share}>{timeText(1_000 * (span.fromMs + share * length))}</span>

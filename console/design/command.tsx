@@ -1,15 +1,15 @@
-/** The `tidemark` command for what the page offers, to be copied. */
+/** Shows the equivalent `tidemark` command with a button that copies it. */
 import { useState } from 'preact/hooks';
 import { root } from '../api/request.ts';
 import { tellFailure } from '../state/notices.ts';
 import { copyText } from './clipboard.ts';
 
 const THANKED_MS = 1_500;
-/** Where the command looks by itself. */
+/** The command's default URL. */
 const DEFAULT_URL = /^http:\/\/(?:127\.0\.0\.1|localhost):8080$/;
 
 export function Command({ text: given }: { readonly text: string }) {
-  // Pasted without the address, it would act on another cluster.
+  // Without --url, the pasted command would act on another cluster.
   const url = location.origin + root().slice(0, -1);
   const text = DEFAULT_URL.test(url) ? given : `${given} --url ${quoted(url)}`;
   return <Copyable text={text} what={`the command ${text}`} />;
@@ -33,7 +33,7 @@ export function Copyable({ text, what }: { readonly text: string; readonly what:
   );
 }
 
-/** As a shell takes it. */
+/** Quotes a word for a POSIX shell. */
 export function quoted(word: string): string {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
   return /["$`\\!]/.test(word) ? `'${word.replaceAll("'", "'\\''")}'` : `"${word}"`;

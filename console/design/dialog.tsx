@@ -1,4 +1,4 @@
-/** What needs an answer before the page goes on. The browser holds the focus in it, and Escape closes it. */
+/** Modal dialogs. The browser keeps the focus inside them, and Escape closes them. */
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useId, useRef, useState } from 'preact/hooks';
 import { Command } from './command.tsx';
@@ -19,11 +19,11 @@ export function Dialog({ title, onClose, isWide = false, footer, children }: Dia
   useLayoutEffect(() => {
     const before = document.activeElement;
     dialog.current?.showModal();
-    // Else the browser begins with the button that closes it.
+    // Otherwise the browser would focus the Close button.
     if (dialog.current?.querySelector('[autofocus]') === null) dialog.current.focus();
     const element = dialog.current;
     return () => {
-      // Nothing outside can take the focus while it is open.
+      // Nothing outside the dialog can take the focus until it is removed.
       element?.remove();
       if (before instanceof HTMLElement) before.focus();
     };
@@ -59,20 +59,20 @@ export function Dialog({ title, onClose, isWide = false, footer, children }: Dia
 interface ActionDialogProps {
   readonly title: string;
   readonly onClose: () => void;
-  /** What the button says. */
+  /** The label of the submit button. */
   readonly verb: string;
-  /** Closes the dialog when it has gone well. */
+  /** Performs the action. The dialog closes if it succeeds. */
   readonly act: () => Promise<void>;
-  /** The same in the terminal. */
+  /** The equivalent terminal command. */
   readonly command?: string;
   readonly isReady?: boolean;
   readonly isDangerous?: boolean;
-  /** Must be typed first: for what cannot be taken back. */
+  /** A name that the user must type to confirm a destructive action. */
   readonly nameToType?: string;
   readonly children?: ComponentChildren;
 }
 
-/** A question with one thing to do. Enter does it. */
+/** A dialog with one action, which Enter submits. */
 export function ActionDialog(props: ActionDialogProps) {
   const { title, onClose, verb, act, command, isReady = true, isDangerous = false, nameToType } = props;
   const [typed, setTyped] = useState('');

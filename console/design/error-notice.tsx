@@ -1,4 +1,4 @@
-/** What went wrong, why, and what next. */
+/** Shows an error with its next step and its code. */
 import { sentence } from '../state/notices.ts';
 
 export function Trouble({ error, again }: { readonly error: unknown; readonly again?: () => void }) {

@@ -1,4 +1,4 @@
-/** Drawn on 16 × 16, in the colour of the text beside them. */
+/** Icons on a 16 × 16 grid, drawn in the current text colour. */
 const PATHS = {
   tide: 'M1.5 6c1.6-1.7 3.2-1.7 4.8 0s3.2 1.7 4.8 0 2.4-1.5 3.4-.7M1.5 10.500c1.6-1.7 3.2-1.7 4.8 0s3.2 1.7 4.8 0 2.4-1.5 3.4-.7',
   search: 'M7 2.500a4.5 4.5 0 1 1 0 9 4.5 4.5 0 0 1 0-9ZM10.5 10.500l3.5 3.5',

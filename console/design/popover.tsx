@@ -1,4 +1,4 @@
-/** A button with something beneath it: choices, a short form. Escape and a click elsewhere close it. */
+/** A button that opens a menu or a short form below it. Escape or a click elsewhere closes it. */
 import type { ComponentChildren } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
@@ -6,7 +6,7 @@ interface PopoverProps {
   readonly label: ComponentChildren;
   readonly hint?: string;
   readonly buttonClass?: string;
-  /** Drawn only while it is open. */
+  /** Renders the content, only while the popover is open. */
   readonly children: (close: () => void) => ComponentChildren;
 }
 

@@ -1,4 +1,4 @@
-/** The page: head, volumes, and the screen that the address names. */
+/** The page: the header, the volume list, and the screen that the URL selects. */
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
@@ -23,7 +23,7 @@ import { SignIn } from './sign-in.tsx';
 import './app.css';
 
 const PULSE_MS = 1_000;
-/** The list looks at every volume, so it is read seldom, and when the user comes back from elsewhere. */
+/** Listing inspects every volume, so the list is refreshed rarely, and when the window regains focus. */
 const VOLUMES_MS = 60_000;
 const RETRY_MS = 5_000;
 
@@ -31,7 +31,7 @@ export interface ScreenProps {
   readonly here: Place;
 }
 
-/** Those that are not shown first are fetched when they are. */
+/** All screens except Data are loaded on demand. */
 const SCREENS: Readonly<Record<Screen, ComponentType<ScreenProps>>> = {
   data: DataScreen,
   sql: lazy(async () => (await import('../screens/sql/sql-screen.tsx')).SqlScreen),
@@ -46,7 +46,7 @@ export function App() {
   const state = useStore(session);
   if (state.kind === 'open') return <Console />;
   if (state.kind === 'locked') return <SignIn />;
-  if (state.error === null) return <p class="waiting">Asking the compute node…</p>;
+  if (state.error === null) return <p class="waiting">Connecting to the compute node…</p>;
   return (
     <div class="empty">
       <Trouble error={state.error} />
@@ -58,7 +58,7 @@ function Console() {
   const here = useStore(place);
   const isAsked = useStore(action) !== null;
   const [isFinding, setFinding] = useState(false);
-  /** Shown where there is room for it, hidden where there is not, unless the user wants it the other way. */
+  /** The sidebar is shown in wide windows and hidden in narrow ones. This flag inverts that. */
   const [isSideToggled, setSideToggled] = useState(false);
   const hasListFailed = useStore(volumes)?.error != null;
   usePoll(refreshVolumes, hasListFailed ? RETRY_MS : VOLUMES_MS, [hasListFailed]);
@@ -90,7 +90,7 @@ function Console() {
   return (
     <div class={`console ${isSideToggled ? 'side-toggled' : ''}`}>
       <button type="button" class="button skip" onClick={() => document.querySelector('main')?.focus()}>
-        Skip to the screen
+        Skip to content
       </button>
       <Head onVolumes={() => setSideToggled((before) => !before)} onSearch={() => setFinding(true)} />
       <Side onChosen={() => setSideToggled((before) => before && !isNarrow())} />
@@ -98,7 +98,7 @@ function Console() {
         <button
           type="button"
           class="side-shade"
-          aria-label="Close the volumes"
+          aria-label="Close the volume list"
           onClick={() => setSideToggled(false)}
         />
       )}
@@ -106,7 +106,7 @@ function Console() {
         <Outage />
         {here.moment !== null && <PastNote here={here} />}
         <Gate here={here}>
-          {/* Until a moment is settled, two questions might show two states. */}
+          {/* Until the point in time is resolved to an LSN, two requests could see different states. */}
           {isSettled(here.moment) && <Screen key={here.volume} here={here} />}
         </Gate>
       </main>
@@ -117,7 +117,7 @@ function Console() {
   );
 }
 
-/** As app.css has it. */
+/** The breakpoint must match app.css. */
 function isNarrow(): boolean {
   return matchMedia('(max-width: 900px)').matches;
 }

@@ -1,4 +1,4 @@
-/** Ctrl+K: any volume, table or action by a few letters of its name. */
+/** The Ctrl+K dialog, which finds any volume, table or action by a part of its name. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Action, openAction } from '../state/actions.ts';
 import { volumes } from '../state/cluster.ts';
@@ -53,8 +53,8 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
         aria-expanded="true"
         aria-controls="findings"
         aria-activedescendant={`finding-${active}`}
-        aria-label="A volume, a table, or what to do"
-        placeholder="A volume, a table, or what to do"
+        aria-label="Find a volume, table or action"
+        placeholder="Find a volume, table or action"
         spellcheck={false}
         value={wanted}
         onInput={(event) => {
@@ -77,7 +77,7 @@ export function Finder({ onClose }: { readonly onClose: () => void }) {
             </button>
           </li>
         ))}
-        {found.length === 0 && <li class="soft">Nothing has that name.</li>}
+        {found.length === 0 && <li class="soft">No matches.</li>}
       </ul>
     </dialog>
   );
@@ -99,14 +99,14 @@ function useFindings(): readonly Finding[] {
       { kind: 'import', volume },
     ],
     [`Clone ${volume}`, rights.canSomewhere('branch'), { kind: 'clone', volume, at }],
-    [`Snapshot of ${volume}`, rights.can('branch', volume), { kind: 'snapshot', volume, at }],
+    [`Create a snapshot of ${volume}`, rights.can('branch', volume), { kind: 'snapshot', volume, at }],
     [`Merge ${volume}`, mayMerge, { kind: 'merge', from: source(here) }],
     [
-      `Backtrack ${volume} to this moment`,
+      `Backtrack ${volume} to this point in time`,
       at !== null && rights.can('branch', volume),
       { kind: 'backtrack', volume, to: at ?? '' },
     ],
-    [`Window of ${volume}`, rights.can('admin', volume), { kind: 'window', volume }],
+    [`Change the history window of ${volume}`, rights.can('admin', volume), { kind: 'window', volume }],
     [`Drop ${volume}`, rights.can('admin', volume), { kind: 'drop', volume }],
     ['Scrub: check all data', rights.has('admin', CLUSTER), { kind: 'scrub' }],
     ['Add a storage node', rights.has('admin', CLUSTER), { kind: 'add-node' }],
@@ -130,7 +130,7 @@ function useFindings(): readonly Finding[] {
   ];
 }
 
-/** Names that begin with the letters come first, then those that have them at a word's beginning, then the rest. */
+/** Ranks matches: first at the start of the name, then at the start of a word, then anywhere. */
 export function best(findings: readonly Finding[], wanted: string): readonly Finding[] {
   const letters = wanted.trim().toLowerCase();
   if (letters === '') return findings.slice(0, MAX_SHOWN);

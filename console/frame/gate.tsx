@@ -1,4 +1,4 @@
-/** Why a screen cannot be shown, or not in full: the token's roles, no quorum, no compute node. */
+/** Explains why a screen is unavailable or limited: a missing role, no quorum, or no compute node. */
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { hasQuorum, heartbeat, volumes } from '../state/cluster.ts';
@@ -9,7 +9,7 @@ import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
 
 export const NO_PAST =
-  'Finding a moment takes a quorum of storage nodes. The past can be read and compared again when they are back.';
+  'Resolving a point in time needs a quorum of storage nodes. You can read and compare history again when the quorum returns.';
 
 export function Gate({ here, children }: { readonly here: Place; readonly children: ComponentChildren }) {
   const mayRead = useRights().has('read', here.volume);
@@ -17,14 +17,14 @@ export function Gate({ here, children }: { readonly here: Place; readonly childr
   const known = useStore(volumes)?.all ?? [];
   const other = known.some(({ name }) => name === here.volume) ? undefined : known[0]?.name;
   useEffect(() => {
-    // An address that names no volume means any that the token opens.
+    // If the URL names no volume, the page opens one that the token can read.
     if (other !== undefined && location.hash === '') go({ volume: other }, { isReplacing: true });
   }, [other]);
   if (!mayRead) {
     return (
       <div class="empty">
-        <h2>Your token may not read {here.volume}</h2>
-        <p>Choose one of its volumes, or reload the page to give another token.</p>
+        <h2>Your token does not allow reading {here.volume}</h2>
+        <p>Choose a volume that it can read, or reload the page to enter another token.</p>
       </div>
     );
   }
@@ -32,7 +32,7 @@ export function Gate({ here, children }: { readonly here: Place; readonly childr
   if (isPastOff && (here.screen === 'history' || readsPast)) {
     return (
       <div class="empty">
-        <h2>The past is out of reach</h2>
+        <h2>History is unavailable</h2>
         <p>{NO_PAST}</p>
       </div>
     );
@@ -40,7 +40,7 @@ export function Gate({ here, children }: { readonly here: Place; readonly childr
   return <>{children}</>;
 }
 
-/** Above every screen but Cluster, which says it at length. */
+/** Shows an outage above every screen except Cluster, which has the details. */
 export function Outage() {
   const beat = useStore(heartbeat);
   const { volume, screen } = useStore(place);
@@ -51,7 +51,8 @@ export function Outage() {
   if (why === null) return null;
   return (
     <p class="outage" role="status">
-      <b>{sentence(why)}</b> {health?.hasQuorum === false && 'Editing, the past and comparisons are off. '}
+      <b>{sentence(why)}</b>{' '}
+      {health?.hasQuorum === false && 'Editing, history and comparisons are disabled. '}
       {health !== null && <a href={formatPlace(placeWith({ screen: 'cluster' }))}>See why</a>}
     </p>
   );

@@ -1,4 +1,4 @@
-/** Above every screen: which volume, which moment, which screen, and whether the data is safe. */
+/** The header of every screen: the volume, the point in time, the screen tabs and the health status. */
 import { Icon } from '../design/icon.tsx';
 import { openAction } from '../state/actions.ts';
 import { heartbeat } from '../state/cluster.ts';
@@ -48,7 +48,7 @@ export function Head({ onVolumes, onSearch }: HeadProps) {
         ))}
       </nav>
       {mayRead && !rights.has('write', here.volume) && (
-        <span class="badge" title="Your token may read this volume, not write it">
+        <span class="badge" title="Your token can read this volume, but cannot write to it">
           Read-only
         </span>
       )}
@@ -81,7 +81,7 @@ function HealthMark() {
   if (beat.error !== null) {
     return (
       <a class="health state stopped" href={href} title={beat.error.message}>
-        <span>No answer</span>
+        <span>No response</span>
       </a>
     );
   }

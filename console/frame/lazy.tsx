@@ -1,4 +1,4 @@
-/** A part of the page that is fetched when it is first shown. */
+/** Wraps a component that is fetched when it is first shown. */
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Trouble } from '../design/error-notice.tsx';
@@ -16,10 +16,10 @@ export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): C
           loaded = part;
           setState({ part });
         },
-        () => setState({ error: new Error('this part of the page could not be fetched; reload the page') }),
+        () => setState({ error: new Error('this part of the page could not be loaded; reload the page') }),
       );
     }, []);
-    if (state === null) return <p class="waiting">One moment…</p>;
+    if (state === null) return <p class="waiting">Loading…</p>;
     if ('error' in state) return <Trouble error={state.error} again={() => location.reload()} />;
     return <state.part {...props} />;
   };

@@ -1,4 +1,4 @@
-/** What has just happened, at the edge of the page. */
+/** Shows notices about recent events at the edge of the page. */
 import { Icon } from '../design/icon.tsx';
 import { dismiss, notices } from '../state/notices.ts';
 import { useStore } from '../state/store.ts';

@@ -1,4 +1,4 @@
-/** `now ▾` in the head: to another moment, and back. */
+/** The `now ▾` menu in the header, which selects a point in time. */
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { Icon } from '../design/icon.tsx';
@@ -26,7 +26,7 @@ export function MomentChoice() {
   return (
     <Popover
       buttonClass={`moment ${moment === null ? '' : 'past'}`}
-      hint={moment === null ? 'Show another moment' : `${moment} of ${volume}, read-only`}
+      hint={moment === null ? 'Show another point in time' : `${moment} of ${volume}, read-only`}
       label={
         <>
           <Icon name="clock" />
@@ -67,7 +67,7 @@ function Moments({ volume, close }: { readonly volume: string; readonly close: (
         <input
           class="field fills"
           autofocus
-          aria-label="Moment"
+          aria-label="Point in time"
           title="A time without a zone is your local time"
           placeholder="-2h30m, 2026-11-21 10:00, lsn:42"
           spellcheck={false}
@@ -75,7 +75,7 @@ function Moments({ volume, close }: { readonly volume: string; readonly close: (
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
         <button type="submit" class="button">
-          Look
+          View
         </button>
       </form>
       {error !== null && <Trouble error={error} />}

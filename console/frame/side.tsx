@@ -1,4 +1,4 @@
-/** The volumes, beside every screen. Typing filters them, arrows and Enter choose. */
+/** The sidebar with the volume list. Typing filters it, and the arrow keys and Enter choose a volume. */
 import { useState, useEffect } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
 import { openAction } from '../state/actions.ts';
@@ -11,7 +11,7 @@ import { linesOf } from './volume-tree.ts';
 import './side.css';
 
 const LINE_PX = 32;
-/** Below that, all are seen at a glance. */
+/** Shorter lists need no filter field. */
 const FILTERED_FROM = 8;
 
 export function Side({ onChosen }: { readonly onChosen: () => void }) {
@@ -94,7 +94,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
         <li style={{ height: `${(lines.length - to) * LINE_PX}px` }} aria-hidden="true" />
       </ul>
       {wanted !== '' && lines.length === 0 && <p class="side-note">No volume has “{wanted}” in its name.</p>}
-      {known?.error != null && <p class="side-note">The list may be old: {known.error.message}.</p>}
+      {known?.error != null && <p class="side-note">The list may be out of date: {known.error.message}.</p>}
     </nav>
   );
 }

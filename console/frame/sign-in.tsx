@@ -1,6 +1,6 @@
 /**
- * The token, asked for. It is kept in the page's memory only: a reload asks again, and password managers fill
- * it in.
+ * The sign-in form. The token is kept only in the page's memory, so a reload asks for it again. Password
+ * managers can fill it in.
  */
 import { useState } from 'preact/hooks';
 import { Trouble } from '../design/error-notice.tsx';
@@ -25,8 +25,8 @@ export function SignIn() {
     >
       <img class="mark" src="./icon.svg" alt="" />
       <h1>Tidemark</h1>
-      <p class="soft">This compute node asks for a token: the one your programs show it will do.</p>
-      {/* Password managers keep what has a name beside it. */}
+      <p class="soft">This compute node requires a token. You can use the same one as your applications.</p>
+      {/* Password managers save a password only if the form has a user name. */}
       <input class="heard" type="text" autocomplete="username" value={location.host} readonly tabIndex={-1} />
       <label class="labelled">
         Token
@@ -41,7 +41,7 @@ export function SignIn() {
       </label>
       {error !== null && <Trouble error={error} />}
       <button type="submit" class="button main" disabled={isBusy || token.trim() === ''}>
-        Go on
+        Sign in
       </button>
     </form>
   );

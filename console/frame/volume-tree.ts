@@ -1,4 +1,4 @@
-/** Volumes in the order of their origin: each below the one it was cloned from. */
+/** Orders volumes as a tree, with each clone below its parent. */
 import type { VolumeNode } from '../api/admin.ts';
 
 export interface TreeLine {
@@ -9,7 +9,7 @@ export interface TreeLine {
 /** app-9 comes before app-10. */
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-/** `wanted`: letters that the names have; then there is no order but the alphabet's. */
+/** If `wanted` is not empty, returns a flat list of the names that contain it, earliest match first. */
 export function linesOf(volumes: readonly VolumeNode[], wanted: string): readonly TreeLine[] {
   const sorted = [...volumes].sort((a, b) => BY_NAME.compare(a.name, b.name));
   const letters = wanted.trim().toLowerCase();

@@ -1,7 +1,7 @@
-/** One value in a table: as text, never as anything else. */
+/** Shows one value in a grid. Values are always rendered as text, never as markup. */
 import { bytesText, type Cell, partsOf } from './cell.ts';
 
-/** More does not fit into a column. */
+/** A column cannot show more characters than this. */
 const SHOWN_CHARACTERS = 160;
 
 export function CellView({ cell }: { readonly cell: Cell }) {

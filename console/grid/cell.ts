@@ -1,4 +1,4 @@
-/** What a table shows of a value. Long texts come cut, blobs as their size. */
+/** A value as the grid shows it. Long texts are truncated, and blobs show only their size. */
 import type { Value } from '../api/value.ts';
 
 export type Cell =
@@ -6,7 +6,7 @@ export type Cell =
   | { readonly type: 'integer' | 'float'; readonly text: string }
   | { readonly type: 'text'; readonly text: string; readonly isCut: boolean }
   | { readonly type: 'blob'; readonly sizeBytes: number }
-  /** Of a row that is yet to be written: SQLite fills it in. */
+  /** A value that SQLite will fill in when the new row is written. */
   | { readonly type: 'default' };
 
 export function cellOf(value: Value): Cell {
@@ -24,14 +24,14 @@ export function cellOf(value: Value): Cell {
   }
 }
 
-/** As SQL writes it: `2` would be an integer. */
+/** Formats a float as a SQL literal: `2.0`, because `2` would be an integer. */
 export function floatText(value: number): string {
   if (!Number.isFinite(value)) return value > 0 ? '9e999' : '-9e999';
   const text = Object.is(value, -0) ? '-0' : String(value);
   return /[.e]/.test(text) ? text : `${text}.0`;
 }
 
-/** A stretch of text, or the name of a character that nobody would see. */
+/** A run of text, or the marker for an invisible character. */
 export interface TextPart {
   readonly text: string;
   readonly isMark: boolean;

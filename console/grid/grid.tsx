@@ -1,6 +1,6 @@
 /**
- * Rows and columns, however many: only what is in sight is drawn. Arrows go from cell to cell, and the owner
- * says what other keys do.
+ * A grid of any size, which renders only the visible rows. Arrow keys move between cells, and the parent
+ * component handles other keys.
  */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useId, useMemo, useState } from 'preact/hooks';
@@ -42,17 +42,17 @@ interface GridProps {
   readonly classOfRow?: (row: number) => string;
   readonly isChanged?: (spot: Spot) => boolean;
   readonly onSort?: (column: number) => void;
-  /** Enter, or a double click. */
+  /** Called on Enter or a double click. */
   readonly onOpen?: (spot: Spot) => void;
-  /** True: it was for the owner. */
+  /** Returns true if the parent component handled the key. */
   readonly onKey?: (event: KeyboardEvent, spot: Spot) => boolean;
-  /** The last rows are nearly in sight. */
+  /** Called when the last rows are almost visible. */
   readonly onNearEnd?: () => void;
-  /** In the place of one cell. */
+  /** An editor that replaces one cell. */
   readonly editor?: (Spot & { readonly view: ComponentChildren }) | null;
   /** Receives the current selection, or null while there are no rows. */
   readonly selection?: { current: Selection | null };
-  /** Ctrl+C. */
+  /** Called on Ctrl+C. */
   readonly onCopy?: (selection: Selection) => void;
   /** A link at the edge of a cell. Alt+Enter follows it. */
   readonly linkOf?: (spot: Spot) => CellLink | null;
@@ -63,7 +63,7 @@ const LINE_PX = 32;
 const HEAD_PX = 34;
 const NEAR_END_LINES = 40;
 const PADDING_PX = 28;
-/** In a title, for the arrow of a sort. */
+/** The width reserved in a column header for the sort arrow. */
 const ARROW_PX = 18;
 const LINK_PX = 24;
 const MIN_WIDTH_PX = 64;
@@ -75,7 +75,7 @@ export function Grid(props: GridProps) {
   const { label, columns, rows, onOpen, onKey, onSort, onNearEnd, editor = null } = props;
   const id = useId();
   const [chosen, setSpot] = useState<Spot>({ row: 0, column: 0 });
-  // Rows may have gone since.
+  // Rows may have been removed since the cell was selected.
   const spot = { ...chosen, row: Math.max(0, Math.min(chosen.row, rows.length - 1)) };
   /** The row at which a selection of rows began. */
   const [anchor, setAnchor] = useState<number | null>(null);
@@ -94,7 +94,7 @@ export function Grid(props: GridProps) {
     if (to >= rows.length - NEAR_END_LINES) onNearEnd?.();
   }, [to, rows.length]);
 
-  // Whoever leaves the editor goes on from there.
+  // The selection follows the editor, so navigation continues from the edited cell.
   useEffect(() => {
     if (editor !== null) move(editor);
   }, [editor?.row, editor?.column]);
@@ -121,7 +121,7 @@ export function Grid(props: GridProps) {
     return true;
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    // Keys in an editor are the editor's.
+    // An open editor handles its own keys.
     if (event.target !== event.currentTarget || rows.length === 0) return;
     if (onKey?.(event, spot) || onCommand(event)) {
       event.preventDefault();
@@ -197,14 +197,14 @@ export function Grid(props: GridProps) {
                   id={`${id}-${row}-${column}`}
                   role="gridcell"
                   tabIndex={-1}
-                  // Keys go to the grid, also after a click.
+                  // The grid keeps the keyboard focus, even after a click on a cell.
                   onFocus={(event) => event.target === event.currentTarget && box.current?.focus()}
                   class={classOf(cell, isHere, props.isChanged?.({ row, column }) ?? false)}
                   style={{ width: `${widths[column]}px` }}
                   onClick={(event) => {
                     extend(event.shiftKey);
                     setSpot({ row, column });
-                    // Fingers have no double click: the second touch opens.
+                    // Touch screens have no double click, so a second tap opens the cell.
                     if (isHere && 'pointerType' in event && event.pointerType === 'touch')
                       onOpen?.({ row, column });
                   }}
@@ -254,7 +254,7 @@ function classOf(cell: Cell, isHere: boolean, isChanged: boolean): string {
   return `grid-cell${isNumber ? ' digits' : ''}${isHere ? ' here' : ''}${isChanged ? ' changed' : ''}`;
 }
 
-/** Null: the key goes nowhere. */
+/** Returns the cell that the key moves to, or null if it is not a navigation key. */
 function spotAfter(
   { key, ctrlKey, metaKey }: KeyboardEvent,
   { row, column }: Spot,
@@ -309,7 +309,7 @@ function shownText(cell: Cell | undefined): string {
   return 'text' in cell ? cell.text.slice(0, MEASURED_CHARACTERS) : 'default';
 }
 
-/** Numbers stand below each other by their last digit, and so do their titles. */
+/** Numeric columns and their headers are right-aligned. */
 function isOfNumbers(column: number, rows: readonly (readonly Cell[])[]): boolean {
   const first = rows
     .slice(0, MEASURED_ROWS)

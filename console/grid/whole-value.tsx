@@ -1,8 +1,8 @@
-/** One value with nothing left out; of a blob its first bytes. */
+/** Shows one complete value, or the first bytes of a blob. */
 import type { Value } from '../api/value.ts';
 import { bytesText, cellOf, partsOf } from './cell.ts';
 
-/** Enough to see what kind of file it is. */
+/** This is enough to recognize the file type. */
 const SHOWN_BYTES = 512;
 
 export function WholeValue({ value }: { readonly value: Value }) {
@@ -14,7 +14,7 @@ export function WholeValue({ value }: { readonly value: Value }) {
       <>
         <p>
           {cell.type === 'blob' && bytesText(cell.sizeBytes)}
-          {bytes.length >= SHOWN_BYTES && ', of which these are the first'}
+          {bytes.length >= SHOWN_BYTES && '; the first bytes are shown'}
         </p>
         <pre class="value-text">{hex.join(' ')}</pre>
       </>
@@ -24,7 +24,7 @@ export function WholeValue({ value }: { readonly value: Value }) {
     return <pre class="value-text">{value.type === 'null' ? 'NULL' : value.value}</pre>;
   return (
     <pre class="value-text">
-      {value.value === '' && <i class="soft">An empty text</i>}
+      {value.value === '' && <i class="soft">Empty text</i>}
       {partsOf(value.value).map(({ text: part, isMark }, i) =>
         isMark ? (
           <i key={i} class="sign">

@@ -1,4 +1,4 @@
-/** What can be done with volumes and nodes, from wherever on the page: one question at a time is open. */
+/** The actions on volumes and nodes, which any screen can start. Only one action dialog is open at a time. */
 import { Store } from './store.ts';
 
 export type NodeQuestion =
@@ -10,7 +10,7 @@ export type Action =
   | { readonly kind: 'create' }
   | { readonly kind: 'connect' }
   | { readonly kind: 'import'; readonly volume: string }
-  /** `at`: as people name moments; null: now. */
+  /** `at` is a point in time as users write it, or null for now. */
   | { readonly kind: 'clone'; readonly volume: string; readonly at: string | null }
   | { readonly kind: 'snapshot'; readonly volume: string; readonly at: string | null }
   | { readonly kind: 'backtrack'; readonly volume: string; readonly to: string; readonly isForward?: boolean }
@@ -21,7 +21,7 @@ export type Action =
   | { readonly kind: 'window'; readonly volume: string }
   | { readonly kind: 'drop'; readonly volume: string }
   | { readonly kind: 'restore'; readonly volume: string; readonly at: string }
-  /** What a commit, or a stretch of the past, has changed. */
+  /** Shows what a commit or a period of history changed. */
   | { readonly kind: 'changes'; readonly from: string; readonly to: string; readonly title: string };
 
 export const action = new Store<Action | null>(null);

@@ -1,4 +1,4 @@
-/** What all screens show of the cluster: its volumes, and how the chosen one is. Only that one is asked about. */
+/** The cluster state that all screens share: the volume list, and the live status of the current volume. */
 import { type Pulse, type VolumeNode, admin } from '../api/admin.ts';
 import { healthOf } from './health.ts';
 import { place } from './place.ts';
@@ -6,23 +6,23 @@ import { Store } from './store.ts';
 
 export interface Volumes {
   readonly all: readonly VolumeNode[];
-  /** null: they are as listed. */
+  /** The error of the last refresh, or null if the list is current. */
   readonly error: Error | null;
 }
 
-/** null: not asked yet. */
+/** The volume list, or null until it is first loaded. */
 export const volumes = new Store<Volumes | null>(null);
 
 export interface Heartbeat {
   readonly volume: string;
-  /** null: the compute node does not answer. */
+  /** The live status, or null if the request failed. */
   readonly pulse: Pulse | null;
   readonly error: Error | null;
 }
 
 export const heartbeat = new Store<Heartbeat | null>(null);
 
-/** Of the shown volume; true until the opposite is known. */
+/** True unless the current volume is known to have no quorum. */
 export const hasQuorum = new Store(true);
 
 export async function refreshVolumes(): Promise<void> {

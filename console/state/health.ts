@@ -1,4 +1,4 @@
-/** What the connections to a volume's storage nodes mean for its data, in one sentence. */
+/** Summarizes a volume's health in one sentence, from the connections to its storage nodes. */
 import type { Pulse, PulseNode } from '../api/admin.ts';
 
 export interface Health {
@@ -14,10 +14,10 @@ const READ_QUORUM = 3;
 export function healthOf({ nodes, obstacle }: Pick<Pulse, 'nodes' | 'obstacle'>): Health {
   const health = healthOfNodes(nodes);
   if (obstacle === null || !health.hasQuorum) return health;
-  // A node that answers may still take no records: its disk is full, say.
+  // A reachable node may still reject records, for example because its disk is full.
   return {
     kind: 'stopped',
-    text: 'Reads go on, no write can begin',
+    text: 'Reads continue, but writes are blocked',
     hasQuorum: obstacle.code !== 'NO_QUORUM',
   };
 }
@@ -30,20 +30,25 @@ function healthOfNodes(nodes: readonly PulseNode[]): Health {
   if (up.length < READ_QUORUM) {
     return {
       kind: 'stopped',
-      text: `Only ${share} answer: writes wait, and so does what is not in memory`,
+      text: `Only ${share} nodes are reachable: writes and uncached reads wait`,
       hasQuorum: false,
     };
   }
   if (up.length < WRITE_QUORUM) {
-    return { kind: 'stopped', text: `Only ${share} answer: reads go on, writes wait`, hasQuorum: false };
+    return {
+      kind: 'stopped',
+      text: `Only ${share} nodes are reachable: reads continue, writes wait`,
+      hasQuorum: false,
+    };
   }
   const survivesZone = zonesOf(nodes).every(
     (az) => up.filter((node) => node.az !== az).length >= WRITE_QUORUM,
   );
-  if (survivesZone) return { kind: 'good', text: `Safe on ${share}; a zone may fail`, hasQuorum: true };
+  if (survivesZone)
+    return { kind: 'good', text: `Safe on ${share} nodes; can survive a zone failure`, hasQuorum: true };
   const spare = up.length - WRITE_QUORUM;
-  const may = spare === 0 ? 'if one more fails, writes wait' : 'one more node may fail';
-  return { kind: 'worn', text: `Safe on ${share}; ${may}`, hasQuorum: true };
+  const may = spare === 0 ? 'one more failure would block writes' : 'can survive one more node failure';
+  return { kind: 'worn', text: `Safe on ${share} nodes; ${may}`, hasQuorum: true };
 }
 
 function healthOfMany(nodes: readonly PulseNode[], up: readonly PulseNode[]): Health {
@@ -51,8 +56,8 @@ function healthOfMany(nodes: readonly PulseNode[], up: readonly PulseNode[]): He
   return {
     kind: isWhole ? 'good' : up.length >= WRITE_QUORUM ? 'worn' : 'stopped',
     text: isWhole
-      ? `Safe on all ${nodes.length} nodes; a zone may fail`
-      : `${up.length} of ${nodes.length} nodes answer`,
+      ? `Safe on all ${nodes.length} nodes; can survive a zone failure`
+      : `${up.length} of ${nodes.length} nodes are reachable`,
     hasQuorum: up.length >= WRITE_QUORUM,
   };
 }

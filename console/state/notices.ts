@@ -1,4 +1,4 @@
-/** What has just happened, told at the edge of the page, with what can be done about it. */
+/** Notices about recent events, with optional actions. They appear at the edge of the page. */
 import { Store } from './store.ts';
 
 export interface Notice {
@@ -17,16 +17,16 @@ let lastId = 0;
 
 export function tell(text: string, actions: Notice['actions'] = [], detail: string | null = null): void {
   const id = show({ kind: 'done', text, detail, actions });
-  // What offers something stays: the way there by keyboard takes its time.
+  // A notice with actions stays, because reaching it by keyboard takes time.
   if (actions.length === 0) setTimeout(() => dismiss(id), SHOWN_MS);
 }
 
-/** Of long work, at whose end nobody may be looking: stays until it is read. */
+/** Reports the end of a long operation. The notice stays until it is dismissed, as the user may be away. */
 export function tellEnd(text: string): void {
   show({ kind: 'done', text, detail: null, actions: [] });
 }
 
-/** Stays until it is read. */
+/** Reports an error. The notice stays until it is dismissed. */
 export function tellFailure(error: unknown): void {
   const { message, nextStep } = error as Error & { readonly nextStep?: string | null };
   show({
@@ -41,7 +41,7 @@ export function dismiss(id: number): void {
   notices.set(notices.value.filter((notice) => notice.id !== id));
 }
 
-/** As errors are written, they go on from something. */
+/** Capitalizes an error message and ends it with a full stop. */
 export function sentence(text: string): string {
   const begun = text.charAt(0).toUpperCase() + text.slice(1);
   return /[.!?…]$/.test(begun) ? begun : `${begun}.`;
@@ -49,7 +49,7 @@ export function sentence(text: string): string {
 
 function show(notice: Omit<Notice, 'id'>): number {
   const id = ++lastId;
-  // One Undo at a time, so that it is clear what it takes back.
+  // Only one notice has actions at a time, so that it is clear what Undo reverts.
   const kept = notices.value.filter(({ actions }) => actions.length === 0 || notice.actions.length === 0);
   notices.set([...kept, { ...notice, id }].slice(-MAX_SHOWN));
   return id;

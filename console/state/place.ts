@@ -1,5 +1,5 @@
 /**
- * Where the user is: volume, moment and screen stand in the address behind `#`, which no server gets to see.
+ * Keeps the volume, point in time and screen in the URL fragment, which is never sent to a server:
  * `#/main@lsn:42/data/city?…`
  */
 import { Store } from './store.ts';
@@ -9,10 +9,10 @@ export type Screen = (typeof SCREENS)[number];
 
 export interface Place {
   readonly volume: string;
-  /** As people write it, until it is settled to `lsn:N`; null: now. */
+  /** The point in time as the user wrote it, until it is resolved to `lsn:N`. Null means now. */
   readonly moment: string | null;
   readonly screen: Screen;
-  /** What the screen shows: the name of a table. */
+  /** The item that the screen shows, such as the name of a table. */
   readonly subject: string | null;
   readonly query: Readonly<Record<string, string>>;
 }
@@ -54,7 +54,7 @@ export function followAddress(): void {
   take();
 }
 
-/** What is not named stays; another volume or screen begins with nothing chosen. */
+/** Applies a change to the current place. Changing the volume or screen resets the subject and query. */
 export function placeWith(change: Partial<Place>): Place {
   const here = place.value;
   const isElsewhere = 'volume' in change || 'screen' in change;
@@ -69,7 +69,7 @@ export function go(change: Partial<Place>, { isReplacing = false } = {}): void {
   place.set(parsePlace(hash));
 }
 
-/** As requests name it: `main`, `main@lsn:42`. */
+/** Returns the name that requests use: `main` or `main@lsn:42`. */
 export function source({ volume, moment }: Pick<Place, 'volume' | 'moment'>): string {
   return moment === null ? volume : `${volume}@${moment}`;
 }

@@ -1,12 +1,12 @@
 /**
- * Moments of the past. Whatever was asked for (`-15m`, a snapshot) is settled once to an LSN, so that every
- * screen shows the same state however often it asks.
+ * Resolves and formats points in time. A relative time or a snapshot is resolved to an LSN once, so that all
+ * screens and requests see the same state.
  */
 import { admin } from '../api/admin.ts';
 import { go, place } from './place.ts';
 import { Store } from './store.ts';
 
-/** When what `lsn:N` shows was committed, by VOLUME@lsn:N; null: not known. */
+/** Commit timestamps by VOLUME@lsn:N. A timestamp is null if it is unknown. */
 export const stamps = new Store<ReadonlyMap<string, number | null>>(new Map());
 
 const SETTLED = /^lsn:\d+$/;
@@ -15,7 +15,7 @@ export function isSettled(moment: string | null): boolean {
   return moment === null || SETTLED.test(moment);
 }
 
-/** Every screen shows that moment from now on. Rejects ApiError: it cannot be seen. */
+/** Switches all screens to a point in time. Rejects with ApiError if it cannot be read. */
 export async function look(volume: string, at: string): Promise<void> {
   const moment = await settle(volume, withZone(at));
   go({ ...place.value, volume, moment });
@@ -39,7 +39,7 @@ async function settle(volume: string, at: string): Promise<string> {
   return moment;
 }
 
-/** For an address that was opened: its moment is put as it was settled, or told as lost. */
+/** Replaces the point in time in the URL with its LSN. Rejects if it cannot be resolved. */
 export async function settleAddress(): Promise<void> {
   const { volume, moment } = place.value;
   if (moment === null || stamps.value.has(`${volume}@${moment}`)) return;
@@ -49,7 +49,7 @@ export async function settleAddress(): Promise<void> {
   go({ ...here, moment: settled }, { isReplacing: true });
 }
 
-/** `14:03:11`, with the day where that is not today. */
+/** Formats a time as `14:03:11`, with the date unless it is today. */
 export function timeText(micros: number, nowMs = Date.now()): string {
   const then = new Date(micros / 1_000);
   const isToday = then.toDateString() === new Date(nowMs).toDateString();
@@ -68,7 +68,7 @@ const UNITS: readonly (readonly [Intl.RelativeTimeFormatUnit, number])[] = [
 
 const RELATIVE = new Intl.RelativeTimeFormat('en', { numeric: 'auto' });
 
-/** `5 minutes ago`. */
+/** Formats a relative time, such as `5 minutes ago`. */
 export function agoText(micros: number, nowMs = Date.now()): string {
   const seconds = Math.max(0, Math.round(nowMs / 1_000 - micros / 1_000_000));
   const [unit, size] = UNITS.find(([, length]) => seconds >= length) ?? (['second', 1] as const);

@@ -1,4 +1,4 @@
-/** Counts the changes made from this page, so that screens read again what they show. */
+/** Counts the changes made from this page, so that screens know when to reload their data. */
 import { Store } from './store.ts';
 
 export const revision = new Store(0);

@@ -1,4 +1,4 @@
-/** What the page offers: what the token's roles allow, as long as there is a quorum to carry it out. */
+/** Decides which actions the page offers, from the token's roles and the presence of a quorum. */
 import { covers, type Role, roleAt } from '../../src/access/roles.ts';
 import { hasQuorum } from './cluster.ts';
 import { session } from './session.ts';
@@ -7,11 +7,11 @@ import { useStore } from './store.ts';
 export { EVERY_VOLUME as CLUSTER } from '../../src/access/roles.ts';
 
 export interface Rights {
-  /** The token has the role on that volume, or on `CLUSTER`. */
+  /** Returns true if the token has the role on that volume, or on `CLUSTER`. */
   has(role: Role, volume: string): boolean;
-  /** And there is a quorum. */
+  /** Like `has`, but also requires a quorum. */
   can(role: Role, volume: string): boolean;
-  /** The same under any name: for volumes that are yet to be made. */
+  /** Like `can`, but for any volume name. Use it for volumes that do not exist yet. */
   canSomewhere(role: Role): boolean;
 }
 

@@ -1,4 +1,4 @@
-/** The tables of what is shown: screens list them, the editor completes them, Ctrl+K finds them. */
+/** Loads the current schema for the table list, the editor's completion and Ctrl+K. */
 import { useLayoutEffect } from 'preact/hooks';
 import { execute } from '../api/sql.ts';
 import type { Value } from '../api/value.ts';
@@ -8,10 +8,10 @@ import { Store, useStore } from './store.ts';
 export interface TableColumn {
   readonly name: string;
   readonly type: string;
-  /** Its place in the primary key, from 1; 0: no part of it. */
+  /** The column's position in the primary key, starting at 1, or 0 if it is not part of the key. */
   readonly keyPlace: number;
   readonly isNotNull: boolean;
-  /** SQLite computes it. */
+  /** True if SQLite computes the value. */
   readonly isGenerated: boolean;
   readonly defaultSql: string | null;
 }
@@ -19,7 +19,7 @@ export interface TableColumn {
 export interface Table {
   readonly name: string;
   readonly kind: 'table' | 'view' | 'virtual';
-  /** Its rows are found by their primary key alone. */
+  /** True for a WITHOUT ROWID table, whose rows are identified only by the primary key. */
   readonly isWithoutRowid: boolean;
   readonly columns: readonly TableColumn[];
 }
@@ -31,17 +31,17 @@ export interface Schema {
   readonly error: Error | null;
 }
 
-/** The last one read: it is shown while it is read again. */
+/** The last schema that was read. It is shown while a reload is in progress. */
 const schema = new Store<Schema | null>(null);
 
-/** A view of a table that is gone has no columns, and asking for them would fail the whole statement. */
+/** A view of a dropped table has no columns, and asking for them would fail the whole statement. */
 const TABLES = `
 SELECT l.name, l.type, l.wr, c.name, c.type, c.pk, c."notnull", c.hidden, c.dflt_value
 FROM pragma_table_list l JOIN pragma_table_xinfo(l.name) c
 WHERE l.schema = 'main' AND l.type <> 'shadow' AND l.ncol > 0 AND l.name NOT LIKE 'sqlite\\_%' ESCAPE '\\'
 ORDER BY l.name COLLATE NOCASE, c.cid`;
 
-/** Of a virtual table's hidden columns; generated ones have 2 and 3. */
+/** The `hidden` value of a virtual table's hidden columns. Generated columns have 2 or 3. */
 const HIDDEN = '1';
 
 let lastReading = 0;
@@ -55,7 +55,7 @@ async function readSchema(source: string): Promise<void> {
   if (reading === lastReading) schema.set(read);
 }
 
-/** null: not read yet. */
+/** Returns the schema, or null until it has been read. */
 export function useSchema(source: string): Schema | null {
   const known = useStore(schema);
   const version = useStore(revision);

@@ -1,4 +1,4 @@
-/** Who the user is to the compute node, and whether a token is asked for. */
+/** The user's session: the granted roles, or the need for a token. */
 import type { Grant } from '../../src/access/roles.ts';
 import { admin } from '../api/admin.ts';
 import { ApiError, showToken } from '../api/request.ts';
@@ -13,11 +13,11 @@ const RETRY_MS = 1_000;
 
 export const session = new Store<Session>({ kind: 'asking', error: null });
 
-/** Asks until somebody answers: the compute node may be starting. */
+/** Retries until the compute node responds, because it may still be starting. */
 export async function openSession(token: string | null = null): Promise<void> {
-  // No header could carry it.
+  // An HTTP header cannot carry these characters.
   if (token !== null && /[^ -\u00ff]/.test(token)) {
-    session.set({ kind: 'locked', error: new Error('no token has such characters; copy it again') });
+    session.set({ kind: 'locked', error: new Error('the token contains invalid characters; copy it again') });
     return;
   }
   showToken(token, (error) => session.set({ kind: 'locked', error: token === null ? null : error }));

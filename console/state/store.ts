@@ -1,4 +1,4 @@
-/** State that screens share: a value, and who wants to know when it changes. */
+/** An observable value, for state that screens share. */
 import { useLayoutEffect, useState } from 'preact/hooks';
 
 export class Store<T> {
@@ -19,19 +19,19 @@ export class Store<T> {
     for (const listener of [...this.#listeners]) listener();
   }
 
-  /** Returns how to stop listening. */
+  /** Returns a function that unsubscribes. */
   subscribe(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 }
 
-/** The component is drawn again whenever the value changes. */
+/** Returns the store's value, and renders the component again whenever it changes. */
 export function useStore<T>(store: Store<T>): T {
   const [value, setValue] = useState(store.value);
   useLayoutEffect(() => {
     const take = (): void => setValue(() => store.value);
-    // It may have changed before anyone listened.
+    // The value may have changed before the subscription started.
     take();
     return store.subscribe(take);
   }, [store]);

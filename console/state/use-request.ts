@@ -1,8 +1,8 @@
-/** Questions to the compute node, as components see them: asked when shown, asked again when told to. */
+/** Hooks that send a request when a component is shown, and repeat it on demand or periodically. */
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export interface Answer<T> {
-  /** The last that came, kept while it is asked again; null: none yet. */
+  /** The last response, which is kept during a reload. It is null until the first one arrives. */
   readonly value: T | null;
   readonly error: Error | null;
   readonly isWaiting: boolean;
@@ -10,8 +10,8 @@ export interface Answer<T> {
 }
 
 /**
- * `ask` is called anew when one of `about` changes, and the answer before is forgotten; when `version` changes,
- * that answer stays until the next one is there.
+ * Calls `ask` again and discards the previous response when an element of `about` changes. When `version`
+ * changes, the previous response is kept until the next one arrives.
  */
 export function useAnswer<T>(
   ask: (signal: AbortSignal) => Promise<T>,
@@ -23,7 +23,7 @@ export function useAnswer<T>(
   const again = useCallback(() => setRound((before) => before + 1), []);
   const subject = JSON.stringify(about);
   const shown = useRef(subject);
-  // At once: an ordinary effect would wait for the next frame before it asks.
+  // A layout effect sends the request immediately. An ordinary effect would wait for the next frame.
   useLayoutEffect(() => {
     const controller = new AbortController();
     const isSame = shown.current === subject;
@@ -40,13 +40,13 @@ export function useAnswer<T>(
     );
     return () => controller.abort();
   }, [subject, round, version]);
-  // Until the effect has run, what is here is about something else.
+  // Until the effect has run, the state belongs to the previous subject.
   return shown.current === subject ? { ...state, again } : { ...NOTHING, again };
 }
 
 const NOTHING = { value: null, error: null, isWaiting: true } as const;
 
-/** Asks again `intervalMs` after each answer, never before: a slow one is waited for. */
+/** Repeats a request `intervalMs` after each response, so slow requests never overlap. */
 export function useRepeated<T>(answer: Answer<T>, intervalMs: number, isWanted = true): Answer<T> {
   const { isWaiting, again } = answer;
   useEffect(() => {
@@ -57,7 +57,7 @@ export function useRepeated<T>(answer: Answer<T>, intervalMs: number, isWanted =
   return answer;
 }
 
-/** Calls `work` now and then, while the page is looked at; the next time `intervalMs` after the last has ended. */
+/** Calls `work` repeatedly while the page is visible, `intervalMs` after the previous call ended. */
 export function usePoll(work: () => Promise<unknown>, intervalMs: number, about: readonly unknown[]): void {
   useEffect(() => {
     let timer = 0;

@@ -1,19 +1,19 @@
-/** Long lists of lines of one height: only those in sight are drawn. */
+/** Virtualizes long lists with a fixed line height, so that only visible lines are rendered. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 
 export interface Windowed<E extends HTMLElement> {
-  /** Of the element that scrolls. */
+  /** The ref of the scrolling element. */
   readonly box: { current: E | null };
   readonly from: number;
-  /** The first that is not drawn any more. */
+  /** The index after the last rendered line. */
   readonly to: number;
   readonly bringIntoView: (line: number) => void;
 }
 
-/** Drawn beyond the edges, so that a quick scroll shows no gap. */
+/** This many extra lines are rendered at each edge, so that fast scrolling shows no gap. */
 const SPARE_LINES = 8;
 
-/** `headPx`: what stands above the lines and stays there. */
+/** `headPx` is the height of a sticky header above the lines. */
 export function useWindowed<E extends HTMLElement>(count: number, linePx: number, headPx = 0): Windowed<E> {
   const box = useRef<E>(null);
   const [sight, setSight] = useState({ first: 0, lines: 40 });

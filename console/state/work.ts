@@ -1,8 +1,8 @@
-/** Work that takes a while, begun here: its end is told on whichever screen the user is by then. */
+/** Watches a long operation that was started here, and reports its end on any screen. */
 import { refreshVolumes } from './cluster.ts';
 import { tellEnd, tellFailure } from './notices.ts';
 
-/** `steps` ends with the last word; what comes before is shown by the Cluster screen, to everybody. */
+/** The last of `steps` is the outcome. The Cluster screen shows the progress to all users. */
 export async function watch<T>(
   title: string,
   steps: AsyncIterable<T>,

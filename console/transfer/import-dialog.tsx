@@ -42,7 +42,8 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
         ? null
         : 'Creating a table needs the schema role. Choose an existing table.';
     }
-    if (!VOLUME_NAME.test(name)) return 'Use 1 to 63 of a–z, 0–9 and "-", beginning with a letter or digit.';
+    if (!VOLUME_NAME.test(name))
+      return 'Use 1 to 63 characters from a–z, 0–9 and "-", starting with a letter or digit.';
     if (!rights.can('admin', name)) return `Creating the volume ${name} needs the admin role on it.`;
     return volumes.value?.all.some((known) => known.name === name)
       ? `The volume ${name} already exists. Choose another name.`

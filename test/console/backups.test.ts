@@ -32,7 +32,7 @@ it.skipIf(isSkipped)(
 
     const { page, faults } = await openConsole(cluster.url, '#/shop/history');
     await button(page, 'All').click();
-    await page.getByRole('slider', { name: 'Moment' }).press('Home');
+    await page.getByRole('slider', { name: 'Point in time' }).press('Home');
     await button(page, 'Restore as a new volume').click();
     await page.getByRole('dialog').getByText(store).waitFor();
     await button(page.getByRole('dialog'), 'Restore').click();

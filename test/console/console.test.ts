@@ -100,7 +100,7 @@ describe.skipIf(isSkipped)('the console', () => {
     await find(page, 'city');
     await page.getByRole('button', { name: 'Review' }).click();
     await page.getByRole('button', { name: 'Write' }).click();
-    await page.getByText('A row that you edited has changed since; nothing was written.').waitFor();
+    await page.getByText('A row that you edited has changed in the meantime; nothing was written.').waitFor();
     expect(await cluster.sql('SELECT people FROM city WHERE id = 3')).toEqual([[67000]]);
   });
 
@@ -138,7 +138,7 @@ describe.skipIf(isSkipped)('the console', () => {
       const nextSecond = Math.ceil(Date.now() / 1_000) * 1_000;
       await expect.poll(Date.now, PATIENCE).toBeGreaterThan(nextSecond);
       const typed = new Date(nextSecond).toLocaleString('sv-SE', { timeZone: timezoneId });
-      await page.getByRole('textbox', { name: 'Moment' }).fill(typed);
+      await page.getByRole('textbox', { name: 'Point in time' }).fill(typed);
       await page.keyboard.press('Enter');
       await page.waitForURL(/#\/main@lsn:\d+\//);
     },
@@ -176,9 +176,9 @@ describe.skipIf(isSkipped)('the console', () => {
     await cluster.sql("DELETE FROM city WHERE name = 'Faro'");
     const page = await open('#/main/history');
     await page.getByRole('button', { name: /lsn:/ }).first().click();
-    await page.getByLabel('Bring this row back').check();
-    await page.getByRole('button', { name: 'Bring 1 row back' }).click();
-    await page.getByText('1 row is back in city').waitFor();
+    await page.getByLabel('Restore this row').check();
+    await page.getByRole('button', { name: 'Restore 1 row' }).click();
+    await page.getByText('Restored 1 row in city').waitFor();
     expect(await cluster.sql("SELECT count(*) FROM city WHERE name = 'Faro'")).toEqual([[1]]);
   });
 
@@ -199,8 +199,8 @@ describe.skipIf(isSkipped)('the console', () => {
     await button(page, 'Merge').click();
     const merge = button(page.getByRole('dialog'), 'Merge');
     expect(await merge.isDisabled()).toBe(true);
-    await button(page, 'Try it').click();
-    await page.getByText('0 put in, 1 changed, 0 deleted').waitFor();
+    await button(page, 'Dry run').click();
+    await page.getByText('0 inserted, 1 changed, 0 deleted').waitFor();
     await merge.click();
     await button(page, 'What changed').click();
     await page.getByRole('cell', { name: 'merged' }).waitFor();
@@ -219,7 +219,7 @@ describe.skipIf(isSkipped)('the console', () => {
       await page.getByRole('dialog').waitFor({ state: 'detached' });
       return cluster.sql('SELECT count(*) FROM city', 'trip/');
     };
-    expect(await rowsAfter('Go back here')).toEqual([[3]]);
+    expect(await rowsAfter('Backtrack')).toEqual([[3]]);
     await page.reload();
     await page.getByText('Snapshots and backtracks').click();
     expect(await rowsAfter('Go forward')).toEqual([[0]]);
@@ -265,14 +265,14 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.getByText('Lisbon').waitFor();
     await find(page, 'Back to now');
     await find(page, 'Cluster');
-    await page.getByText('Safe on 6 of 6; a zone may fail').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
     const reader = createClient({ url: `${other.url}/main~read/` });
     await reader.execute('SELECT * FROM city');
     reader.close();
     const line = page.getByRole('listitem').filter({ hasText: other.url });
-    await line.getByText('follows main, up to date').waitFor();
-    await button(line, 'Move it here').click();
-    await button(page, 'Move').click();
-    await line.getByText('holds main').waitFor();
+    await line.getByText('read replica of main, up to date').waitFor();
+    await button(line, 'Make primary').click();
+    await button(page, 'Fail over').click();
+    await line.getByText('primary of main').waitFor();
   });
 });

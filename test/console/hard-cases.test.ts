@@ -128,28 +128,28 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
 
   it('goes on without a zone, says so, and reads on without a quorum', async () => {
     const page = await open('#/main/cluster');
-    await page.getByText('Safe on 6 of 6; a zone may fail').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
     const frozen = ['az1-a', 'az1-b'];
     for (const node of frozen) cluster.signal(node, 'SIGSTOP');
     try {
-      await page.getByText('Safe on 4 of 6; if one more fails, writes wait').waitFor();
-      await page.getByText('does not answer').first().waitFor();
+      await page.getByText('Safe on 4 of 6 nodes; one more failure would block writes').waitFor();
+      await page.getByText('unreachable', { exact: true }).first().waitFor();
       await page.locator('.node.gone .node-error').first().waitFor();
       cluster.signal('az2-a', 'SIGSTOP');
       frozen.push('az2-a');
-      await page.getByText('Only 3 of 6 answer: reads go on, writes wait').waitFor();
+      await page.getByText('Only 3 of 6 nodes are reachable: reads continue, writes wait').waitFor();
       await page.getByRole('link', { name: 'Data' }).click();
       await page.getByRole('grid').getByText('Lisbon').waitFor();
-      await page.getByText('Editing, the past and comparisons are off').waitFor();
+      await page.getByText('Editing, history and comparisons are disabled').waitFor();
       expect(await button(page, 'Row').count()).toBe(0);
       await find(page, 'History');
-      await page.getByText('The past is out of reach').waitFor();
+      await page.getByText('History is unavailable').waitFor();
     } finally {
       for (const node of frozen) cluster.signal(node, 'SIGCONT');
     }
-    await page.getByRole('slider', { name: 'Moment' }).waitFor();
+    await page.getByRole('slider', { name: 'Point in time' }).waitFor();
     await find(page, 'Cluster');
-    await page.getByText('Safe on 6 of 6; a zone may fail').waitFor();
+    await page.getByText('Safe on 6 of 6 nodes; can survive a zone failure').waitFor();
     await button(page, 'Check all data').click();
     await button(page, 'Check').click();
     await page.getByText('All data checked: no damage').waitFor();
@@ -192,6 +192,6 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     await button(page, 'Count all').click();
     await page.getByText('10,000,000 rows').waitFor();
     await button(grid, 'size INTEGER').click();
-    await page.getByText('No index has size in order').waitFor();
+    await page.getByText('There is no index on size').waitFor();
   });
 });

@@ -1,4 +1,4 @@
-/** The Cluster screen: whether the data is safe, and who keeps it. */
+/** The Cluster screen: the health of the data, and the nodes that store it. */
 import { stopDraining } from '../../actions/node-work.ts';
 import { admin, type ClusterReport, type NodeSummary, type PulseNode } from '../../api/admin.ts';
 import { Line } from '../../charts/line.tsx';
@@ -35,7 +35,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
   );
   const pulse = beat?.volume === here.volume ? beat.pulse : null;
   const known = mergeNodes(nodes.value ?? [], pulse?.nodes ?? []);
-  // The status looks at every volume: it is asked only for why a node does not answer.
+  // The status request inspects every volume, so it is sent only to learn why a node does not respond.
   const wantsErrors = seesCluster && !known.every(answers);
   const status = useRepeated(
     useAnswer(async () => (wantsErrors ? admin.status() : null), [wantsErrors]),
@@ -84,7 +84,9 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
           <Statements mayEnd={isAdmin} />
         </>
       ) : (
-        <p class="soft">Compute nodes and running work are shown to tokens that may read all volumes.</p>
+        <p class="soft">
+          Compute nodes and running operations are shown only to tokens that can read all volumes.
+        </p>
       )}
     </div>
   );
@@ -101,9 +103,7 @@ function Sentence({ volume }: { readonly volume: string }) {
     return (
       <div class="sentence">
         <h1 class={`state ${kind}`}>{text}</h1>
-        <p class="soft">
-          {volume} is at rest. A compute node opens it when it is used, which takes a quorum.
-        </p>
+        <p class="soft">{volume} is not open. A compute node opens it on first use, which needs a quorum.</p>
       </div>
     );
   }
@@ -113,8 +113,8 @@ function Sentence({ volume }: { readonly volume: string }) {
       <h1 class={`state ${kind}`}>{text}</h1>
       <p class="soft number">
         {volume} is durable up to log position (LSN) {pulse.vdl.toLocaleString('en')}
-        {pulse.headLsn > pulse.vdl && `, ${(pulse.headLsn - pulse.vdl).toLocaleString('en')} more under way`}{' '}
-        · {now.toLocaleString('en')} records a second
+        {pulse.headLsn > pulse.vdl && `, ${(pulse.headLsn - pulse.vdl).toLocaleString('en')} more in flight`}{' '}
+        · {now.toLocaleString('en')} records per second
       </p>
       {pulse.obstacle !== null && (
         <p>
@@ -130,7 +130,7 @@ function Sentence({ volume }: { readonly volume: string }) {
           </span>
         </figcaption>
         <Line
-          label={`Records a second over the last minute, now ${now}`}
+          label={`Records per second over the last minute, now ${now}`}
           points={pace}
           from={(pace.at(-1)?.at ?? 0) - PACE_MS}
           height={36}
@@ -147,7 +147,7 @@ function Sentence({ volume }: { readonly volume: string }) {
 interface ShownNode {
   readonly nodeId: string;
   readonly az: string;
-  /** null: it keeps nothing of the volume. */
+  /** The node's live status, or null if it stores no segment of the volume. */
   readonly pulse: PulseNode | null;
   readonly summary: NodeSummary | null;
 }
@@ -166,15 +166,15 @@ function answers({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>): bool
 }
 
 function stateText({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>, isLagKnown: boolean): string {
-  if (summary?.draining) return summary.segments === 0 ? 'emptied' : 'being emptied';
-  if (!isLagKnown) return 'answers';
-  if (pulse === null) return 'nothing of this volume';
+  if (summary?.draining) return summary.segments === 0 ? 'drained' : 'draining';
+  if (!isLagKnown) return 'reachable';
+  if (pulse === null) return 'no segments of this volume';
   return pulse.lagRecords > 0 ? `${pulse.lagRecords.toLocaleString('en')} records behind` : 'up to date';
 }
 
 interface NodeLineProps {
   readonly node: ShownNode;
-  /** Only a volume's holder knows it. */
+  /** Only the volume's primary knows the lag. */
   readonly isLagKnown: boolean;
   readonly error: string | null;
   readonly onQuestion: ((question: NodeQuestion) => void) | null;
@@ -184,7 +184,7 @@ function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuest
   const isUp = answers({ pulse, summary });
   const lag = pulse?.lagRecords ?? 0;
   const state = !isUp ? 'gone' : lag > 0 ? 'worn' : 'good';
-  const word = isUp ? stateText({ pulse, summary }, isLagKnown) : 'does not answer';
+  const word = isUp ? stateText({ pulse, summary }, isLagKnown) : 'unreachable';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>
       <div class="node-name">
@@ -211,7 +211,7 @@ function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuest
                 …
               </span>
             }
-            hint={`What to do with ${nodeId}`}
+            hint={`Actions for ${nodeId}`}
             buttonClass="button plain icon"
           >
             {(close) => (
@@ -250,15 +250,15 @@ function NodeChoices({ nodeId, isDraining, onChoice }: NodeChoicesProps) {
             onChoice(null);
           }}
         >
-          <span>Let it stay</span>
+          <span>Cancel drain</span>
         </button>
       ) : (
         <button type="button" class="choice" onClick={() => onChoice({ kind: 'drain', nodeId })}>
-          <span>Empty it</span>
+          <span>Drain</span>
         </button>
       )}
       <button type="button" class="choice" onClick={() => onChoice({ kind: 'replace', nodeId })}>
-        <span>Replace it</span>
+        <span>Replace</span>
       </button>
     </>
   );
@@ -268,7 +268,7 @@ function errorOf(status: ClusterReport | null, nodeId: string): string | null {
   return status?.nodes.find((node) => node.nodeId === nodeId)?.error ?? null;
 }
 
-/** Shorter ones come and go. */
+/** Statements that are younger than this are not listed, because they finish too soon. */
 const SHOWN_FROM_MS = 500;
 
 function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
@@ -280,14 +280,14 @@ function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
   if (long.length === 0) return null;
   return (
     <section>
-      <h2>Running now</h2>
+      <h2>Running statements</h2>
       <ul class="lines">
         {long.map(({ id, volume, ageMs, waitsFor, sql }) => (
           <li key={id}>
             <span class="number">{(ageMs / 1_000).toFixed(1)} s</span>
             <span class="soft">{volume}</span>
             <code class="fills">{sql}</code>
-            {waitsFor !== null && <span class="soft">waits for {waitsFor}</span>}
+            {waitsFor !== null && <span class="soft">waiting for {waitsFor}</span>}
             {mayEnd && (
               <button
                 type="button"
@@ -295,7 +295,7 @@ function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
                 title={`tidemark kill ${id}`}
                 onClick={() => admin.killStatement(id).then(running.again, tellFailure)}
               >
-                End
+                Cancel
               </button>
             )}
           </li>

@@ -1,15 +1,15 @@
-/** How quickly a volume's durable end moves: from what is heard of it each second. */
+/** Computes how fast a volume's VDL advances, from the live status that is polled every second. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Point } from '../../charts/line.tsx';
 import { heartbeat } from '../../state/cluster.ts';
 
-/** How far back it is shown. */
+/** The period that the chart shows. */
 export const PACE_MS = 60_000;
 
-/** A take-over or a backtrack skips millions of LSNs, which no record ever had. */
+/** A takeover or backtrack skips millions of LSNs, which must not count as records. */
 const NEW_RUN_LSNS = 5_000_000;
 
-/** Redo records per second, over the last minute. */
+/** Returns the redo records per second over the last minute. */
 export function usePace(volume: string): readonly Point[] {
   const [points, setPoints] = useState<readonly Point[]>([]);
   const last = useRef<{ at: number; vdl: number } | null>(null);

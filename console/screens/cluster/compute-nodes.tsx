@@ -1,4 +1,6 @@
-/** The compute nodes: which one holds the shown volume, which follow it and how closely, and what else each has. */
+/**
+ * Lists the compute nodes: the current volume's primary, its read replicas and their lag, and other volumes.
+ */
 import { admin, type TopologyNode } from '../../api/admin.ts';
 import { openAction } from '../../state/actions.ts';
 import { useAnswer, useRepeated } from '../../state/use-request.ts';
@@ -15,7 +17,7 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
   useRepeated(topology, AGAIN_MS);
   const mayMove = useRights().can('admin', volume);
   const isWhole = useStore(hasQuorum);
-  // The one that answers comes first, and behind a load balancer that changes.
+  // The responding node is listed first, and behind a load balancer that changes, so the list is sorted.
   const nodes = [...(topology.value ?? [])].sort((a, b) => a.computeId.localeCompare(b.computeId));
   if (nodes.length === 0) return null;
   const held = nodes
@@ -37,29 +39,29 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
                 class="button"
                 onClick={() => openAction({ kind: 'failover', volume, to: node.computeId })}
               >
-                Move it here
+                Make primary
               </button>
             )}
           </li>
         ))}
       </ul>
-      {!isWhole && <p class="soft">Without a quorum, other compute nodes may be missing here.</p>}
+      {!isWhole && <p class="soft">Without a quorum, this list may be incomplete.</p>}
     </section>
   );
 }
 
 function roleText({ reachable, volumes }: TopologyNode, volume: string, holderVdl: number | null): string {
-  if (!reachable) return 'does not answer';
+  if (!reachable) return 'unreachable';
   const own = volumes.find(({ name }) => name === volume);
-  if (own === undefined) return 'stands by';
-  if (own.role === 'holder') return `holds ${volume}`;
-  if (holderVdl === null) return `follows ${volume}`;
+  if (own === undefined) return 'standby';
+  if (own.role === 'holder') return `primary of ${volume}`;
+  if (holderVdl === null) return `read replica of ${volume}`;
   const lag = holderVdl - own.vdl;
-  return `follows ${volume}, ${lag > 0 ? `${lag.toLocaleString('en')} records behind` : 'up to date'}`;
+  return `read replica of ${volume}, ${lag > 0 ? `${lag.toLocaleString('en')} records behind` : 'up to date'}`;
 }
 
 function otherVolumes({ volumes }: TopologyNode, volume: string): readonly string[] {
-  return Object.entries({ holder: 'holds', follower: 'follows' }).flatMap(([role, verb]) => {
+  return Object.entries({ holder: 'primary of', follower: 'read replica of' }).flatMap(([role, verb]) => {
     const names = volumes.filter((one) => one.role === role && one.name !== volume).map(({ name }) => name);
     const more = names.length > LISTED ? ` and ${names.length - LISTED} more` : '';
     return names.length === 0 ? [] : [`${verb} ${names.slice(0, LISTED).join(', ')}${more}`];

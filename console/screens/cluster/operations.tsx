@@ -1,4 +1,4 @@
-/** Long operations of the whole cluster, whoever has begun them. */
+/** Shows the long-running operations of the whole cluster, including those started elsewhere. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
 import { useAnswer, useRepeated } from '../../state/use-request.ts';
 
@@ -6,7 +6,7 @@ const AGAIN_MS = 2_000;
 
 const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
   scrub: 'Checking',
-  drain: 'Emptying',
+  drain: 'Draining',
   replace: 'Replacing',
   import: 'Importing into',
   restore: 'Restoring',

@@ -1,4 +1,4 @@
-/** A value being typed, in its cell. Enter takes it, Escape leaves it as it was. */
+/** Edits a value in its cell. Enter accepts the change, and Escape discards it. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Value } from '../../api/value.ts';
 import type { Cell } from '../../grid/cell.ts';
@@ -8,7 +8,7 @@ import { typedValue } from './paging.ts';
 interface CellEditorProps {
   readonly column: TableColumn;
   readonly cell: Cell;
-  /** null: it stays as it was. */
+  /** Called with the new value, or with null if the value is unchanged. */
   readonly onEnd: (value: Value | null) => void;
 }
 
@@ -24,7 +24,7 @@ export function CellEditor({ column, cell, onEnd }: CellEditorProps) {
     if (isOver.current) return;
     isOver.current = true;
     const grid = input.current?.closest<HTMLElement>('.grid');
-    // An untouched NULL is not an empty text.
+    // A NULL that was not edited must not become an empty string.
     const isSame = typed === null || typed === before;
     onEnd(isSame ? null : typedValue(typed, column.type));
     grid?.focus();

@@ -1,4 +1,4 @@
-/** The Data screen: the tables, and the rows of one. */
+/** The Data screen: the list of tables, and the rows of the selected one. */
 import { useState } from 'preact/hooks';
 import { Trouble } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
@@ -33,7 +33,7 @@ export function DataScreen({ here }: { readonly here: Place }) {
         <div class="empty">
           <h2>No table {here.subject}</h2>
           <p>
-            {here.volume} has no table of that name{here.moment === null ? '' : ' at this moment'}.
+            {here.volume} has no table of that name{here.moment === null ? '' : ' at this point in time'}.
           </p>
         </div>
       ) : (
@@ -61,7 +61,7 @@ function OneTable({
   );
 }
 
-/** More are filtered by typing. */
+/** Lists with at least this many tables get a filter field. */
 const FILTERED_FROM = 12;
 
 function TableList({
@@ -122,7 +122,7 @@ function NoTables({ here }: { readonly here: Place }) {
   const rights = useRights();
   return (
     <div class="empty">
-      <h2>{here.moment === null ? 'Nothing in here yet' : 'Nothing was in here then'}</h2>
+      <h2>{here.moment === null ? 'No tables yet' : 'No tables at this point in time'}</h2>
       {here.moment === null && rights.can('schema', here.volume) && (
         <>
           <p>Create a table in SQL, or import a CSV, JSON or SQLite file.</p>
@@ -135,7 +135,7 @@ function NoTables({ here }: { readonly here: Place }) {
               }),
             )}
           >
-            Make a table
+            Create a table
           </a>
           <button
             type="button"

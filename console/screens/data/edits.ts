@@ -1,4 +1,4 @@
-/** Edits gather here until they are reviewed, as the SQL that is to run. */
+/** Collects pending edits, and converts them to the SQL that the user reviews. */
 import type { Value } from '../../api/value.ts';
 import { type Cell, cellOf } from '../../grid/cell.ts';
 import { nameSql, valueSql } from './literal.ts';
@@ -7,13 +7,13 @@ import type { Shape } from './shape.ts';
 
 export interface Edit {
   readonly kind: 'insert' | 'update' | 'delete';
-  /** As it was shown; of a new row: nothing yet. */
+  /** The row as it was shown, or null for a new row. */
   readonly row: ShownRow | null;
   /** New values, by column. */
   readonly values: ReadonlyMap<string, Value>;
 }
 
-/** By the row's key; new rows have numbers of their own. */
+/** Edits by row key. New rows have generated keys. */
 export type Edits = ReadonlyMap<string, Edit>;
 
 export function nameOfRow({ key }: ShownRow): string {
@@ -57,7 +57,7 @@ export function editSql({ table, keys }: Shape, { kind, row, values }: Edit): st
   return `INSERT INTO ${name}(${set.map(([column]) => column).join(', ')}) VALUES (${set.map(([, value]) => value).join(', ')});`;
 }
 
-/** As the table shows it, with what is to be written. */
+/** Returns the row's cells with its pending edit applied. */
 export function editedCells({ table }: Shape, row: ShownRow | null, edit: Edit | undefined): readonly Cell[] {
   return table.columns.map(({ name }, i): Cell => {
     const value = edit?.values.get(name);

@@ -1,4 +1,4 @@
-/** Which rows are shown: each filter is a word beside the table's name. */
+/** The row filters, which appear as chips beside the table's name. */
 import { useState } from 'preact/hooks';
 import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';

@@ -1,4 +1,4 @@
-/** Names and values as SQL writes them: what is reviewed is what runs. */
+/** Formats names and values as SQL, so that the reviewed text is exactly what runs. */
 import type { Value } from '../../api/value.ts';
 import { floatText } from '../../grid/cell.ts';
 
@@ -8,7 +8,7 @@ export function nameSql(name: string): string {
     : `"${name.replaceAll('"', '""')}"`;
 }
 
-/** All of SQLite's keywords, and the three other names that have a meaning of their own. */
+/** All of SQLite's keywords, and three other names with a special meaning. */
 const KEYWORDS: ReadonlySet<string> = new Set(
   `ABORT ACTION ADD AFTER ALL ALTER ALWAYS ANALYZE AND AS ASC ATTACH AUTOINCREMENT BEFORE BEGIN BETWEEN BY CASCADE CASE
 CAST CHECK COLLATE COLUMN COMMIT CONFLICT CONSTRAINT CREATE CROSS CURRENT CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP
@@ -36,7 +36,7 @@ export function valueSql(value: Value): string {
   }
 }
 
-/** A text with a zero character would end there. */
+/** SQL text ends at a NUL character, so each NUL is written as char(0). */
 function textSql(text: string): string {
   const literal = (part: string): string => `'${part.replaceAll("'", "''")}'`;
   return text.includes('\0') ? `(${text.split('\0').map(literal).join(' || char(0) || ')})` : literal(text);

@@ -1,10 +1,10 @@
 /**
- * Pages of a table by key, never by OFFSET: the ten-millionth row comes as quickly as the first. Sorted by a
- * column, rows go by it and then by key; those where it is NULL are a phase of their own, so that each phase is
- * one stretch of an index.
+ * Reads a table in pages by key, never by OFFSET, so the ten-millionth row loads as fast as the first. A
+ * sorted view is ordered by the column and then by key. Rows where the column is NULL are read in a separate
+ * phase, so that each phase is one index range.
  *
- * Each row comes as: its key; the value it is sorted by, where that is short; what is shown of each column; one
- * letter for the type of each.
+ * Each result row contains: the key; the sort value, if it is short; the displayed value of each column; and
+ * one letter per column for its type.
  */
 import type { Result, Statement } from '../../api/sql.ts';
 import { integer, text, type Value } from '../../api/value.ts';
@@ -14,9 +14,9 @@ import { nameSql } from './literal.ts';
 import type { Shape } from './shape.ts';
 
 export const PAGE_ROWS = 200;
-/** Of what no key leads on in. */
+/** The row limit for views and tables that have no key to page by. */
 const KEYLESS_ROWS = 1_000;
-/** Of a text in a table; the rest comes when it is opened. */
+/** The grid loads this much of a text. The rest is read when the value is opened. */
 const SHOWN_CHARACTERS = 400;
 export const COUNTED_ROWS = 10_000;
 
@@ -45,12 +45,12 @@ export interface View {
 }
 
 export interface ShownRow {
-  /** Empty: nothing tells it from others. */
+  /** The row's key, which is empty if the table has none. */
   readonly key: readonly Value[];
   readonly cells: readonly Cell[];
 }
 
-/** `all`: sorted by key alone. */
+/** The phase `all` is used when rows are sorted by key only. */
 type Phase = 'all' | 'null' | 'value';
 
 /** Where the next page begins. */
@@ -61,13 +61,13 @@ export interface Anchor {
 
 export interface Page {
   readonly rows: readonly ShownRow[];
-  /** Null: that was the last. */
+  /** The start of the next page, or null if this is the last page. */
   readonly next: Anchor | null;
 }
 
 export type Run = (statement: Statement) => Promise<Pick<Result, 'rows'>>;
 
-/** `from` null: the first page. */
+/** Reads the page that starts at `from`, or the first page if `from` is null. */
 export async function readPage(shape: Shape, view: View, from: Anchor | null, run: Run): Promise<Page> {
   const rows: ShownRow[] = [];
   const phases = phasesOf(shape, view);
@@ -132,7 +132,7 @@ export function wholeQuery({ table, keys }: Shape, { filters, sort }: View): Sta
   };
 }
 
-/** Counting ends at `limit` rows; null: all are counted, however long it takes. */
+/** Counts at most `limit` rows, or all rows if `limit` is null. */
 export function countQuery({ table }: Shape, { filters }: View, limit: number | null): Statement {
   const wheres = filters.map((filter) => filterSql(filter, table.columns));
   const rows = [`FROM ${nameSql(table.name)}`, ...whereSql(wheres)].join(' ');
@@ -143,7 +143,7 @@ export function countQuery({ table }: Shape, { filters }: View, limit: number | 
   };
 }
 
-/** One row, as a page would have it now. */
+/** Selects the current state of one row, in the same format as a page. */
 export function rowQuery({ keys, table }: Shape, key: readonly Value[]): Statement {
   return {
     sql: `SELECT ${[...keys, 'NULL', ...shownSql(table.columns)].join(', ')} FROM ${nameSql(table.name)} WHERE ${keys.map((sql) => `${sql} = ?`).join(' AND ')}`,
@@ -180,7 +180,7 @@ function sortedOf({ keys }: Shape, row: readonly Value[]): Value {
   return row[keys.length]!;
 }
 
-/** What is long is looked up by key when the page after it is asked for. */
+/** Omits long sort values. The query for the next page looks them up by key. */
 function sortedSql(column: string | null): string {
   if (column === null) return 'NULL';
   return `CASE WHEN typeof(${column}) IN ('text', 'blob') AND length(${column}) > ${SHOWN_CHARACTERS} THEN NULL ELSE ${column} END`;
@@ -249,7 +249,7 @@ function unlike(letters: string): string {
 const INTEGER = /^[+-]?\d{1,19}$/;
 const REAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 
-/** What was typed, as its column would store it: `7` is a number unless the column is one of texts. */
+/** Converts typed input as its column would store it: `7` is a number unless the column has a text type. */
 export function typedValue(typed: string, columnType: string): Value {
   const isOfTexts = /CHAR|CLOB|TEXT/i.test(columnType);
   if (isOfTexts) return text(typed);

@@ -1,4 +1,4 @@
-/** Edits outlast a look at another table or screen, and the browser asks before it leaves them behind. */
+/** Keeps pending edits across tables and screens, and makes the browser warn before they are lost. */
 import { Store, useStore } from '../../state/store.ts';
 import type { Edits } from './edits.ts';
 

@@ -1,4 +1,4 @@
-/** The edits as SQL, before anything is written. */
+/** Shows the pending edits as SQL before they are written. */
 import { useState } from 'preact/hooks';
 import { ApiError } from '../../api/request.ts';
 import { Command, quoted } from '../../design/command.tsx';
@@ -33,14 +33,14 @@ export function Review({ volume, shape, edits, onRemove, onWrite, onReadAgain, o
       setBusy(false);
     }
   };
-  // Whoever does not know whether it was written looks first.
+  // If the outcome is unknown, the user must reload the rows before writing again.
   const isUnknown = error instanceof ApiError && error.code === 'OUTCOME_UNKNOWN';
   const mustLook = error instanceof RowsChanged || isUnknown;
   const leave = isUnknown ? onReadAgain : onClose;
   const script = ['BEGIN;', ...[...edits.values()].map((edit) => editSql(shape, edit)), 'COMMIT;'].join(' ');
   const button = mustLook ? (
     <button type="button" class="button main" onClick={onReadAgain}>
-      Read again
+      Reload
     </button>
   ) : (
     <button type="button" class="button main" disabled={isBusy || edits.size === 0} autofocus onClick={run}>
@@ -61,7 +61,9 @@ export function Review({ volume, shape, edits, onRemove, onWrite, onReadAgain, o
         </>
       }
     >
-      <p class="soft">All of it goes in one transaction, and only if these rows are still as you see them.</p>
+      <p class="soft">
+        These statements run in one transaction, and only if the rows have not changed since they were loaded.
+      </p>
       <ul class="review">
         {[...edits].map(([name, edit]) => (
           <li key={name}>
@@ -69,7 +71,7 @@ export function Review({ volume, shape, edits, onRemove, onWrite, onReadAgain, o
             <button
               type="button"
               class="button plain icon"
-              aria-label="Leave this one out"
+              aria-label="Remove this edit"
               onClick={() => onRemove(name)}
             >
               <Icon name="close" />

@@ -1,4 +1,4 @@
-/** The rows of a table as they are read: page after page, as far as somebody has scrolled. */
+/** Loads a table's rows page by page as the user scrolls. */
 import { useCallback, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { execute } from '../../api/sql.ts';
 import {
@@ -17,7 +17,7 @@ export interface Rows {
   readonly isReading: boolean;
   readonly isWhole: boolean;
   readonly error: Error | null;
-  /** Reads on, unless it does already. */
+  /** Loads the next page, unless one is already loading. */
   readonly more: () => void;
   readonly stop: () => void;
 }
@@ -31,7 +31,7 @@ interface State {
 
 const NOTHING: State = { all: [], next: null, isBegun: false, error: null };
 
-/** `round`: read anew when it changes. */
+/** The rows are reloaded when `round` changes. */
 export function useRows(source: string, shape: Shape, view: View, round: number): Rows {
   const [state, setState] = useState<State>(NOTHING);
   const [isReading, setReading] = useState(false);
@@ -90,13 +90,13 @@ const STOPPED = new Error('reading was stopped');
 
 export interface Count {
   readonly rows: number;
-  /** False: there are more. */
+  /** False if counting stopped at the limit. */
   readonly isWhole: boolean;
   readonly isCountingAll: boolean;
   readonly countAll: () => void;
 }
 
-/** How many rows the view has, up to a bound. Null: not known yet. */
+/** Counts the view's rows up to a limit. Returns null until the count is known. */
 export function useCount(source: string, shape: Shape, view: View, round: number): Count | null {
   const [count, setCount] = useState<{ rows: number; isWhole: boolean } | null>(null);
   const [isAll, setAll] = useState(false);

@@ -1,4 +1,4 @@
-/** How a table is defined, with its indexes and triggers. */
+/** Shows a table's definition, with its indexes and triggers. */
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import { Dialog } from '../../design/dialog.tsx';

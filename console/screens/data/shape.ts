@@ -1,4 +1,4 @@
-/** How a table's rows are told apart, and what can be read in order without looking at all of them. */
+/** Determines a table's key, and which columns can be sorted without a full scan. */
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import type { Table } from '../../state/schema.ts';
@@ -7,9 +7,11 @@ import { nameSql } from './literal.ts';
 
 export interface Shape {
   readonly table: Table;
-  /** SQL of what tells rows apart, in order; empty: nothing does (a view). */
+  /**
+   * The SQL expressions that identify a row, in order. The list is empty if there is no key, as in a view.
+   */
   readonly keys: readonly string[];
-  /** Columns with an index that begins with them. */
+  /** The columns that are the first column of an index. */
   readonly indexed: ReadonlySet<string>;
   readonly foreignKeys?: readonly ForeignKey[];
 }
@@ -44,7 +46,7 @@ export function shapeOf(
     return { table, keys: keyColumns.map(({ name }) => nameSql(name)), indexed };
   }
   const [only] = keyColumns;
-  // It has an index of its own where it is not the rowid by another name.
+  // A primary key has its own index unless it is an alias for the rowid.
   const isRowid =
     only?.type.toUpperCase() === 'INTEGER' &&
     keyColumns.length === 1 &&

@@ -1,4 +1,4 @@
-/** A sort without an index reads the whole table: with many rows that is asked first. */
+/** Asks for confirmation before it sorts a large table without an index, which needs a full scan. */
 import { ActionDialog } from '../../design/dialog.tsx';
 import { Command, quoted } from '../../design/command.tsx';
 import { nameSql } from './literal.ts';
@@ -20,8 +20,8 @@ export function SortQuestion({ table, column, onClose, onSort }: SortQuestionPro
       act={async () => onSort()}
     >
       <p>
-        No index has <b>{column}</b> in order, so every page that you see would read all rows of{' '}
-        <b>{table}</b>. With an index it is as quick as by key:
+        There is no index on <b>{column}</b>, so every page would read all rows of <b>{table}</b>. An index
+        makes this sort as fast as a sort by key:
       </p>
       <Command text={`tidemark sql -e ${quoted(index)}`} />
     </ActionDialog>

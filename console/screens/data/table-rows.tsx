@@ -1,4 +1,4 @@
-/** The rows of one table: sorted, filtered, edited. What is chosen stands in the address. */
+/** Shows, sorts, filters and edits the rows of one table. The sort and filters are kept in the URL. */
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { tellCommit } from '../../actions/committed.ts';
 import { markInternal } from '../../../src/base/internal-sql.ts';
@@ -238,13 +238,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
         >
           SQL
         </a>
-        <button
-          type="button"
-          class="button icon"
-          title="Read again"
-          aria-label="Read again"
-          onClick={readAgain}
-        >
+        <button type="button" class="button icon" title="Reload" aria-label="Reload" onClick={readAgain}>
           <Icon name="again" />
         </button>
       </div>
@@ -384,7 +378,9 @@ function Foot({
   if (rows.isWhole && rows.all.length === 0) return <p class="grid-foot">No rows</p>;
   if (isKeyless && rows.all.length >= 1_000) {
     return (
-      <p class="grid-foot">The first 1,000 rows: a view has no key to go on by. SQL shows any part of it.</p>
+      <p class="grid-foot">
+        Only the first 1,000 rows are shown, because there is no key to page by. Use SQL to see the rest.
+      </p>
     );
   }
   return null;
@@ -397,7 +393,7 @@ function viewOf({ sort, filters }: Readonly<Record<string, string>>): View {
   };
 }
 
-/** Whoever wrote the address may have written anything. */
+/** The URL is untrusted input, so invalid filters are ignored. */
 function filtersOf(text: string | undefined): View['filters'] {
   try {
     const filters: unknown = JSON.parse(text ?? '[]');

@@ -11,7 +11,7 @@ import { compactJson, indentJson, jsonError, looksLikeJson } from './json-text.t
 interface ValueDialogProps {
   readonly column: TableColumn;
   readonly read: () => Promise<Value>;
-  /** null: it cannot be edited. */
+  /** Receives the edited value. It is null if the value is read-only. */
   readonly onTake: ((value: Value) => void) | null;
   readonly onClose: () => void;
 }

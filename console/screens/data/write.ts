@@ -1,6 +1,6 @@
 /**
- * Reviewed edits run in one transaction, and only if every row that they touch is still as it was shown: that is
- * looked at within the transaction, before the first write.
+ * Writes reviewed edits in one transaction, and only if the edited rows have not changed since they were
+ * shown. The check runs inside the transaction, before the first write.
  */
 import { type Answered, type Statement, Transaction } from '../../api/sql.ts';
 import type { Cell } from '../../grid/cell.ts';
@@ -8,20 +8,20 @@ import { type Edit, editSql } from './edits.ts';
 import { rowOf, rowQuery, type ShownRow } from './paging.ts';
 import type { Shape } from './shape.ts';
 
-/** Rows that somebody else has changed, or removed (`now` null), since they were shown. */
+/** Reports rows that another client changed or deleted (`now` is null) since they were shown. */
 export class RowsChanged extends Error {
   readonly rows: readonly { readonly shown: ShownRow; readonly now: ShownRow | null }[];
-  readonly nextStep = 'look at them as they are now, and make your edits again';
+  readonly nextStep = 'reload the rows, and make your edits again';
 
   constructor(rows: RowsChanged['rows']) {
     const count =
       rows.length === 1 ? 'a row that you edited has' : `${rows.length} rows that you edited have`;
-    super(`${count} changed since; nothing was written`);
+    super(`${count} changed in the meantime; nothing was written`);
     this.rows = rows;
   }
 }
 
-/** Rejects RowsChanged, and what SQLite refuses; then nothing is written. */
+/** Rejects with RowsChanged or with SQLite's error, in which case nothing is written. */
 export async function write(volume: string, shape: Shape, edits: readonly Edit[]): Promise<Answered> {
   const transaction = new Transaction(volume);
   const touched = edits.flatMap(({ row }) => (row === null ? [] : [row]));

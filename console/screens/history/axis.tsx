@@ -1,6 +1,6 @@
 /**
- * The time axis: commits as a density, snapshots, clones and backtracks where they happened, backups left of the
- * window. A click or an arrow key chooses a moment.
+ * The time axis. It shows the density of commits, marks snapshots, clones and backtracks, and draws backups
+ * to the left of the history window. A click or an arrow key selects a point in time.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { timeText } from '../../state/point-in-time.ts';
@@ -26,9 +26,9 @@ interface Mark {
 
 const HEIGHT = 148;
 const BASE = 108;
-/** So that both ends can be seen and chosen. */
+/** This margin keeps both ends visible and selectable. */
 const EDGE_PX = 16;
-/** Names that would stand on each other go one below the other. */
+/** Labels that would overlap are stacked in this many lanes. */
 const LANES = 4;
 const LANE_PX = 17;
 const FIRST_LANE = 18;
@@ -80,7 +80,7 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
       class="axis"
       role="slider"
       tabIndex={0}
-      aria-label="Moment"
+      aria-label="Point in time"
       aria-valuemin={fromMicros}
       aria-valuemax={toMicros}
       aria-valuenow={chosenMicros}
@@ -141,7 +141,7 @@ export function Axis({ past, span, chosenMicros, onChoose }: AxisProps) {
 
 interface PlacedMark extends Mark {
   readonly lane: number;
-  /** Its name stands before it. */
+  /** True if the label is to the left of the mark. */
   readonly isLeft: boolean;
 }
 
@@ -158,7 +158,7 @@ function inLanes(
       const isLeft = x(mark.micros) + length > width;
       const begin = x(mark.micros) - (isLeft ? length : 4);
       const lane = ends.findIndex((end) => end < begin);
-      // Among hundreds of clones, names that find no room are left out.
+      // Labels that do not fit are omitted, which happens with hundreds of clones.
       if (lane < 0) return [];
       ends[lane] = begin + length;
       return [{ ...mark, lane, isLeft }];
@@ -224,12 +224,12 @@ const TICK_PX = 90;
 function ticksOf({ fromMicros, toMicros }: Span, width: number): readonly number[] {
   const wanted = (toMicros - fromMicros) / (width / TICK_PX) / SECOND;
   const step = (TICK_SECONDS.find((seconds) => seconds >= wanted) ?? 7 * 86_400) * SECOND;
-  // Round hours are those of the user's clock.
+  // Ticks are aligned to the user's time zone.
   const shift = new Date(toMicros / 1_000).getTimezoneOffset() * 60 * SECOND;
   const ticks: number[] = [];
   for (let at = Math.ceil((fromMicros - shift) / step) * step + shift; at < toMicros; at += step)
     ticks.push(at);
-  // What stands at an edge would be cut.
+  // A label at the edge would be clipped.
   const edge = ((toMicros - fromMicros) / width) * (TICK_PX / 3);
   return ticks.filter((at) => at > fromMicros + edge && at < toMicros - edge);
 }

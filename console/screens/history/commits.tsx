@@ -1,4 +1,4 @@
-/** The commits, the newest first. Each opens into the rows that it changed; deleted ones can be ticked. */
+/** Lists commits, newest first. Each expands to its changed rows, and deleted rows can be restored. */
 import { useState } from 'preact/hooks';
 import { bringBack, type PickedRow, selectsOf } from '../../actions/bring-back.ts';
 import { ChangesView, nameOfChange } from '../../actions/changes-view.tsx';
@@ -21,7 +21,7 @@ interface CommitsProps {
 
 export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo, onChoose }: CommitsProps) {
   const [paged, setPaged] = useState({ after: newest, commits: newest, hasOlder: hasMore });
-  // Older pages belong to the list that they go on from: behind a newer one they would leave a gap.
+  // Older pages belong to the list that they continue. Appending them to a newer list would leave a gap.
   const { commits: known, hasOlder } =
     paged.after[0]?.lsn === newest[0]?.lsn ? paged : { commits: newest, hasOlder: hasMore };
   const [opened, setOpened] = useState<number | null>(null);
@@ -33,7 +33,7 @@ export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo,
       tellFailure(error);
     }
   };
-  if (known.length === 0) return <p class="soft">Nothing was committed within the window.</p>;
+  if (known.length === 0) return <p class="soft">There are no commits in the history window.</p>;
   return (
     <>
       <ul class="commits-list">
@@ -61,7 +61,7 @@ export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo,
       </ul>
       {hasOlder && (
         <button type="button" class="button" onClick={readOn}>
-          Older ones
+          Show older commits
         </button>
       )}
     </>
@@ -125,7 +125,7 @@ function CommitRows({ volume, lsn, mayWrite, mayUndo }: CommitRowsProps) {
                 })
               }
             >
-              Bring {picked.size === 1 ? '1 row' : `${picked.size} rows`} back
+              Restore {picked.size === 1 ? '1 row' : `${picked.size} rows`}
             </button>
           )}
           {mayUndo && picked.size === 0 && <Command text={`tidemark merge ${from} ${volume} --base ${to}`} />}

@@ -1,4 +1,4 @@
-/** The History screen: any moment of the volume, and what can be done with it. */
+/** The History screen, which selects a point in time and offers actions on it. */
 import { useState } from 'preact/hooks';
 import { Icon } from '../../design/icon.tsx';
 import { Trouble } from '../../design/error-notice.tsx';
@@ -25,7 +25,7 @@ export function HistoryScreen({ here }: { readonly here: Place }) {
     return (
       <div class="history">
         {past.error === null ? (
-          <p class="waiting">Reading the past…</p>
+          <p class="waiting">Reading the history…</p>
         ) : (
           <Trouble error={past.error} again={past.again} />
         )}
@@ -43,7 +43,7 @@ const SPANS = [
   ['All', null],
 ] as const;
 
-/** A chosen moment. `at`: as commands name it. */
+/** The selected point in time. `at` is its name in commands. */
 interface Chosen {
   readonly micros: number;
   readonly at: string;
@@ -78,7 +78,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           {chosen === null ? 'Now' : timeText(chosen.micros)}{' '}
           <small class="soft">{chosen !== null && agoText(chosen.micros)}</small>
         </h1>
-        <div class="row" role="group" aria-label="Shown span">
+        <div class="row" role="group" aria-label="Time range">
           {SPANS.map(([label, ms]) => (
             <button
               key={label}
@@ -90,13 +90,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
               {label}
             </button>
           ))}
-          <button
-            type="button"
-            class="button plain icon"
-            title="Read again"
-            aria-label="Read again"
-            onClick={again}
-          >
+          <button type="button" class="button plain icon" title="Reload" aria-label="Reload" onClick={again}>
             <Icon name="again" />
           </button>
         </div>
@@ -118,7 +112,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
               look(volume, chosen.at).then(() => go({ screen: 'data' }), tellFailure);
             }}
           >
-            Look
+            View
           </button>
         )}
         {chosen !== null && !isInBackup && (
@@ -161,7 +155,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
             class="button"
             onClick={() => openAction({ kind: 'backtrack', volume, to: chosen.at })}
           >
-            Go back here
+            Backtrack
           </button>
         )}
         {rights.can('admin', CLUSTER) && isInBackup && (
@@ -188,7 +182,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
       <section>
         <h2>
           Commits{' '}
-          {past.hasMore && <small class="soft">The axis has bars for the newest {past.commits.length}</small>}
+          {past.hasMore && <small class="soft">The axis shows only the newest {past.commits.length}</small>}
         </h2>
         <Commits
           volume={volume}
@@ -215,20 +209,20 @@ function CompareWith({ source, others }: { readonly source: string; readonly oth
 
 function VolumeMenu({ volume }: { readonly volume: string }) {
   const choices = [
-    ['Change the window', { kind: 'window', volume }],
+    ['Change the history window', { kind: 'window', volume }],
     [`Drop ${volume}`, { kind: 'drop', volume }],
   ] as const;
   return <Menu label="More" choices={choices} />;
 }
 
-/** `ms` null: as far as anything is kept. */
+/** Returns the last `ms` milliseconds, or all retained history if `ms` is null. */
 function spanOf({ oldestMicros, nowMicros: toMicros, timeline }: Past, ms: number | null): Span {
   if (ms !== null) return { fromMicros: toMicros - ms * MICROS, toMicros };
   const oldest = Math.min(oldestMicros, ...timeline.backups.map(({ fromMicros }) => fromMicros));
   return { fromMicros: Math.min(oldest, toMicros - 1_000 * MICROS), toMicros };
 }
 
-/** On a commit where one is near: it has a name that nothing changes. */
+/** Prefers the LSN of the preceding commit, because an LSN always names the same state. */
 function chosenAt({ commits, timeline }: Past, micros: number): Chosen {
   // Before a backtrack the volume showed commits that are not in the list.
   const isListed = backtracksIn(timeline).every((backtrack) => backtrack.micros <= micros);

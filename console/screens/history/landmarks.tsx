@@ -1,4 +1,4 @@
-/** Moments to come back to: snapshots, and what backtracks have left. */
+/** Lists the points in time to return to: snapshots, and the states before backtracks. */
 import { openAction } from '../../state/actions.ts';
 import { timeText } from '../../state/point-in-time.ts';
 import { formatPlace, placeWith } from '../../state/place.ts';

@@ -1,4 +1,4 @@
-/** A button with actions to choose from; many are filtered by typing. */
+/** A menu of actions. A long menu has a filter field. */
 import { useState } from 'preact/hooks';
 import { Popover } from '../../design/popover.tsx';
 import { type Action, openAction } from '../../state/actions.ts';

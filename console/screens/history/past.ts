@@ -1,17 +1,17 @@
-/** What is known of a volume's past: its window, commits, snapshots, clones, backtracks and backups. */
+/** Reads a volume's history: its window, commits, snapshots, clones, backtracks and backups. */
 import { admin, type Commit, type HistoryWindow, type Snapshot, type Timeline } from '../../api/admin.ts';
 
 export interface Past {
-  /** Where the window begins. */
+  /** The start of the history window. */
   readonly oldestMicros: number;
-  /** When this was read; never before the newest commit, whatever the browser's clock says. */
+  /** The time of this read. It is never before the newest commit, even if the browser's clock is behind. */
   readonly nowMicros: number;
   readonly window: HistoryWindow;
   readonly snapshots: readonly Snapshot[];
   readonly timeline: Timeline;
-  /** The newest first. */
+  /** The commits, newest first. */
   readonly commits: readonly Commit[];
-  /** There are older ones. */
+  /** True if there are older commits. */
   readonly hasMore: boolean;
 }
 
@@ -25,7 +25,7 @@ export async function readPast(volume: string): Promise<Past> {
     admin.commits(volume, null, FIRST_COMMITS),
   ]);
   const nowMicros = Math.max(Date.now() * 1_000, commits.commits[0]?.committedAtMicros ?? 0);
-  // No commit stands at the floor of a volume that is younger than its window.
+  // A volume that is younger than its window has no commit at its GC horizon.
   const bornMicros =
     timeline.runs.find(({ openedAtMicros }) => openedAtMicros > 0)?.openedAtMicros ?? nowMicros;
   const oldestMicros = window.oldestMicros ?? Math.max(bornMicros, nowMicros - window.windowMs * 1_000);
@@ -44,7 +44,7 @@ export function readOlder(volume: string, before: Commit): ReturnType<typeof adm
   return admin.commits(volume, before.lsn, FIRST_COMMITS);
 }
 
-/** When an LSN was written, as well as what is known tells: between two commits it lies in proportion. */
+/** Estimates when an LSN was written, by interpolating between the known commits. */
 export function stampOfLsn(lsn: number, known: readonly Commit[]): number | null {
   const sorted = [...known].sort((a, b) => a.lsn - b.lsn);
   const after = sorted.findIndex((commit) => commit.lsn >= lsn);
@@ -56,7 +56,7 @@ export function stampOfLsn(lsn: number, known: readonly Commit[]): number | null
   return before.committedAtMicros + share * (next.committedAtMicros - before.committedAtMicros);
 }
 
-/** All that has both. */
+/** Returns all points for which both the LSN and the time are known. */
 export function knownStamps({ window, snapshots, timeline, commits }: Past): readonly Commit[] {
   const { floorLsn, oldestMicros, newestLsn, newestMicros } = window;
   const ends = [
@@ -65,7 +65,7 @@ export function knownStamps({ window, snapshots, timeline, commits }: Past): rea
     ...snapshots,
     ...timeline.runs.map(({ firstLsn, openedAtMicros }) => ({
       lsn: firstLsn,
-      // 0: it was never opened.
+      // A time of 0 means that the run was never opened.
       committedAtMicros: openedAtMicros || null,
     })),
   ];
@@ -79,11 +79,11 @@ export function knownStamps({ window, snapshots, timeline, commits }: Past): rea
 
 export interface Backtrack {
   readonly micros: number;
-  /** What the volume showed until then: the way forward again. */
+  /** The volume's last LSN before the backtrack, which is the undo bookmark. */
   readonly leftLsn: number;
 }
 
-/** Runs that do not go on from the end of the one before them. */
+/** Finds backtracks: runs that do not continue from the end of the previous run. */
 export function backtracksIn({ runs }: Pick<Timeline, 'runs'>): readonly Backtrack[] {
   return runs.flatMap(({ parent, openedAtMicros }, i) => {
     const before = runs[i - 1];

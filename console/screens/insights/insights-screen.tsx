@@ -1,4 +1,4 @@
-/** The Insights screen: what statements wait for, and which of them take the time. */
+/** The Insights screen: which statements take the most time, and what they wait for. */
 import { useState } from 'preact/hooks';
 import { admin, type InsightsReport, type StatementReport } from '../../api/admin.ts';
 import { LAYERS, type Layer, Load, POINT_MS, type Stretch } from '../../charts/load.tsx';
@@ -20,7 +20,7 @@ const SPANS = [
 ] as const;
 const MINUTE_MS = 60_000;
 const AGAIN_MS = 5_000;
-/** A selection is asked about once the pointer rests. */
+/** A selected range is requested only after the pointer has rested this long. */
 const DRAG_REST_MS = 120;
 
 export function InsightsScreen({ here }: { readonly here: Place }) {
@@ -47,7 +47,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
     },
     [volume, selected],
   );
-  // What is being looked at closely stays as it is.
+  // The data is not refreshed while a range or a past point in time is selected.
   useRepeated(all, AGAIN_MS, selected === null && stamp === null);
   if (all.value === null) {
     return (
@@ -66,7 +66,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
     <div class="insights">
       <header class="row wraps">
         <h1 class="fills">What {volume} waits for</h1>
-        <div class="row" role="group" aria-label="Shown span">
+        <div class="row" role="group" aria-label="Time range">
           {SPANS.map(([label, length]) => (
             <button
               key={label}
@@ -93,7 +93,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
         ))}
         <li class="soft fills">
           {selected === null ? (
-            'Drag to select a stretch'
+            'Drag to select a time range'
           ) : (
             <>
               {timeText(1_000 * selected.fromMs)} to {timeText(1_000 * selected.toMs)}{' '}
@@ -120,12 +120,12 @@ interface MetricsProps {
 }
 
 function Metrics({ metrics, span }: MetricsProps) {
-  // Where nothing was committed or read there is no figure, which is not a figure of zero.
+  // An interval without commits or reads has no value, which is not the same as zero.
   const series = (name: 'commits' | 'ackMs' | 'cacheHits', scale = 1) =>
     metrics.flatMap(({ at, [name]: value }) => (value === null ? [] : [{ at, value: scale * value }]));
   const figures = [
-    { label: 'Commits a second', points: series('commits'), unit: '' },
-    { label: 'Until durable', points: series('ackMs'), unit: ' ms' },
+    { label: 'Commits per second', points: series('commits'), unit: '' },
+    { label: 'Time until durable', points: series('ackMs'), unit: ' ms' },
     { label: 'Cache hits', points: series('cacheHits', 100), unit: ' %' },
   ].map((figure) => ({ ...figure, value: figure.points.at(-1)?.value }));
   return (
@@ -151,16 +151,20 @@ interface StatementsProps {
 function Statements({ statements, onOpen }: StatementsProps) {
   const longest = Math.max(1e-9, ...statements.map(({ totalMs }) => totalMs));
   if (statements.length === 0)
-    return <p class="soft">No statement is known of that time. Compute nodes remember their last hour.</p>;
+    return (
+      <p class="soft">
+        No statements were recorded in this period. Compute nodes keep statistics for the last hour.
+      </p>
+    );
   return (
     <div class="top-statements">
       <table>
         <thead>
           <tr>
             <th>Statement</th>
-            <th class="digits">Time in all</th>
+            <th class="digits">Total time</th>
             <th class="digits">Calls</th>
-            <th class="digits" title="95 of 100 were quicker">
+            <th class="digits" title="95 % of calls were faster">
               p95
             </th>
             <th class="digits">Rows read</th>

@@ -1,4 +1,4 @@
-/** One pattern of statements: where its time went, and its plan. */
+/** Shows one statement pattern: where its time was spent, and its plan. */
 import type { StatementReport } from '../../api/admin.ts';
 import { LAYERS, type Layer } from '../../charts/load.tsx';
 import { Dialog } from '../../design/dialog.tsx';
@@ -25,7 +25,7 @@ export function StatementDialog({ from, statement, onClose }: StatementDialogPro
     'Pages read': pagesRead.toLocaleString('en'),
     Redo: bytesText(redoBytes),
   };
-  // A pattern does not say how long its lists were. Behind IN any length will do.
+  // A pattern does not record the length of its lists. After IN, a list of any length can be planned.
   const whole = sql.replace(/\b(IN\s*\(\?, )…/gi, '$1?');
   const hasPlan = /^(?:SELECT|WITH|UPDATE|DELETE|INSERT|REPLACE)\b/i.test(sql);
   return (
@@ -60,7 +60,7 @@ export function StatementDialog({ from, statement, onClose }: StatementDialogPro
       {hasPlan &&
         (whole.includes('…') ? (
           <p class="soft">
-            Part of its text is not kept. Open it in SQL and fill in the “…” to see its plan.
+            Part of the statement’s text was not recorded. Open it in SQL and fill in the “…” to see its plan.
           </p>
         ) : (
           <Plan from={from} sql={whole} />
@@ -69,7 +69,7 @@ export function StatementDialog({ from, statement, onClose }: StatementDialogPro
   );
 }
 
-/** A bar in the colours of the chart; `fullMs` fills its width. */
+/** A bar in the chart's colours. A total of `fullMs` fills its width. */
 export function Waits({
   statement,
   fullMs,

@@ -1,6 +1,6 @@
 /**
- * The editor. It stands in a shadow root: there its styles are sheets that scripts may make, while the page's
- * policy lets none but files style the rest.
+ * The SQL editor. It lives in a shadow root, where its styles can be constructed stylesheets. The page's
+ * Content-Security-Policy allows only stylesheet files elsewhere.
  */
 import {
   autocompletion,
@@ -154,7 +154,7 @@ export function Editor(props: EditorProps) {
   return <div ref={host} class="editor" />;
 }
 
-/** Completes names of tables, and of their columns. */
+/** Configures completion of table and column names. */
 function languageOf(tables: readonly Table[]): Extension {
   const schema = Object.fromEntries(
     tables.map(({ name, columns }) => [name, columns.map((column) => column.name)]),

@@ -1,4 +1,4 @@
-/** How SQLite goes about a statement: what it searches by an index, and what it reads from end to end. */
+/** Shows a statement's query plan, and highlights full scans. */
 import { describe, execute } from '../../api/sql.ts';
 import { Trouble } from '../../design/error-notice.tsx';
 import { useAnswer } from '../../state/use-request.ts';
@@ -12,8 +12,8 @@ interface Step {
 export function Plan({ from, sql }: { readonly from: string; readonly sql: string }) {
   const plan = useAnswer((signal) => readPlan(from, sql, signal), [from, sql]);
   if (plan.error !== null) return <Trouble error={plan.error} />;
-  if (plan.value === null) return <p class="waiting">Asking for the plan…</p>;
-  if (plan.value.length === 0) return <p class="soft">There is nothing to plan in this statement.</p>;
+  if (plan.value === null) return <p class="waiting">Loading the plan…</p>;
+  if (plan.value.length === 0) return <p class="soft">This statement has no query plan.</p>;
   return <Steps steps={plan.value} parent="0" />;
 }
 
@@ -25,7 +25,7 @@ function Steps({ steps, parent }: { readonly steps: readonly Step[]; readonly pa
       {own.map(({ id, detail }) => (
         <li key={id}>
           <span class={/^SCAN (?!CONSTANT)/.test(detail) ? 'reads-all' : ''}>{detail}</span>
-          {/^SCAN (?!CONSTANT)/.test(detail) && <small> reads all of it</small>}
+          {/^SCAN (?!CONSTANT)/.test(detail) && <small> full scan</small>}
           <Steps steps={steps} parent={id} />
         </li>
       ))}

@@ -1,4 +1,4 @@
-/** Runs what was written: reads as they come, up to a bound; writes to their end. */
+/** Runs the user's SQL. Reads are streamed up to a row limit, and writes run to completion. */
 import { ApiError, committing } from '../../api/request.ts';
 import { type Column, describe, executeAsTyped, executeAll, readRows } from '../../api/sql.ts';
 import type { Value } from '../../api/value.ts';
@@ -9,7 +9,7 @@ export const MAX_ROWS = 1_000;
 export interface Outcome {
   readonly columns: readonly Column[];
   readonly rows: readonly (readonly Value[])[];
-  /** There are more: reading was ended. */
+  /** True if the result has more rows than are shown. */
   readonly isCut: boolean;
   /** Every row of the result, or null if reading stopped before the end. */
   readonly allRows: Outcome['rows'] | null;
@@ -21,12 +21,12 @@ export interface Outcome {
 }
 
 export async function run(place: string, sqls: readonly string[], signal: AbortSignal): Promise<Outcome> {
-  // Whoever saw BEGIN succeed would trust a ROLLBACK to take back what they run next.
+  // A user who saw BEGIN succeed would expect a later ROLLBACK to undo the statements in between.
   if (leavesTransactionOpen(sqls)) {
     throw new ApiError(0, {
       code: 'BAD_REQUEST',
       message: 'nothing was run: a transaction cannot stay open from one run to the next',
-      nextStep: 'select all of it, from BEGIN to COMMIT, and run the selection',
+      nextStep: 'select the whole transaction, from BEGIN to COMMIT, and run the selection',
     });
   }
   const startedMs = performance.now();

@@ -1,4 +1,4 @@
-/** The SQL screen: an editor, and what came of the statement at its cursor. */
+/** The SQL screen: an editor, and the result of the statement at its cursor. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { tellCommit } from '../../actions/committed.ts';
 import { ApiError } from '../../api/request.ts';
@@ -25,7 +25,7 @@ import { MAX_ROWS, type Outcome, run } from './run.ts';
 import { type Choice, choose, type Piece, statementsIn } from './statements.ts';
 import './sql.css';
 
-/** What is written stays while other screens are looked at. */
+/** Drafts are kept while the user visits other screens. */
 const drafts = new Map<string, string>();
 
 const NO_TABLES = [] as const;
@@ -40,19 +40,19 @@ export function SqlScreen({ here }: { readonly here: Place }) {
   const known = useSchema(from);
   const editor = useRef<EditorHandle | null>(null);
   const [ran, setRan] = useState<Ran | null>(null);
-  /** The statement whose plan is shown in the place of the result. */
+  /** The statement whose plan is shown instead of the result. */
   const [planned, setPlanned] = useState<string | null>(null);
-  /** May be written already: it is not run again without a question. */
+  /** Statements that may already have been committed. They run again only after confirmation. */
   const [doubted, setDoubted] = useState<Choice | null>(null);
   /** The part of the text that the Run button would run. */
   const [nextPart, setNextPart] = useState<string | null>(null);
   const given = here.query.q;
 
-  // A result is of one moment.
+  // A result belongs to one point in time.
   useEffect(() => () => setRan(null), [from]);
   useEffect(() => {
     if (given === undefined) return;
-    // An address fills in SQL and never runs it; from then on the text is the editor's.
+    // SQL in the URL is copied into the editor and never run automatically.
     if (editor.current?.text !== given) editor.current?.replace(given);
     drafts.set(here.volume, given);
     go({ query: {} }, { isReplacing: true });
@@ -154,7 +154,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
         <button
           type="button"
           class="button"
-          title="How the statement at the cursor would be run"
+          title="Shows the query plan of the statement at the cursor"
           aria-pressed={planned !== null}
           onClick={() => setPlanned(planned === null ? (chosen().pieces[0]?.sql ?? null) : null)}
         >
@@ -179,7 +179,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
           onClose={() => setDoubted(null)}
           act={async () => void runChoice(doubted)}
         >
-          <p>This statement may have been written already. Look at the data first.</p>
+          <p>This statement may already have been committed. Check the data first.</p>
         </ActionDialog>
       )}
     </div>
@@ -281,10 +281,10 @@ function countText(count: number, thing: string): string {
 function Past({ onChoose }: { readonly onChoose: (sql: string) => void }) {
   const past = useStore(pastStatements);
   return (
-    <Popover label="Recent" hint="What was run from this browser">
+    <Popover label="Recent" hint="Statements that were run in this browser">
       {(close) => (
         <div class="past-statements">
-          {past.length === 0 && <p class="soft">Nothing was run from this browser yet.</p>}
+          {past.length === 0 && <p class="soft">No statements have been run in this browser yet.</p>}
           {past.map((sql) => (
             <button
               key={sql}
@@ -300,7 +300,7 @@ function Past({ onChoose }: { readonly onChoose: (sql: string) => void }) {
           ))}
           {past.length > 0 && (
             <button type="button" class="choice" onClick={forgetAll}>
-              <span class="soft">Forget all of them</span>
+              <span class="soft">Clear the list</span>
             </button>
           )}
         </div>

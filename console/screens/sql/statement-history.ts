@@ -1,4 +1,4 @@
-/** What was run from this browser, the newest first. It stays here: a compute node keeps nothing. */
+/** Keeps the statements that were run in this browser, newest first. Compute nodes do not store this list. */
 import { Store } from '../../state/store.ts';
 
 const KEY = 'tidemark statements';
@@ -21,7 +21,7 @@ function keep(statements: readonly string[]): void {
   try {
     localStorage.setItem(KEY, JSON.stringify(statements));
   } catch {
-    // Full, or switched off: they last as long as the page.
+    // Storage is full or disabled, so the list lasts only until the page is closed.
   }
 }
 

@@ -1,4 +1,4 @@
-/** Where the statements of a text begin and end, and which of them the cursor is in. */
+/** Finds the boundaries of the statements in a text, and the statement at the cursor. */
 import { SqlSplitter } from '../../../cli/shell/splitter.ts';
 
 export interface Piece {
@@ -7,7 +7,7 @@ export interface Piece {
   readonly to: number;
 }
 
-/** Blanks that the splitter turns into plain ones. */
+/** The splitter replaces these whitespace characters with plain spaces. */
 const STRANGE_BLANKS = /[\u00a0\u2007\u202f\u3000\ufeff]/g;
 
 export function statementsIn(text: string): readonly Piece[] {
@@ -24,7 +24,7 @@ export function statementsIn(text: string): readonly Piece[] {
   });
 }
 
-/** The one that `at` stands in or right behind; else the next; else the last. */
+/** Returns the statement that contains or ends at `at`, or else the next one, or else the last one. */
 export function statementAt(text: string, at: number): Piece | null {
   const pieces = statementsIn(text);
   return pieces.find(({ to }) => at <= to) ?? pieces.at(-1) ?? null;
@@ -58,7 +58,7 @@ export function choose(text: string, selection: { readonly from: number; readonl
 }
 
 export function leavesTransactionOpen(sqls: readonly string[]): boolean {
-  /** Savepoints by name; null stands for BEGIN. */
+  /** The names of the open savepoints. A null stands for BEGIN. */
   let open: (string | null)[] = [];
   for (const sql of sqls) {
     const words: readonly string[] =

@@ -20,14 +20,11 @@ const nodes = (down: readonly string[]) =>
 
 describe('the sentence about a volume', () => {
   it.each([
-    [[], 'Safe on 6 of 6; a zone may fail'],
-    [['az1-a'], 'Safe on 5 of 6; one more node may fail'],
-    [['az1-a', 'az1-b'], 'Safe on 4 of 6; if one more fails, writes wait'],
-    [['az1-a', 'az1-b', 'az2-a'], 'Only 3 of 6 answer: reads go on, writes wait'],
-    [
-      ['az1-a', 'az1-b', 'az2-a', 'az2-b'],
-      'Only 2 of 6 answer: writes wait, and so does what is not in memory',
-    ],
+    [[], 'Safe on 6 of 6 nodes; can survive a zone failure'],
+    [['az1-a'], 'Safe on 5 of 6 nodes; can survive one more node failure'],
+    [['az1-a', 'az1-b'], 'Safe on 4 of 6 nodes; one more failure would block writes'],
+    [['az1-a', 'az1-b', 'az2-a'], 'Only 3 of 6 nodes are reachable: reads continue, writes wait'],
+    [['az1-a', 'az1-b', 'az2-a', 'az2-b'], 'Only 2 of 6 nodes are reachable: writes and uncached reads wait'],
   ])('with %j gone', (down, text) => {
     expect(healthOf({ nodes: nodes(down), obstacle: null }).text).toBe(text);
   });
