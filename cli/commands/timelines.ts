@@ -36,7 +36,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         flags,
         clone,
         `Volume ${clone.name} is a clone of ${from.name} at ${momentText(from.point.lsn, from.committedAtMicros)}.\n` +
-          `Its URL is ${targetUrl(withVolume(target, clone.name))}. It shares unchanged data with ${from.name}.\n`,
+          `Its URL is ${targetUrl(withVolume(target, clone.name))}, and it shares unchanged data with ${from.name}.\n`,
       );
     });
 

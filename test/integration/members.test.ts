@@ -205,7 +205,7 @@ describe('the storage nodes of a cluster', () => {
     await load.until(30);
     expect((await members()).changes[0]?.phase).toBe('filling');
     const reverted = await node(own, 'replace', 'az3-b', 'az3-c', '--revert');
-    expect(reverted.stdout).toContain('1 change taken back');
+    expect(reverted.stdout).toContain('1 change reverted');
     while ((await members()).changes.length > 0) await sleep(50);
     expect((await members()).pgs.every(({ proposed }) => proposed === null)).toBe(true);
     await load.until(30);

@@ -78,7 +78,7 @@ describe('commands', () => {
   it('clone volumes and moments of them', async () => {
     expect(await run(['clone', 'main@-40s', 'dev'])).toBe(
       'Volume dev is a clone of main at lsn:60 (1970-01-01T00:01:00Z).\n' +
-        `Its URL is ${url}/dev/. It shares unchanged data with main.\n`,
+        `Its URL is ${url}/dev/, and it shares unchanged data with main.\n`,
     );
     expect(await json('clone', 'dev', 'dev-2')).toEqual({
       name: 'dev-2',
