@@ -48,6 +48,6 @@ export function toSqlValue(value: InValue): SqlValue {
 export function wellFormed(text: string): string {
   if (text.isWellFormed()) return text;
   throw new RangeError(
-    'this string has half of a surrogate pair in it, which is no character: was it cut in the middle of an emoji?',
+    'this string contains an unpaired surrogate and is not valid Unicode; it may have been truncated in the middle of an emoji',
   );
 }

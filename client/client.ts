@@ -112,7 +112,7 @@ export class InProcessClient implements Client {
       this.#note(outcome.lsn);
       const [step] = outcome.steps;
       if (step?.kind === 'failed') throw libsqlError(step.error);
-      assert(step !== undefined, 'a program of one step without its outcome');
+      assert(step !== undefined, 'a batch of one step returned no outcome');
       return resultSetOf(step, this.#settings.intMode);
     } catch (error) {
       throw toClientError(error);

@@ -70,8 +70,8 @@ async function openClient(config: OpenConfig): Promise<Client> {
 
 async function startNode(config: OpenConfig, volume: string): Promise<ClientNode> {
   if (config.nodes !== undefined && config.directory !== undefined) {
-    throw new TidemarkError('BAD_REQUEST', 'nodes and directory exclude each other', {
-      nextStep: 'Give nodes for storage nodes that run, or directory for ones of this machine.',
+    throw new TidemarkError('BAD_REQUEST', 'the options nodes and directory are mutually exclusive', {
+      nextStep: 'Set nodes to connect to running storage nodes, or directory to run them on this machine.',
     });
   }
   const tlsOptions = config.tls === undefined ? null : tlsOptionsOf(config.tls);
@@ -97,8 +97,8 @@ async function startNode(config: OpenConfig, volume: string): Promise<ClientNode
 function tlsOptionsOf(given: OpenTls): TlsOptions {
   const { cert, key, clusterCa, allowPlain = 'no' } = { ...given };
   if (![cert, key, clusterCa].every((path) => typeof path === 'string' && path !== '')) {
-    throw new TidemarkError('BAD_REQUEST', 'tls needs cert, key and clusterCa', {
-      nextStep: 'Give each as the path of a PEM file; `tidemark certs create` makes them.',
+    throw new TidemarkError('BAD_REQUEST', 'the tls option requires cert, key and clusterCa', {
+      nextStep: 'Set each to the path of a PEM file; `tidemark certs create` creates them.',
     });
   }
   return { own: { cert, key }, clusterCa, forClients: null, allowPlain: parseAllowPlain(allowPlain) };

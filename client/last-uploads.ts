@@ -13,8 +13,11 @@ export function uploadBeforeExit(backups: Backups): () => Promise<void> {
     await Promise.all(held.map((backup) => backup.settle()));
     const behind = held.filter(({ lagMs }) => lagMs > 0);
     for (const { log, error } of behind) {
-      const why = error?.message ?? 'its store does not answer';
-      process.emitWarning(`the backup of '${log.name}' lacks its last commits: ${why}`, 'TidemarkWarning');
+      const why = error?.message ?? 'the backup store does not respond';
+      process.emitWarning(
+        `the backup of '${log.name}' is missing the latest commits: ${why}`,
+        'TidemarkWarning',
+      );
     }
     return behind.length === 0;
   };

@@ -64,23 +64,23 @@ export function checkConfig(config: StorageNodeConfig): CheckedConfig {
   if (config.advertise !== undefined) parseHostPort(config.advertise);
   const journalBytes = config.journalBytes ?? DEFAULT_JOURNAL_BYTES;
   if (!Number.isSafeInteger(journalBytes) || journalBytes < MIN_JOURNAL_BYTES) {
-    throw bad(`journalBytes is ${journalBytes}`, `Give at least ${MIN_JOURNAL_BYTES} bytes.`);
+    throw bad(`journalBytes is ${journalBytes}`, `Specify at least ${MIN_JOURNAL_BYTES} bytes.`);
   }
   const leaseTermMs = config.leaseTermMs ?? DEFAULT_LEASE_TERM_MS;
   if (!(leaseTermMs > 0))
-    throw bad(`leaseTermMs is ${leaseTermMs}`, 'Give a positive number of milliseconds.');
-  if (config.dataDir === '') throw bad('dataDir is empty', 'Name the data directory (--data DIR).');
+    throw bad(`leaseTermMs is ${leaseTermMs}`, 'Specify a positive number of milliseconds.');
+  if (config.dataDir === '') throw bad('dataDir is empty', 'Specify the data directory (--data DIR).');
   const self = config.nodes.find((node) => node.nodeId === nodeId);
   if (self === undefined) {
     throw bad(
       `storage node ${nodeId} is not in its own list of nodes`,
-      'Give every storage node the same list, itself included.',
+      'Give every storage node the same list, including the node itself.',
     );
   }
   if (self.az !== az) {
     throw bad(
-      `storage node ${nodeId} stands in the list with AZ ${self.az}, not ${az}`,
-      'Give both the same AZ.',
+      `storage node ${nodeId} is listed with AZ ${self.az}, not ${az}`,
+      'Use the same AZ in both places.',
     );
   }
   return {

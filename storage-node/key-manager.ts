@@ -47,7 +47,7 @@ export class KeyKeeping {
     try {
       await this.#take(await readMasterKeys(source));
     } catch (error) {
-      this.#logger.log('warn', 'the new master key cannot be taken: the one before stays in force', {
+      this.#logger.log('warn', 'could not switch to the new master key: the previous key remains in use', {
         error: error as Error,
       });
     }
@@ -59,11 +59,11 @@ export class KeyKeeping {
     if (vault === null) {
       this.#logger.log(
         'warn',
-        'a master key was given, but the data directory was made without one: it is not encrypted',
+        'a master key was provided, but the data directory was created without one: it is not encrypted',
         {
           directory: path,
           nextStep:
-            'Stop this storage node, empty the directory, start it again: it gets its data from the others.',
+            'Stop this storage node, empty the directory, and restart the node; it will recover its data from its peers.',
         },
       );
       return;

@@ -38,12 +38,12 @@ export async function serveMetrics(
     if (tls !== null && !(request.socket instanceof TLSSocket) && !tls.admitPlain('client')) {
       response
         .writeHead(403, { 'content-type': 'text/plain' })
-        .end('This port takes only TLS: use https://.\n');
+        .end('This port accepts only TLS: use https://.\n');
       return;
     }
     const isAsked = request.method === 'GET' && /^\/metrics(?:\?|$)/.test(request.url ?? '');
     if (!isAsked) {
-      response.writeHead(404, { 'content-type': 'text/plain' }).end('There is GET /metrics here.\n');
+      response.writeHead(404, { 'content-type': 'text/plain' }).end('This port serves only GET /metrics.\n');
       return;
     }
     readStatuses(nodes)
@@ -63,7 +63,7 @@ export async function serveMetrics(
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const why =
-        cause.code === 'EADDRINUSE' ? 'is in use by another process' : `cannot be had: ${cause.message}`;
+        cause.code === 'EADDRINUSE' ? 'is in use by another process' : `cannot be opened: ${cause.message}`;
       reject(
         new TidemarkError('IN_USE', `port ${port} on ${host}, for metrics, ${why}`, {
           cause,

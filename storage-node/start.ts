@@ -157,7 +157,10 @@ class RestartingNode {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
     const { logger, nodeId } = this.#config;
-    logger.log('error', 'the storage node stops: it can no longer vouch for its data', { nodeId, error });
+    logger.log('error', 'stopping the storage node: it can no longer guarantee the integrity of its data', {
+      nodeId,
+      error,
+    });
     this.#onFatal(error);
   }
 
@@ -169,7 +172,7 @@ class RestartingNode {
       return;
     }
     const { logger, nodeId } = this.#config;
-    logger.log('error', 'the store cannot be read: it is closed and mended', { nodeId, error });
+    logger.log('error', 'the store cannot be read: closing and repairing it', { nodeId, error });
     this.#restart = this.#restart.then(() => this.#startAgain()).catch((again: Error) => this.#fail(again));
   }
 
@@ -190,13 +193,13 @@ function levelOf(directory: DataDirectory, { nodeId, logger }: CheckedConfig): P
     keep: (level, then) => {
       raiseFormat(directory, level).then(
         () => {
-          logger.log('info', 'the data directory has a new format: older releases refuse it from now on', {
+          logger.log('info', 'upgraded the data directory format: older releases can no longer open it', {
             format: level,
           });
           then(null);
         },
         (error: Error) => {
-          logger.log('error', 'the format of the data directory cannot be raised', {
+          logger.log('error', 'could not upgrade the data directory format', {
             format: level,
             error,
           });

@@ -71,7 +71,7 @@ export class StoreFiles {
     if (!isBegun && !(await this.#hasRoomForCopy())) {
       this.#options.logger.log(
         'warn',
-        'the log stays beside the pages: the disk has no room for a copy of it',
+        'the log stays in the page store: the disk has too little free space to copy it',
       );
       return;
     }

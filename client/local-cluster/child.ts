@@ -105,7 +105,7 @@ export class Child {
       const reason = await this.ended;
       throw new TidemarkError(
         'UNAVAILABLE',
-        `${this.spec.name} ended at start (${reasonText(reason)})${this.#logTail()}`,
+        `${this.spec.name} exited during startup (${reasonText(reason)})${this.#logTail()}`,
         {
           nextStep: `Its log is ${this.spec.logPath}.`,
         },

@@ -195,7 +195,7 @@ export class LocalCluster {
     const compute = Promise.all(portsOf(this.options).map((port, i) => this.startCompute(i, port, storage)));
     compute.catch(() => undefined);
     await storage;
-    if (this.isStopped) throw new TidemarkError('INTERRUPTED', 'stopped while starting');
+    if (this.isStopped) throw new TidemarkError('INTERRUPTED', 'the cluster was stopped during startup');
     await compute;
   }
 
@@ -227,7 +227,7 @@ export class LocalCluster {
     this.compute[index] = compute;
     const ready = await supervisor.start();
     if (ready.kind !== 'compute-node')
-      throw new TidemarkError('INTERNAL', 'the compute node said it is something else');
+      throw new TidemarkError('INTERNAL', 'the compute node reported the wrong process kind at startup');
     compute.url = ready.url;
     // A restart after a crash keeps the port that clients know.
     if (port === 0) {
@@ -320,7 +320,7 @@ async function dismissKeeper(directory: string): Promise<void> {
 function startedNodes(ready: Extract<ReadyLine, { ready: true }>): readonly string[] {
   if (ready.kind === 'storage-node') return [ready.nodeId];
   if (ready.kind !== 'storage-nodes') {
-    throw new TidemarkError('INTERNAL', 'a storage node said it is something else');
+    throw new TidemarkError('INTERNAL', 'a storage node reported the wrong process kind at startup');
   }
   const [failed] = ready.failed;
   if (failed !== undefined) throw errorOf(failed.error, failed.nodeId);
@@ -341,6 +341,6 @@ async function requireFreePorts(options: LocalClusterOptions, mayBeEnding: boole
 async function requireFreePort(host: string, port: number, deadlineMs: number): Promise<void> {
   if (await isPortFreeBy(deadlineMs, host, port)) return;
   throw new TidemarkError('IN_USE', `port ${port} on ${host} is already in use`, {
-    nextStep: 'Stop what uses it, or choose another port with --port N (0 for any free one).',
+    nextStep: 'Stop the process that uses it, or choose another port with --port N (0 for any free port).',
   });
 }

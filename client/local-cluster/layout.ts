@@ -67,9 +67,13 @@ export async function prepareLayout(
     return { directory, nodes, movedNodes: [], isNew: true };
   }
   if (storageNodes !== null && storageNodes !== kept.length) {
-    throw new TidemarkError('BAD_REQUEST', `${directory} holds a cluster of ${kept.length} storage nodes`, {
-      nextStep: `Leave out --storage-nodes, or choose another directory with --data DIR.`,
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `${directory} contains a cluster of ${kept.length} storage nodes`,
+      {
+        nextStep: 'Omit --storage-nodes, or choose another directory with --data DIR.',
+      },
+    );
   }
   const nodes = await refreshPorts(kept, host, avoidPorts, portWaitMs);
   const movedNodes = nodes.filter((node, i) => node.port !== kept[i]!.port).map(({ nodeId }) => nodeId);
@@ -81,8 +85,8 @@ export async function prepareLayout(
 export function readNodes(directory: string): readonly LocalNode[] {
   const nodes = readLayout(directory);
   if (nodes !== null) return nodes;
-  throw new TidemarkError('NOT_EMPTY', `${directory} is in use, and holds no cluster yet`, {
-    nextStep: 'Try again in a moment.',
+  throw new TidemarkError('NOT_EMPTY', `${directory} is in use, but does not contain a cluster yet`, {
+    nextStep: 'Retry shortly.',
   });
 }
 
@@ -95,7 +99,7 @@ export function checkDirectory(directory: string): void {
   if (foreign.length === 0) return;
   throw new TidemarkError(
     'NOT_EMPTY',
-    `${directory} is not a Tidemark data directory (it holds ${foreign[0]})`,
+    `${directory} is not a Tidemark data directory (it contains ${foreign[0]})`,
     {
       nextStep: 'Choose an empty or a new directory with --data DIR.',
     },

@@ -115,9 +115,9 @@ function startTime(pid: number): string | null {
 
 function inUse(directory: string, holder: Holder): TidemarkError {
   const by = holder.isForPrograms
-    ? `programs that have it open (process ${holder.pid} keeps its storage nodes)`
+    ? `applications that have it open (process ${holder.pid} runs its storage nodes)`
     : `another \`tidemark up\` (process ${holder.pid})`;
   return new TidemarkError('IN_USE', `${directory} is used by ${by}`, {
-    nextStep: 'Use that one, stop it first, or choose another directory with --data DIR.',
+    nextStep: 'Use the running cluster, stop it first, or choose another directory with --data DIR.',
   });
 }

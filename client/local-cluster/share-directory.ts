@@ -113,9 +113,9 @@ async function join(options: SharedDirectoryOptions): Promise<Joined> {
     } else if (performance.now() >= untilMs) {
       throw new TidemarkError(
         'IN_USE',
-        `${directory} is being started or stopped by process ${holder.pid}, without an end`,
+        `timed out waiting for process ${holder.pid} to start or stop the cluster in ${directory}`,
         {
-          nextStep: 'See its logs in logs/, or end that process.',
+          nextStep: 'Check the logs in logs/, or stop that process.',
         },
       );
     } else {
@@ -167,9 +167,9 @@ async function startKeeper({
   if (said?.ready === false) throw errorOf(said.error);
   throw new TidemarkError(
     'UNAVAILABLE',
-    `the process that keeps the storage nodes of ${directory} ended at its start`,
+    `the process that runs the storage nodes of ${directory} exited during startup`,
     {
-      nextStep: 'See the logs in logs/ there.',
+      nextStep: 'Check the logs in logs/ in that directory.',
     },
   );
 }

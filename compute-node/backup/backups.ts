@@ -52,7 +52,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   constructor(options: BackupsOptions) {
     this.#options = { ...options, retention: new RetentionClock(options) };
-    this.#sweeping = new Chore(options, 'the look at backups of closed volumes', () => this.#sweep());
+    this.#sweeping = new Chore(options, 'checking the backups of closed volumes', () => this.#sweep());
     this.#sweeping.within(options.limits.retryMs);
     options.volumes.watch(this);
   }
@@ -110,7 +110,9 @@ export class Backups implements VolumeWatcher, BackupHooks {
 
   async beforeDrop(name: string): Promise<void> {
     if (await this.catchUpAnywhere(name)) return;
-    this.#options.logger.log('warn', 'a volume is dropped whose backup lacks its last commits', { name });
+    this.#options.logger.log('warn', 'dropping a volume whose backup is missing the latest commits', {
+      name,
+    });
   }
 
   afterDrop(name: string): Promise<void> {
@@ -179,7 +181,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
     const held = this.#held.get(name);
     if (held !== undefined) return held;
     throw new TidemarkError('NO_BACKUP', `volume '${name}' is not backed up`, {
-      nextStep: 'Have --backup-volumes of the compute nodes include it.',
+      nextStep: 'Add it to --backup-volumes on the compute nodes.',
     });
   }
 

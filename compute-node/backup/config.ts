@@ -32,7 +32,7 @@ export function limitsOf(config: BackupConfig): BackupLimits {
     return { ...defaults, keepMs: days * DAY_MS, intervalMs, verifyMs };
   throw new TidemarkError(
     'BAD_REQUEST',
-    'backup needs a url; days and intervalMs are at least 1, volumes is a list',
+    'backup requires a url; days and intervalMs must be at least 1, and volumes must be a list',
     {
       nextStep: "Write backup: { url: 's3://BUCKET/PREFIX', days: 35, volumes: ['main', 'app-*'] }.",
     },

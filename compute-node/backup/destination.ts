@@ -49,7 +49,7 @@ export class BackupDestination {
     if (keySource?.kind !== 'file') return;
     this.#watch = watchFiles([keySource.path], () =>
       this.#readKeys().catch((error: unknown) =>
-        logger.log('warn', 'the backup has not taken the new master key yet', { error }),
+        logger.log('warn', 'the backup does not use the new master key yet', { error }),
       ),
     );
   }

@@ -25,13 +25,17 @@ async function requirePlainStorage(clients: StorageNodeClients): Promise<void> {
   const heard = answers.flatMap((answer) =>
     answer.status === 'fulfilled' && answer.value.refusal === null ? answer.value : [],
   );
-  if (heard.length === 0) throw new TidemarkError('NO_QUORUM', 'no storage node says whether it encrypts');
+  if (heard.length === 0)
+    throw new TidemarkError(
+      'NO_QUORUM',
+      'could not determine whether the cluster is encrypted: no storage node responded',
+    );
   if (!heard.some(({ masterKey }) => masterKey)) return;
   throw new TidemarkError(
     'WRONG_KEY',
-    'storage nodes encrypt, and this compute node has no master key for the backup',
+    'the storage nodes are encrypted, but this compute node has no master key for the backup',
     {
-      nextStep: 'Give it one with --encryption-key-file, or in TIDEMARK_ENCRYPTION_KEY_FILE.',
+      nextStep: 'Provide one with --encryption-key-file or TIDEMARK_ENCRYPTION_KEY_FILE.',
     },
   );
 }

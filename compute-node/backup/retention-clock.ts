@@ -40,7 +40,8 @@ export class RetentionClock {
     const jumpMicros = wallMicros - (before.at(-1)?.wallMicros ?? wallMicros) - measuredMicros;
     const hasJumped = Math.abs(jumpMicros) > allowanceOf(keepMicros);
     if (hasJumped) {
-      const message = 'the clock has jumped, or the cluster was stopped for long: backups expire later';
+      const message =
+        'the clock jumped, or the cluster was stopped for a long time; backup expiry is postponed';
       logger.log('warn', message, { jumpMs: Math.round(jumpMicros / 1_000) });
     }
     if (hasJumped || monotonicMs - this.#savedAtMs >= limits.surveyMs / 2) {

@@ -82,8 +82,8 @@ export class FillingOfVolume implements Filling {
   }
 
   async write(firstPage: number, bytes: Uint8Array): Promise<void> {
-    assert(firstPage > this.#lastPage, `page ${firstPage} comes behind page ${this.#lastPage}`);
-    assert(bytes.length % PAGE_SIZE_BYTES === 0, `${bytes.length} bytes are no whole pages`);
+    assert(firstPage > this.#lastPage, `page ${firstPage} is out of order after page ${this.#lastPage}`);
+    assert(bytes.length % PAGE_SIZE_BYTES === 0, `${bytes.length} bytes is not a whole number of pages`);
     const { pgPages } = this.#options;
     const end = toPageNumber(firstPage + bytes.length / PAGE_SIZE_BYTES);
     for (let page = toPageNumber(firstPage); page < end; ) {
@@ -101,7 +101,10 @@ export class FillingOfVolume implements Filling {
   }
 
   finish(pageCount: number): Promise<FilledVolume> {
-    assert(this.#finishing === null && pageCount >= Math.max(1, this.#lastPage), 'a filling ends once');
+    assert(
+      this.#finishing === null && pageCount >= Math.max(1, this.#lastPage),
+      'a bulk load must end only once',
+    );
     this.#finishing = this.#finish(toPageNumber(pageCount));
     return this.#finishing;
   }
@@ -123,7 +126,11 @@ export class FillingOfVolume implements Filling {
     await this.#commit(clock.now().wallMicros);
     await this.#options.signOfLife.end();
     this.#options.onEnded();
-    logger.log('info', 'filled a new volume', { name: named.name, volume: named.volume, pages: lastPage });
+    logger.log('info', 'bulk-loaded a new volume', {
+      name: named.name,
+      volume: named.volume,
+      pages: lastPage,
+    });
     return { name: named.name, volume: named.volume, pages: lastPage, lsn: FILLED_LSN };
   }
 
@@ -200,7 +207,7 @@ export class FillingOfVolume implements Filling {
       proposed: null,
     }));
     const [planned] = planPgs(known, pg + 1, directory.cluster);
-    assert(planned !== undefined, 'the next group is planned');
+    assert(planned !== undefined, 'the next PG must be planned');
     return planned.members;
   }
 
@@ -217,8 +224,8 @@ export class FillingOfVolume implements Filling {
   #refuseIfGivenUp(): void {
     if (this.#options.signOfLife.isGivenUp) throw makingTooSlow(this.name);
     if (!this.#isGivenUp) return;
-    throw new TidemarkError('INTERRUPTED', `the filling of volume '${this.name}' was given up`, {
-      nextStep: 'Begin anew; nothing is left behind.',
+    throw new TidemarkError('INTERRUPTED', `the bulk load of volume '${this.name}' was aborted`, {
+      nextStep: 'Retry from the start; no partial data is left behind.',
     });
   }
 
@@ -230,7 +237,7 @@ export class FillingOfVolume implements Filling {
       await giveUp(named);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      logger.log('warn', 'what was filled of a new volume is cleared away later', {
+      logger.log('warn', 'cleanup of an aborted bulk load is deferred', {
         name: named.name,
         error,
       });

@@ -116,10 +116,9 @@ export class VolumeFillerOnNode implements VolumeFiller {
 function notUpgraded(): TidemarkError {
   return new TidemarkError(
     'NOT_UPGRADED',
-    'new volumes cannot be filled with pages: a process of the cluster may be of a release that does not know how',
+    'bulk load is not available: a process in the cluster may run a release that does not support it',
     {
-      nextStep:
-        'Once every process runs this release, `tidemark upgrade` lets the cluster use what it brings.',
+      nextStep: 'Upgrade every process to this release, then run `tidemark upgrade` to enable its features.',
     },
   );
 }

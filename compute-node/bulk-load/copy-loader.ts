@@ -86,7 +86,7 @@ export class FilledCopy {
         if (reply.digest === digest) return;
         throw new TidemarkError(
           'CORRUPT',
-          `storage node ${this.#node} has other bytes on pages ${firstPage} to ${lastPage} than it was sent`,
+          `pages ${firstPage} to ${lastPage} on storage node ${this.#node} differ from the pages that were sent`,
         );
       });
     }
@@ -96,7 +96,10 @@ export class FilledCopy {
   install(values: Pick<RequestOf<'install'>, 'manifest' | 'retention'>): Promise<void> {
     return this.#attempt('install', { ...this.#of, ...values }, BEGIN_TIMEOUT_MS, ({ hydrated }) => {
       if (hydrated) return;
-      throw new TidemarkError('BEHIND', `storage node ${this.#node} copies its pages from the others`);
+      throw new TidemarkError(
+        'BEHIND',
+        `storage node ${this.#node} is still copying its pages from its peers`,
+      );
     });
   }
 
@@ -113,7 +116,10 @@ export class FilledCopy {
         timeoutMs: Math.min(timeoutMs, this.#maxCallMs),
       });
       if (reply === undefined)
-        throw new TidemarkError('UNAVAILABLE', `storage node ${this.#node} is not known here yet`);
+        throw new TidemarkError(
+          'UNAVAILABLE',
+          `storage node ${this.#node} is not known to this compute node yet`,
+        );
       if (reply.refusal !== null) throw errorOf(reply.refusal);
       look(reply);
     } catch (error) {

@@ -91,12 +91,12 @@ function tooFew(failures: readonly TidemarkError[]): TidemarkError {
   const isFull = codes.has('DISK_FULL');
   return new TidemarkError(
     isFull ? 'DISK_FULL' : 'NO_QUORUM',
-    `only ${COPIES - failures.length} of ${COPIES} storage nodes take the new volume's pages, and ${WRITE_QUORUM} must: ${why}`,
+    `only ${COPIES - failures.length} of ${COPIES} storage nodes accepted the pages of the new volume, but ${WRITE_QUORUM} are required: ${why}`,
     {
       cause: failures[0],
       nextStep: isFull
-        ? 'Make room on their disks, then try again; nothing is left behind.'
-        : 'Check with `tidemark status` that four storage nodes of six are up, then try again; nothing is left behind.',
+        ? 'Free up space on their disks, then retry; no partial data is left behind.'
+        : 'Run `tidemark status` to check that four of six storage nodes are up, then retry; no partial data is left behind.',
     },
   );
 }

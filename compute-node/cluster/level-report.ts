@@ -32,14 +32,14 @@ export function reportLevel(
   const hindrances = new Set<string>();
   const limit = (who: string, known: number): void => {
     possible = Math.min(possible, known);
-    if (known < highest) hindrances.add(`${who} knows level ${known} only`);
+    if (known < highest) hindrances.add(`${who} supports only level ${known}`);
   };
   for (const { nodeId } of nodes) {
     const levels = told.get(nodeId) ?? null;
     if (levels === null) {
       if (draining.includes(nodeId) || highest === inForce) continue;
       possible = FIRST_LEVEL;
-      hindrances.add(`storage node ${nodeId} does not answer`);
+      hindrances.add(`storage node ${nodeId} does not respond`);
       continue;
     }
     limit(`storage node ${nodeId} (version ${levels.version})`, knownLevel(levels.highestLevel));

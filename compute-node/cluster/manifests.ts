@@ -146,7 +146,7 @@ export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTe
   const head = headRun(before.runs);
   assert(
     compareEpochs(epoch, head.epoch) > 0,
-    `a run of epoch ${head.epoch.number} cannot be followed by ${epoch.number}`,
+    `a run of epoch ${head.epoch.number} cannot be followed by epoch ${epoch.number}`,
   );
   const lastStamp = Math.max(head.lastCommitTimeMicros, found.lastCommitTimeMicros);
   const openedAtMicros = Math.max(lastStamp + 1, term.wallMicros);
@@ -158,15 +158,15 @@ export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTe
     lastCommitTimeMicros: openedAtMicros,
   };
   if (isOrigin(before)) {
-    assert(found.vdl === head.firstLsn - 1, `found VDL ${found.vdl} in a volume that nobody ever wrote to`);
+    assert(found.vdl === head.firstLsn - 1, `found VDL ${found.vdl} in a volume that was never written to`);
     return { ...before, epoch, runs: [{ ...head, ...opening }] };
   }
   assert(head.lastLsn === null, `the head run of volume ${before.volume} is closed`);
   assert(
     found.vdl >= head.firstLsn - 1,
-    `VDL ${found.vdl} lies before the head run (first ${head.firstLsn})`,
+    `VDL ${found.vdl} precedes the head run (first LSN ${head.firstLsn})`,
   );
-  assert(found.tails.length === before.pgs.length, 'one tail per PG');
+  assert(found.tails.length === before.pgs.length, 'expected one tail per PG');
   const closed: Run = {
     ...head,
     lastLsn: found.vdl,
@@ -190,8 +190,8 @@ function onRun(runs: readonly Run[], { run: id, lsn }: Omit<RunParent, 'volume'>
   const lastLsn = run?.lastLsn ?? null;
   if (run !== null && lastLsn !== null && lsn >= run.firstLsn - 1 && (lsn <= lastLsn || isSealed(run)))
     return { run: run.id, lsn: Math.min(lsn, lastLsn) as Lsn };
-  throw new TidemarkError('CUT', `LSN ${lsn} is not of run ${id}`, {
-    nextStep: 'Name a time, or the LSN of a commit that exists.',
+  throw new TidemarkError('CUT', `LSN ${lsn} is not in run ${id}`, {
+    nextStep: 'Specify a time, or the LSN of an existing commit.',
   });
 }
 

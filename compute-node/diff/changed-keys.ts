@@ -419,9 +419,13 @@ function mayBeOverflow(data: Uint8Array, kind: PageKind | null, size: number): b
 
 /** Returns the error for a child page that cannot be parsed. Skipping the page would miss its rows. */
 function brokenTree(page: number): TidemarkError {
-  return new TidemarkError('CORRUPT', `page ${page} is part of a table's tree, and is no page of one`, {
-    nextStep: 'See what PRAGMA integrity_check says of both moments.',
-  });
+  return new TidemarkError(
+    'CORRUPT',
+    `page ${page} is referenced by a table's B-tree but is not a B-tree page`,
+    {
+      nextStep: 'Run PRAGMA integrity_check at both points in time.',
+    },
+  );
 }
 
 function nameOf(key: TreeKey): string {

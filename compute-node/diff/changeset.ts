@@ -114,17 +114,19 @@ export class ChangesetWriter {
       }
       return;
     }
-    throw new TidemarkError('TOO_LARGE', `the changes take more than ${MAX_CHANGESET_BYTES / MIB} MiB`, {
-      nextStep: 'Take one table at a time, or moments that are closer to each other.',
+    throw new TidemarkError('TOO_LARGE', `the changeset exceeds ${MAX_CHANGESET_BYTES / MIB} MiB`, {
+      nextStep: 'Compare one table at a time, or points in time that are closer together.',
     });
   }
 }
 
 function cannotHold({ keyColumns, columns }: ComparedTable, { hasNullKey }: RowChange): string | null {
-  if (hasNullKey) return 'whose primary key is NULL: it cannot be told apart';
+  if (hasNullKey) return 'whose primary key is NULL, so it cannot be identified';
   // SQLite would mistake the column for the rowid, and then skip the whole table.
   const hidesRowid = keyColumns.length === 0 && columns.some((name) => name.toLowerCase() === ROWID);
-  return hidesRowid ? `that has no primary key, and a column named ${ROWID}: no changeset can name it` : null;
+  return hidesRowid
+    ? `in a table with no primary key and a column named ${ROWID}, so a changeset cannot identify it`
+    : null;
 }
 
 function valueParts(value: SqlValue | undefined): readonly Uint8Array[] {

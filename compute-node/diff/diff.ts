@@ -96,7 +96,7 @@ function refuseUnknown(name: string, ...schemas: readonly Schema[]): void {
     schemas.flatMap(({ tables, objects }) => [...tables.keys(), ...objects.map(({ table }) => table)]),
   );
   if ([...names].some((known) => known.toLowerCase() === name.toLowerCase())) return;
-  throw noSuchTable(name, names, 'either of the two');
+  throw noSuchTable(name, names, 'either side');
 }
 
 /** Returns the changed keys of each table, in the order of `tables`. */

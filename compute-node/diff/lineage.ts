@@ -32,7 +32,10 @@ export class Lineage {
     await this.#learnParents(manifest.runs);
     const path = visiblePathAcross((volume) => this.#runs.get(volume) ?? null, point);
     if (path !== null) return path;
-    throw new TidemarkError('CORRUPT', `volume '${manifest.volume}' goes on from a run that does not exist`);
+    throw new TidemarkError(
+      'CORRUPT',
+      `volume '${manifest.volume}' continues from a run that does not exist`,
+    );
   }
 
   /** Returns the SCL that a segment of `pg` needs to cover `stretch`, an LSN range on the point's path. */
@@ -57,8 +60,8 @@ export class Lineage {
       readRetention(registers, named),
     ]);
     if (retention.dropped) {
-      throw new TidemarkError('VOLUME_DROPPED', 'the volume that both descend from was dropped', {
-        nextStep: 'Their common past cannot be opened any more.',
+      throw new TidemarkError('VOLUME_DROPPED', 'the common ancestor of the two volumes was dropped', {
+        nextStep: 'Their common history can no longer be opened.',
       });
     }
     if (!isKept(manifest.runs, retention, point)) throw gone(point);
@@ -107,13 +110,13 @@ export class Lineage {
   async #named(volume: VolumeId): Promise<NamedVolume> {
     const named = await this.#directory.records.read(volume);
     if (named !== null) return named;
-    throw new TidemarkError('VOLUME_DROPPED', `there is no volume ${volume} any more`);
+    throw new TidemarkError('VOLUME_DROPPED', `volume ${volume} no longer exists`);
   }
 }
 
 /** The message omits the volume's name, because it may be a parent on which the client has no role. */
 function gone({ lsn }: ReadPoint): TidemarkError {
-  return new TidemarkError('GONE', `LSN ${lsn}, where the two volumes diverged, is not kept any more`, {
-    nextStep: 'See with `tidemark volumes` how far back each volume reaches.',
+  return new TidemarkError('GONE', `LSN ${lsn}, where the two volumes diverged, is no longer retained`, {
+    nextStep: 'Run `tidemark volumes` to see how much history each volume retains.',
   });
 }

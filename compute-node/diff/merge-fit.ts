@@ -21,13 +21,13 @@ export function refuseMisfits(
   for (const table of tables) {
     const shape = there.get(table.name);
     if (shape === undefined) {
-      throw misfit(`table '${table.name}' changed, and is not in '${into}' any more`);
+      throw misfit(`table '${table.name}' changed, but no longer exists in '${into}'`);
     }
     if (!table.columns.every((name, index) => name === shape.columns[index]?.name)) {
-      throw misfit(`table '${table.name}' has other columns in '${into}'`);
+      throw misfit(`table '${table.name}' has different columns in '${into}'`);
     }
     if (JSON.stringify(table.keyColumns) !== JSON.stringify(shape.keyColumns)) {
-      throw misfit(`table '${table.name}' has another primary key in '${into}'`);
+      throw misfit(`table '${table.name}' has a different primary key in '${into}'`);
     }
     if (shape.keyColumns.length === 0 && shape.columns.some(({ name }) => name.toLowerCase() === '_rowid_')) {
       throw misfit(`table '${table.name}' has no primary key, and a column named _rowid_ in '${into}'`);
@@ -36,8 +36,8 @@ export function refuseMisfits(
     if (clause !== null) {
       throw new TidemarkError(
         'UNSUPPORTED',
-        `table '${table.name}' is declared with ON CONFLICT ${clause}: SQLite would settle conflicts by itself`,
-        { nextStep: 'Bring its rows over by hand, or give the table its constraints without that clause.' },
+        `table '${table.name}' is declared with ON CONFLICT ${clause}: SQLite would resolve conflicts automatically`,
+        { nextStep: "Copy its rows manually, or declare the table's constraints without that clause." },
       );
     }
   }
@@ -59,6 +59,6 @@ function conflictClause(sql: string): string | null {
 
 function misfit(message: string): TidemarkError {
   return new TidemarkError('MERGE_CONFLICT', message, {
-    nextStep: 'Bring both to the same schema first, and merge then.',
+    nextStep: 'Give both volumes the same schema, then merge again.',
   });
 }

@@ -106,9 +106,9 @@ export async function merge(differences: Differences, request: MergeRequest): Pr
   if (into.includes('@')) {
     throw new TidemarkError(
       'BAD_REQUEST',
-      `'${into}' is a moment of the past; a merge needs a volume to write to`,
+      `'${into}' is a read-only point in time; the target of a merge must be a volume`,
       {
-        nextStep: 'Name the volume alone, or clone that moment and merge into the clone.',
+        nextStep: 'Specify only the volume name, or clone that point in time and merge into the clone.',
       },
     );
   }
@@ -137,9 +137,9 @@ async function baseOf(lineage: Lineage, theirs: ResolvedPoint, ours: ResolvedPoi
   if (point !== null) return (await lineage.asBranchOf([theirs, ours], point)) ?? lineage.resolve(point);
   throw new TidemarkError(
     'BAD_REQUEST',
-    `'${theirs.name}' and '${ours.name}' have no common past to merge from`,
+    `'${theirs.name}' and '${ours.name}' have no common ancestor to merge from`,
     {
-      nextStep: 'Merge clones with what they were cloned from, or with each other.',
+      nextStep: 'Merge a clone with its parent, or with another clone of that parent.',
     },
   );
 }
@@ -149,8 +149,8 @@ const MAX_UPDATED_BYTES = 256 * MIB;
 
 function tooManyUpdates(): TidemarkError {
   const size = `${MAX_UPDATED_BYTES / MIB} MiB`;
-  return new TidemarkError('TOO_LARGE', `the rows that were updated take more than ${size}`, {
-    nextStep: 'Merge an earlier moment first, or with --policy abort or ours.',
+  return new TidemarkError('TOO_LARGE', `the updated rows exceed ${size}`, {
+    nextStep: 'Merge an earlier point in time first, or use --policy abort or --policy ours.',
   });
 }
 
@@ -189,7 +189,7 @@ async function changesBetween(
       'UNSUPPORTED',
       `a row of table '${firstLeftOut.table}' changed ${firstLeftOut.because}`,
       {
-        nextStep: 'Give such rows a key, or bring them over by hand.',
+        nextStep: 'Give such rows a key, or copy them manually.',
       },
     );
   }
@@ -210,7 +210,7 @@ async function refuseVirtual(
   const made = schema.find(({ object }) => /^create\s+virtual\b/i.test(object.sql));
   if (made !== undefined) {
     throw new TidemarkError('UNSUPPORTED', `virtual table '${made.object.name}' was ${made.kind}`, {
-      nextStep: 'Create or drop it there by hand, and merge then.',
+      nextStep: 'Create or drop it manually in the target volume, then merge again.',
     });
   }
   const shadows = [...tables.keys()].filter(({ shapes }) => shapes[1]?.isShadow === true);
@@ -221,8 +221,11 @@ async function refuseVirtual(
       if (event.kind !== 'row') continue;
       throw new TidemarkError(
         'MERGE_CONFLICT',
-        `table '${name}', which a virtual table keeps, changed on both sides`,
-        { nextStep: 'Bring the rows over by hand, so that the virtual table is kept by its own means.' },
+        `table '${name}', a shadow table of a virtual table, changed on both sides`,
+        {
+          nextStep:
+            'Copy the rows manually through the virtual table, so that it maintains its shadow tables.',
+        },
       );
     }
   }
@@ -356,7 +359,8 @@ const STRONG = { consistency: 'strong' } as const;
 function sideOf(connection: EngineConnection): DiffSide {
   return {
     query: (statements) => runQueries(connection, statements),
-    readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'an open transaction has no pages yet')),
+    readPages: () =>
+      Promise.reject(new TidemarkError('INTERNAL', 'the pages of an open transaction cannot be read')),
   };
 }
 
@@ -383,7 +387,7 @@ function neededSchema(
       );
     }
     throw new TidemarkError('MERGE_CONFLICT', `${object.type} '${object.name}' was ${change.kind}`, {
-      nextStep: `Change the schema of '${into}' the same way first, and merge then.`,
+      nextStep: `Apply the same schema change to '${into}', then merge again.`,
     });
   });
 }
@@ -445,7 +449,7 @@ function asRefusal({ error }: SqlFailure, into: string): TidemarkError {
     'MERGE_CONFLICT',
     `nothing was merged into '${into}': ${error.message} (${error.code})`,
     {
-      nextStep: 'Settle that there first, and merge then.',
+      nextStep: 'Resolve the problem in the target volume, then merge again.',
     },
   );
 }

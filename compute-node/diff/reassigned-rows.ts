@@ -115,7 +115,7 @@ async function childrenOf(side: DiffSide, reference: ContestedReference): Promis
     throw new TidemarkError(
       'TOO_LARGE',
       `more than ${MAX_CHILDREN} rows of table '${child.name}' refer to conflicting rows of '${parent.name}'`,
-      { nextStep: `Resolve the conflicts in '${parent.name}' by hand, then merge again.` },
+      { nextStep: `Resolve the conflicts in '${parent.name}' manually, then merge again.` },
     );
   }
   return links;

@@ -173,5 +173,5 @@ function valueAs(type: bigint, bytes: Uint8Array): RawValue {
 }
 
 function malformed(): TidemarkError {
-  return new TidemarkError('CORRUPT', 'a record of the database is malformed');
+  return new TidemarkError('CORRUPT', 'a database record is malformed');
 }

@@ -56,8 +56,8 @@ export async function restoreRows(
 ): Promise<RestoreOutcome> {
   const { name, moment } = splitMoment(request.from);
   if (moment === null) {
-    throw new TidemarkError('BAD_REQUEST', `'${request.from}' names no moment of the past`, {
-      nextStep: `Say which, as in ${name}@-15m.`,
+    throw new TidemarkError('BAD_REQUEST', `'${request.from}' does not specify a point in time`, {
+      nextStep: `Add one, as in ${name}@-15m.`,
     });
   }
   const select = parseSelect(request.select);
@@ -87,9 +87,9 @@ async function tableOf(side: DiffSide, name: string, where: string): Promise<Tab
   if (found === undefined) throw noSuchTable(name, tables.keys(), where);
   throw new TidemarkError(
     'BAD_REQUEST',
-    `table '${name}' in ${where} is one that SQLite or a virtual table keeps`,
+    `table '${name}' in ${where} is internal to SQLite or to a virtual table`,
     {
-      nextStep: 'Name a table of your own.',
+      nextStep: 'Specify a user table.',
     },
   );
 }
@@ -97,7 +97,7 @@ async function tableOf(side: DiffSide, name: string, where: string): Promise<Tab
 function presentSide(connection: EngineConnection): DiffSide {
   return {
     query: (statements) => runQueries(connection, statements),
-    readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'the present is read by SQL')),
+    readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'the current state must be read with SQL')),
   };
 }
 
@@ -123,9 +123,9 @@ function planOf(past: TableShape, present: TableShape): RestorePlan {
   if (!isSameKey || keyColumns.length === 0) {
     throw new TidemarkError(
       'UNSUPPORTED',
-      `rows of table '${present.name}' are told apart in another way by now`,
+      `the key that identifies the rows of table '${present.name}' has changed`,
       {
-        nextStep: 'Select them from the past and insert them by hand.',
+        nextStep: 'Select the rows at that point in time and insert them manually.',
       },
     );
   }
@@ -165,9 +165,9 @@ async function selectRows(
     if ((keyless ?? 0) > 0) {
       throw new TidemarkError(
         'UNSUPPORTED',
-        `${keyless} of the rows have NULL in their key: they cannot be told apart`,
+        `${keyless} of the rows have NULL in their key and cannot be identified`,
         {
-          nextStep: 'Leave them out of the SELECT, and insert them by hand.',
+          nextStep: 'Exclude them from the SELECT, and insert them manually.',
         },
       );
     }
@@ -178,8 +178,8 @@ async function selectRows(
   }
   throw new TidemarkError(
     'TOO_LARGE',
-    `more than ${MAX_ROWS} rows, or ${MAX_BYTES / MIB} MiB of them, are to be brought back`,
-    { nextStep: 'Bring them back in parts, or go back as a whole with `tidemark backtrack`.' },
+    `the rows to restore exceed the limit of ${MAX_ROWS} rows or ${MAX_BYTES / MIB} MiB`,
+    { nextStep: 'Restore them in parts, or rewind the whole volume with `tidemark backtrack`.' },
   );
 }
 
@@ -244,13 +244,13 @@ async function restore(
     const parents = missing.map((name) => `'${name}'`).join(', ');
     throw new TidemarkError(
       'MERGE_CONFLICT',
-      `no row was brought back: ${error.message} (${error.error.code})`,
+      `no rows were restored: ${error.message} (${error.error.code})`,
       {
         cause: error,
         nextStep:
           missing.length === 0
-            ? 'Settle that first, or select fewer rows.'
-            : `Some refer to rows of ${parents} that are not there: bring those back first.`,
+            ? 'Resolve that problem first, or select fewer rows.'
+            : `Some rows refer to missing rows of ${parents}: restore those first.`,
       },
     );
   }
@@ -259,9 +259,9 @@ async function restore(
 function skippedByTrigger(table: string): TidemarkError {
   return new TidemarkError(
     'MERGE_CONFLICT',
-    `no row was brought back: a trigger on '${table}' skips or removes some of them`,
+    `no rows were restored: a trigger on '${table}' skips or removes some of them`,
     {
-      nextStep: 'Leave those rows out of the SELECT, or drop the trigger while you restore them.',
+      nextStep: 'Exclude those rows from the SELECT, or drop the trigger while you restore them.',
     },
   );
 }

@@ -27,9 +27,13 @@ export function parseSelect(sql: string): RestoreSelect {
   const match = SELECT.exec(sql.replace(/;\s*$/, ''));
   const [, table, word, behind = ''] = match ?? [];
   if (table === undefined) {
-    throw new TidemarkError('BAD_REQUEST', 'rows are named by SELECT * FROM a table, with any conditions', {
-      nextStep: 'Write it like: SELECT * FROM orders WHERE customer = 7',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      'the rows must be selected with SELECT * FROM a table, with optional conditions',
+      {
+        nextStep: 'Example: SELECT * FROM orders WHERE customer = 7',
+      },
+    );
   }
   const isAlias = word !== undefined && !NO_ALIAS.test(word);
   const rest = word === undefined ? behind : ` ${word}${behind}`;
@@ -51,8 +55,8 @@ function refuseOtherRows(rest: string): void {
     if (kind === 'other' && text === ')') depth -= 1;
     const isCompound = kind === 'word' && depth === 0 && /^(?:union|except|intersect)$/i.test(text);
     if (!isCompound && depth >= 0) continue;
-    throw new TidemarkError('BAD_REQUEST', `near "${text}": rows are named by one SELECT alone`, {
-      nextStep: 'Put the others into a condition: … WHERE id IN (SELECT … UNION SELECT …)',
+    throw new TidemarkError('BAD_REQUEST', `near "${text}": the rows must be selected with a single SELECT`, {
+      nextStep: 'Move the other queries into a condition: … WHERE id IN (SELECT … UNION SELECT …)',
     });
   }
 }

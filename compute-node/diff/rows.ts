@@ -59,7 +59,7 @@ export async function* changedRows(
       continue;
     throw new TidemarkError(
       'UNSUPPORTED',
-      `rows of table '${table.name}' cannot be asked for: its columns hide all three names of the rowid`,
+      `rows of table '${table.name}' cannot be looked up: its columns shadow all three names of the rowid`,
       {
         nextStep: 'Compare the other tables one by one, or rename one of its columns rowid, oid or _rowid_.',
       },
@@ -140,7 +140,7 @@ class Matcher {
     throw new TidemarkError(
       'TOO_LARGE',
       `more than ${MAX_HELD_BYTES / MIB} MiB of rows of table '${this.#table.name}' differ`,
-      { nextStep: 'Compare one table at a time, or moments that are closer to each other.' },
+      { nextStep: 'Compare one table at a time, or points in time that are closer together.' },
     );
   }
 

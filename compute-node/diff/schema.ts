@@ -152,13 +152,9 @@ async function readShapes(
 function refuseUnwritableNames(names: readonly string[]): void {
   const name = names.find(hasEscapedBytes);
   if (name === undefined) return;
-  throw new TidemarkError(
-    'UNSUPPORTED',
-    `the name '${name.toWellFormed()}' of a table or a column is not UTF-8`,
-    {
-      nextStep: 'Export the volume, rename it with the program that created it, and import the file again.',
-    },
-  );
+  throw new TidemarkError('UNSUPPORTED', `the table or column name '${name.toWellFormed()}' is not UTF-8`, {
+    nextStep: 'Export the volume, rename it with the program that created it, and import the file again.',
+  });
 }
 
 function rowidName(taken: ReadonlySet<string>, key: string | undefined): string | null {

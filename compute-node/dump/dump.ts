@@ -60,13 +60,13 @@ export async function dump(client: SqlClient, write: Write, pattern: string | nu
   if (longRows > 0) {
     throw new TidemarkError(
       'TOO_LARGE',
-      `the dump is whole, but has statements longer than ${MAX_SQL_BYTES} bytes (${longRows}): sqlite3 reads them back, Tidemark does not`,
+      `the dump is complete, but has statements longer than ${MAX_SQL_BYTES} bytes (${longRows}): sqlite3 can load them, but Tidemark cannot`,
       { nextStep: EXPORT },
     );
   }
 }
 
-const EXPORT = '`tidemark export` writes a database file, whatever its size, and `tidemark import` reads it.';
+const EXPORT = 'Use `tidemark export` and `tidemark import`, which handle database files of any size.';
 
 function isOutOfTime(error: unknown): error is StatementError {
   if (!(error instanceof StatementError)) return false;

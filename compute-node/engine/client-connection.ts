@@ -111,7 +111,7 @@ export class ClientConnection implements MergeConnection {
   async describe(sql: string): Promise<StatementDescription> {
     const { done } = await this.#run({ kind: 'describe', sql }, { consistency: 'strong' }, null);
     if (done.error !== null) throw new SqlFailure(done.error);
-    assert(done.description !== null, 'a description without one');
+    assert(done.description !== null, 'a describe request returned no description');
     return done.description;
   }
 
@@ -119,7 +119,7 @@ export class ClientConnection implements MergeConnection {
     const source: ProgramSource = { kind: 'changeset', changeset, policy };
     const { done } = await this.#run(source, { consistency: 'strong' }, null);
     if (done.error !== null) throw new SqlFailure(done.error);
-    assert(done.changeset !== null, 'a changeset without an outcome');
+    assert(done.changeset !== null, 'applying a changeset returned no outcome');
     return done.changeset;
   }
 
@@ -256,8 +256,8 @@ export class ClientConnection implements MergeConnection {
     // An LSN beyond this node's head may come from a newer writer.
     if (minLsn > volume.headLsn) await volume.confirmReadable();
     if (minLsn > volume.headLsn) {
-      throw new TidemarkError('BAD_REQUEST', `LSN ${minLsn} was never given out by volume '${volume.name}'`, {
-        nextStep: 'Send the LSN of an earlier result of the same volume, or none.',
+      throw new TidemarkError('BAD_REQUEST', `LSN ${minLsn} was never issued by volume '${volume.name}'`, {
+        nextStep: 'Send the LSN of an earlier result from the same volume, or omit it.',
       });
     }
     await volume.whenDurable(minLsn);
@@ -282,5 +282,7 @@ export class ClientConnection implements MergeConnection {
 }
 
 function closedConnection(): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', 'the connection was closed', { nextStep: 'Open a new one.' });
+  return new TidemarkError('UNAVAILABLE', 'the connection was closed', {
+    nextStep: 'Open a new connection.',
+  });
 }

@@ -117,8 +117,8 @@ function brokenBy({ message, stack }: Extract<FromWorker, { readonly kind: 'fail
 
 export function brokenError(cause: unknown): TidemarkError {
   const message = cause instanceof Error ? cause.message : String(cause);
-  return new TidemarkError('UNAVAILABLE', `the SQL engine broke: ${message}`, {
+  return new TidemarkError('UNAVAILABLE', `the SQL engine crashed: ${message}`, {
     cause,
-    nextStep: 'Connect again: the volume is opened anew. Please report it with the log.',
+    nextStep: 'Reconnect to reopen the volume. Please report this error, and include the log.',
   });
 }

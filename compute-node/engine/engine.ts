@@ -205,9 +205,9 @@ class VolumeEngine implements Engine {
     if (this.#connections.size >= this.#options.limits.maxConnections) {
       throw new TidemarkError(
         'OVERLOADED',
-        `volume '${this.#volume.name}' has ${this.#connections.size} connections, its limit`,
+        `volume '${this.#volume.name}' has reached its limit of ${this.#connections.size} connections`,
         {
-          nextStep: 'Close connections that are not used, or raise the limit.',
+          nextStep: 'Close unused connections, or raise the limit.',
         },
       );
     }

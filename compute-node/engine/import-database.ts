@@ -109,8 +109,8 @@ export async function openPages(
         ? readUpTo(handle, offset, length)
         : readScratch(handle, key, offset, length));
       if (bytes.length === length) return bytes;
-      throw new TidemarkError('IO_ERROR', 'the file became shorter while it was imported', {
-        nextStep: 'Import a copy that no program writes to.',
+      throw new TidemarkError('IO_ERROR', 'the file was truncated during the import', {
+        nextStep: 'Import a copy that no other program writes to.',
       });
     },
     close: () => handle.close(),
@@ -207,7 +207,7 @@ async function check(
     const result = await new Promise<CheckResult>((resolve, reject) => {
       worker.once('message', resolve);
       worker.on('error', reject);
-      worker.once('exit', () => reject(new Error(`the thread that checks ${name} ended without a result`)));
+      worker.once('exit', () => reject(new Error(`the thread that checks ${name} exited without a result`)));
     });
     if (result.kind === 'fits') return result;
     throw new TidemarkError(result.code, `${name} ${result.why}`, { nextStep: result.nextStep });

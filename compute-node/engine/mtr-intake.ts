@@ -95,7 +95,7 @@ export class MtrIntake {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       try {
         const { cpl } = this.#volume.submit({ changes: unpackChanges(next.changes) }, next.inLine);
-        assert(cpl === next.cpl, `the volume gave CPL ${cpl}, the SQL engine counted on ${next.cpl}`);
+        assert(cpl === next.cpl, `the volume assigned CPL ${cpl}, but the SQL engine expected ${next.cpl}`);
       } catch (error) {
         if (isTidemarkError(error, 'OVERLOADED')) return;
         if (!isTidemarkError(error)) throw error;
@@ -129,6 +129,6 @@ export class MtrIntake {
 export function closedError(cause?: unknown): TidemarkError {
   return new TidemarkError('UNAVAILABLE', 'the SQL engine was closed', {
     cause,
-    nextStep: 'Connect again; the volume is opened when it is used.',
+    nextStep: 'Reconnect; the volume reopens automatically.',
   });
 }

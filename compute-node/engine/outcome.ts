@@ -9,13 +9,13 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 export function outcomeUnknown(cause: unknown): unknown {
   if (isTidemarkError(cause, 'OUTCOME_UNKNOWN')) return cause;
   const why = cause instanceof Error ? cause.message : String(cause);
-  return new TidemarkError('OUTCOME_UNKNOWN', `what was written may have been committed or not: ${why}`, {
+  return new TidemarkError('OUTCOME_UNKNOWN', `the write may or may not have been committed: ${why}`, {
     cause,
-    nextStep: 'Read the data to see whether the change is there before repeating it.',
+    nextStep: 'Check whether the change was applied before you retry.',
   });
 }
 
 /** Returns the error for a batch that its caller has aborted. */
 export function interrupted(): TidemarkError {
-  return new TidemarkError('INTERRUPTED', 'the program was interrupted');
+  return new TidemarkError('INTERRUPTED', 'the batch was interrupted');
 }

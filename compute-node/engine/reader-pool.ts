@@ -171,8 +171,9 @@ export class ReaderPool {
     } else {
       this.#refuse(job, {
         code: 'OVERLOADED',
-        message: `too many long reads are under way: this one has waited for a thread for ${REFUSED_AFTER_MS / 1_000} s`,
-        nextStep: "see what runs with 'tidemark status' and end it with 'tidemark kill', or try again later",
+        message: `too many long reads are running: this one waited ${REFUSED_AFTER_MS / 1_000} s for a thread`,
+        nextStep:
+          "list running statements with 'tidemark status' and cancel them with 'tidemark kill', or retry later",
       });
     }
   }

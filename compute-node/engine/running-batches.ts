@@ -97,8 +97,8 @@ export class RunningPrograms {
     const over = (): void => {};
     const ended = program.run.finished.then(over, over);
     program.run.fail(
-      new TidemarkError('KILLED', 'the statement was ended by an operator of the compute node', {
-        nextStep: 'Ask the operator before sending it again; of an open transaction, send ROLLBACK.',
+      new TidemarkError('KILLED', 'the statement was cancelled by an operator of the compute node', {
+        nextStep: 'Check with the operator before you retry. If a transaction is open, send ROLLBACK.',
       }),
     );
     return { statement, ended };

@@ -428,15 +428,15 @@ function geometryOf(slots: number): Geometry {
 function lostVersion(page: number, at: number, lsn: number, known: number): TidemarkError {
   return new TidemarkError(
     'CORRUPT',
-    `storage answered page ${page} at LSN ${at} with version ${lsn}, older than the known version ${known}`,
-    { nextStep: 'check the storage nodes with tidemark status; the copy that answered has lost records' },
+    `storage returned page ${page} at LSN ${at} with version ${lsn}, older than the known version ${known}`,
+    { nextStep: 'check the storage nodes with tidemark status; the copy that responded has lost records' },
   );
 }
 
 function foreignVersion(page: number, at: number, lsn: number): TidemarkError {
   return new TidemarkError(
     'CORRUPT',
-    `storage answered page ${page} at LSN ${at} with version ${lsn}, which this volume's writer never wrote`,
+    `storage returned page ${page} at LSN ${at} with version ${lsn}, which this volume's writer never wrote`,
     { nextStep: 'check with tidemark status whether two writers share an epoch' },
   );
 }

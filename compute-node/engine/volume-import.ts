@@ -48,8 +48,8 @@ export class VolumeImport {
   ): Promise<{ readonly pages: number; readonly lsn: Lsn }> {
     const { volume, intake } = this.#engine;
     if (this.#underWay !== null) {
-      throw new TidemarkError('OVERLOADED', `an import into volume '${volume.name}' is under way`, {
-        nextStep: 'Wait for its end.',
+      throw new TidemarkError('OVERLOADED', `an import into volume '${volume.name}' is in progress`, {
+        nextStep: 'Wait for it to finish.',
       });
     }
     try {

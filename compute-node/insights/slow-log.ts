@@ -7,7 +7,7 @@ export function slowLog(slowMs: number, logger: Logger): NonNullable<InsightsOpt
     slowMs,
     onSlow: (volume, sql, use) => {
       const { elapsedMs, storageMs, lockMs, quorumMs, clientMs, rowsRead, rowsReturned, pagesRead } = use;
-      logger.log('warn', 'a statement took long', {
+      logger.log('warn', 'slow statement', {
         volume,
         sql,
         tookMs: Math.round(elapsedMs),

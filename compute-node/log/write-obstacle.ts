@@ -11,5 +11,5 @@ export interface WriteObstacle {
 }
 
 export function obstacleError({ code, why, nextStep }: WriteObstacle): TidemarkError {
-  return new TidemarkError(code, `no write can begin: ${why}; reads go on`, { nextStep });
+  return new TidemarkError(code, `writes are blocked: ${why}; reads still work`, { nextStep });
 }

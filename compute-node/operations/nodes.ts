@@ -114,7 +114,7 @@ export class NodeOperations {
     } finally {
       client.close();
     }
-    logger.log('info', 'storage node added', { ...node });
+    logger.log('info', 'added a storage node', { ...node });
   }
 
   /** Moves everything off the node, each segment to the least loaded node of its zone. */
@@ -204,13 +204,13 @@ export class NodeOperations {
     const { cluster } = this.#options.directory;
     if (segmentsLeft > 0 && !isBootstrap(cluster, nodeId)) {
       return [
-        `${nodeId} still holds ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
+        `${nodeId} still stores ${segmentsLeft} segment(s): leave it running until \`tidemark node list\` shows none.`,
         'The segments of a dropped volume that has clones do not move. They stay until the last clone is dropped.',
       ];
     }
-    if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be switched off.`];
+    if (!isBootstrap(cluster, nodeId)) return [`${nodeId} can be shut down.`];
     return [
-      `${nodeId} keeps a copy of the cluster's own registers, which do not move: leave it running.`,
+      `${nodeId} stores a copy of the cluster registers, which cannot be moved: leave it running.`,
       `To retire its machine, start an empty storage node under the same id (${nodeId}) elsewhere and change its address in the configuration.`,
     ];
   }
@@ -239,7 +239,7 @@ function checkMayReplace(nodes: readonly ClusterNode[], leaving: NodeId, taker: 
   if (leaving !== taker && from === to) return;
   const why =
     leaving === taker
-      ? `${taker} cannot take its own place`
-      : `${taker} is in ${to}, ${leaving} in ${from}: a protection group keeps two segments in each of three zones`;
-  throw new TidemarkError('BAD_REQUEST', why, { nextStep: `Name another storage node of ${from}.` });
+      ? `${taker} cannot replace itself`
+      : `${taker} is in ${to}, but ${leaving} is in ${from}: a protection group needs two segments in each of three zones`;
+  throw new TidemarkError('BAD_REQUEST', why, { nextStep: `Choose another storage node in ${from}.` });
 }

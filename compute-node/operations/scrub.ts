@@ -44,7 +44,7 @@ export async function* scrubNodes(
   const watches = wishes.nodeIds.map((nodeId) => new Watch(wishes, nodeId));
   await Promise.all(watches.map((watch) => watch.ask()));
   if (watches.every(({ isSilent }) => isSilent)) {
-    throw new TidemarkError('UNAVAILABLE', 'no storage node can be asked to scrub', {
+    throw new TidemarkError('UNAVAILABLE', 'no storage node is available to scrub', {
       nextStep: 'See `tidemark status`.',
     });
   }

@@ -147,7 +147,7 @@ async function advance(options: MoveOptions, access: MembersAccess, pg: PgIndex)
   const { leaving } = options;
   const { pgs, changes } = await access.read();
   const config = pgs[pg];
-  assert(config !== undefined, `PG ${pg} is gone`);
+  assert(config !== undefined, `PG ${pg} no longer exists`);
   const change = changes.find((candidate) => candidate.pg === pg);
   if (change !== undefined) {
     const isOurs = change.from.includes(leaving) && !change.to.includes(leaving);
@@ -222,5 +222,5 @@ function isTransient(error: unknown): boolean {
 }
 
 function abandoned(leaving: NodeId): TidemarkError {
-  return new TidemarkError('INTERRUPTED', `nobody waits any more for segments to leave ${leaving}`);
+  return new TidemarkError('INTERRUPTED', `the request to move segments off ${leaving} was abandoned`);
 }

@@ -210,18 +210,14 @@ export class PeerLink {
     this.#options.channel.send({ kind: 'alive' });
     if (this.#silence.tick(ALIVE_INTERVAL_MS) < SILENT_AFTER_MS) return;
     this.#options.channel.close();
-    this.#onLost(`nothing came from it for ${SILENT_AFTER_MS} ms`);
+    this.#onLost(`it sent nothing for ${SILENT_AFTER_MS} ms`);
   }
 
   #onLost(why: string): void {
     if (this.#lost !== null) return;
-    const reason = new TidemarkError(
-      'UNAVAILABLE',
-      `the compute node that holds the volume is gone: ${why}`,
-      {
-        nextStep: 'Try again: another one takes the volume over.',
-      },
-    );
+    const reason = new TidemarkError('UNAVAILABLE', `lost the connection to the volume's primary: ${why}`, {
+      nextStep: 'Retry; another compute node will take over the volume.',
+    });
     this.#lost = reason;
     this.#aliveTimer.cancel();
     for (const connection of [...this.#connections.values()]) connection.onLinkLost(reason);

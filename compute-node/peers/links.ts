@@ -12,9 +12,9 @@ export class PeerUnreachable extends TidemarkError {
 
   constructor({ url }: Peer, hasEnded: boolean, cause: unknown) {
     const why = cause instanceof Error ? `: ${cause.message}` : '';
-    super('UNAVAILABLE', `the compute node that holds the volume does not answer at ${url}${why}`, {
+    super('UNAVAILABLE', `the volume's primary does not respond at ${url}${why}`, {
       cause,
-      nextStep: 'Start each with --advertise-url URL, where the other compute nodes reach it.',
+      nextStep: 'Start each compute node with --advertise-url set to a URL at which the others can reach it.',
     });
     this.hasEnded = hasEnded;
   }

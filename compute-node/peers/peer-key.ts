@@ -33,7 +33,7 @@ export function checkPeer(headers: Headers, secret: string, life: string): void 
   if (shown.length === expected.length && timingSafeEqual(shown, expected)) return;
   throw new TidemarkError(
     'UNAUTHORIZED',
-    'only compute nodes of this cluster that look for this one may come here',
+    'this endpoint accepts only links that other compute nodes of this cluster address to this node',
     { nextStep: 'Clients connect to /, or to /VOLUME.' },
   );
 }

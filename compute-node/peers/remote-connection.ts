@@ -38,7 +38,7 @@ export class NotBegun extends TidemarkError {
   readonly next: Peer | null;
 
   constructor(cause: Error, next: Peer | null = null) {
-    super('UNAVAILABLE', cause.message, { cause, nextStep: 'Try again.' });
+    super('UNAVAILABLE', cause.message, { cause, nextStep: 'Retry the request.' });
     this.next = next;
   }
 }
@@ -112,7 +112,7 @@ export class RemoteConnection implements EngineConnection {
   async describe(sql: string): Promise<StatementDescription> {
     const end = await this.#run({ kind: 'describe', sql }, { consistency: 'strong' }, () => {});
     if (end.kind === 'description') return end.description;
-    throw new TidemarkError('INTERNAL', 'a description was asked for, and something else came');
+    throw new TidemarkError('INTERNAL', 'unexpected response to a describe request');
   }
 
   renew(): void {
@@ -279,5 +279,5 @@ function isUnknown({ error }: Extract<ProgramEnd, { kind: 'failed' }>): boolean 
 
 function resultOf(end: Finished): ProgramResult {
   if (end.kind === 'result') return end.result;
-  throw new TidemarkError('INTERNAL', 'a result was asked for, and something else came');
+  throw new TidemarkError('INTERNAL', 'unexpected response to a request for a result');
 }

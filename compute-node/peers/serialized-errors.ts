@@ -23,5 +23,5 @@ export function errorTold(told: ToldError): SqlFailure | TidemarkError {
 }
 
 function causeTold(code: ErrorCode): TidemarkError {
-  return new TidemarkError(code, 'as the compute node says that holds the volume');
+  return new TidemarkError(code, "reported by the volume's primary");
 }

@@ -199,7 +199,11 @@ function isNothingDone(error: unknown, { isAutocommit }: EngineConnection, hadEn
 }
 
 export function notOpenHere(volume: string): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', `volume '${volume}' is not held by this compute node any more`, {
-    nextStep: 'Try again: whoever has it now is asked.',
-  });
+  return new TidemarkError(
+    'UNAVAILABLE',
+    `this compute node is no longer the primary of volume '${volume}'`,
+    {
+      nextStep: 'Retry; the request will go to the new primary.',
+    },
+  );
 }

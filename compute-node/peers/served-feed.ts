@@ -111,7 +111,7 @@ export class ServedFeed {
   }
 
   #cutOff(follower: Follower): void {
-    const error = new TidemarkError('OVERLOADED', 'the follower does not keep up with the volume');
+    const error = new TidemarkError('OVERLOADED', 'the read replica cannot keep up with the primary');
     follower.send({ kind: 'feed-ends', feed: follower.feed, error: tellError(error) });
     this.remove(follower);
   }

@@ -207,8 +207,8 @@ export class ServedLink {
   #giveUp(log: AdministeredLog): void {
     const reason = new TidemarkError(
       'UNAVAILABLE',
-      `the compute node that holds volume '${log.name}' does not reach enough storage nodes`,
-      { nextStep: 'Try again: another one takes the volume over.' },
+      `the primary of volume '${log.name}' cannot reach enough storage nodes`,
+      { nextStep: 'Retry; another compute node will take over the volume.' },
     );
     for (const [id, used] of [...this.#used]) {
       if (used !== log) continue;
@@ -223,7 +223,7 @@ export class ServedLink {
     const { onBug } = this.#options;
     if (onBug === undefined) throw error;
     onBug(error);
-    const reason = new TidemarkError('INTERNAL', 'an internal error happened at the primary', {
+    const reason = new TidemarkError('INTERNAL', 'an internal error occurred on the primary', {
       nextStep: "See that compute node's log.",
     });
     const connection = this.#connections.get(id);
@@ -254,11 +254,14 @@ export class ServedLink {
       const { log } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
       if (this.#isClosed) return;
       if (feeds.followersOf(log) >= MAX_FOLLOWERS) {
-        throw new TidemarkError('OVERLOADED', `volume '${volume}' has ${MAX_FOLLOWERS} followers already`);
+        throw new TidemarkError(
+          'OVERLOADED',
+          `volume '${volume}' already has ${MAX_FOLLOWERS} read replicas`,
+        );
       }
       const follower: Follower = {
         feed,
-        id: `follower ${id}.${feed}`,
+        id: `replica ${id}.${feed}`,
         waitingBytes: () => channel.waitingBytes,
         send: (message) => this.#send(message),
       };

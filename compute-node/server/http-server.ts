@@ -429,10 +429,10 @@ function isHangUp(response: ServerResponse, error: unknown): boolean {
 
 function unreadable(error: NodeJS.ErrnoException): SessionError {
   return error.code === LATE
-    ? new SessionError('REQUEST_TIMEOUT', 'the request did not arrive in time', 'send it again')
+    ? new SessionError('REQUEST_TIMEOUT', 'the request did not arrive in time', 'retry the request')
     : new SessionError(
         'BAD_REQUEST',
-        `this is no HTTP request: ${error.message}`,
+        `this is not a valid HTTP request: ${error.message}`,
         'connect with http:// or ws://; for TLS the compute node needs --tls-cert and --tls-key',
       );
 }
@@ -441,7 +441,7 @@ function closing(): SessionError {
   return new SessionError(
     'UNAVAILABLE',
     'the compute node is stopping',
-    'try again, or another compute node',
+    'retry, or use another compute node',
   );
 }
 

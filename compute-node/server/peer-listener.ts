@@ -53,7 +53,7 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
         noteRequestBug(logger, error, 'a link from another compute node');
         socket.destroy();
       });
-    } else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this program serves no clients'));
+    } else refuseSocket(socket, new TidemarkError('UNAVAILABLE', 'this process does not serve clients'));
   });
   const acceptor = tls === null ? null : acceptTls(server, tls, 'http/1.1');
   await new Promise<void>((resolve, reject) => {

@@ -26,7 +26,7 @@ export class PeerServer {
     try {
       checkPeer(request.headers, await secret(), life);
     } catch (error) {
-      logger.log('info', 'a link was refused', { error });
+      logger.log('info', 'rejected a link from another compute node', { error });
       refuseSocket(socket, error);
       return;
     }

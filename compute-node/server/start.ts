@@ -275,7 +275,10 @@ function warnIfPlain({ host, nodes, tls = null, logger }: ComputeNodeConfig): vo
   const warning = plainWarning(host, tls);
   if (warning !== null) logger.log('warn', warning);
   if (tls?.isMutual === false && !nodes.every(({ address }) => isLoopback(parseHostPort(address).host))) {
-    logger.log('warn', 'without --cluster-ca, TLS is for clients only: traffic to storage nodes is plain');
+    logger.log(
+      'warn',
+      'without --cluster-ca, TLS is for clients only: traffic to storage nodes is unencrypted',
+    );
   }
 }
 
@@ -286,6 +289,6 @@ function isSet(value: string | undefined): value is string {
 
 function starting(): TidemarkError {
   return new TidemarkError('UNAVAILABLE', 'the compute node is starting', {
-    nextStep: 'Try again in a moment.',
+    nextStep: 'Retry shortly.',
   });
 }

@@ -39,15 +39,15 @@ export function withMaxStaleness(consistency: Consistency, milliseconds: unknown
   if (typeof milliseconds !== 'string' || !/^\d{1,9}$/.test(milliseconds)) {
     throw new SessionError(
       'BAD_REQUEST',
-      `${JSON.stringify(milliseconds)} is not a maximum staleness`,
-      'give it in whole milliseconds, such as 500',
+      `${JSON.stringify(milliseconds)} is not a valid maximum staleness`,
+      'specify it in whole milliseconds, such as 500',
     );
   }
   if (consistency.level === 'strong') {
     throw new SessionError(
       'BAD_REQUEST',
-      'strong reads are never stale, so they take no maximum staleness',
-      'use session or snapshot with it',
+      'strong reads are never stale, so they do not accept a maximum staleness',
+      'use it with session or snapshot consistency',
     );
   }
   return { ...consistency, maxStalenessMs: Number(milliseconds) };
@@ -59,7 +59,7 @@ function parseLsn(value: unknown): Lsn {
     throw new SessionError(
       'BAD_REQUEST',
       `${JSON.stringify(value)} is not an LSN`,
-      'use the LSN that came with an earlier result, as digits',
+      'use the LSN of an earlier result, as decimal digits',
     );
   }
   return toLsn(number);

@@ -38,8 +38,8 @@ export function noRole(needed: Role, volume: string, has: Role | null): SessionE
   const where = volume === EVERY_VOLUME ? 'on all volumes' : `on volume '${volume}'`;
   return new SessionError(
     'FORBIDDEN',
-    `this takes the role '${needed}' ${where}, and the token gives ${has === null ? 'none' : `'${has}'`} there`,
-    'use a token that gives it',
+    `this operation requires the role '${needed}' ${where}, but the token grants ${has === null ? 'none' : `'${has}'`}`,
+    'use a token that grants that role',
   );
 }
 
@@ -85,12 +85,18 @@ export function reportError(error: unknown): ErrorReport {
     };
   }
   if ((error as NodeJS.ErrnoException)?.code === 'ENOSPC') {
-    const message = 'the disk of the compute node has no room left';
-    return { code: 'DISK_FULL', message, nextStep: 'make room there', extendedCode: null, offset: null };
+    const message = 'the disk of the compute node is full';
+    return {
+      code: 'DISK_FULL',
+      message,
+      nextStep: 'free up space on that disk',
+      extendedCode: null,
+      offset: null,
+    };
   }
   return {
     code: 'INTERNAL',
-    message: 'an internal error happened',
+    message: 'an internal error occurred',
     nextStep: "see the compute node's log",
     extendedCode: null,
     offset: null,

@@ -63,7 +63,7 @@ export class LostTransaction {
     return new SessionError(
       code,
       this.#reason,
-      'nothing of the transaction was kept; send ROLLBACK, then begin it again',
+      "none of the transaction's changes were saved; send ROLLBACK, then retry the transaction",
     );
   }
 }

@@ -141,7 +141,7 @@ export class SessionStream {
   runScriptInTransaction(sql: string, consistency: Consistency): Promise<ProgramResult> {
     return this.#inOrder(async () => {
       if (this.#isInTransaction) return this.#runScript(sql, consistency, undefined);
-      throw new SessionError('TRANSACTION_LOST', 'the transaction is not open', 'begin it again');
+      throw new SessionError('TRANSACTION_LOST', 'the transaction is not open', 'retry the transaction');
     });
   }
 
@@ -193,8 +193,8 @@ export class SessionStream {
     );
     this.#lostState = new SessionError(
       'STREAM_EXPIRED',
-      'the stream ended, and any temporary tables, PRAGMA settings and stored SQL are gone',
-      'create and set them again, then repeat the request',
+      'the stream ended, and any temporary tables, PRAGMA settings and stored SQL were lost',
+      'recreate them, then retry the request',
     );
   }
 
@@ -399,8 +399,8 @@ export class SessionStream {
     if (connection.hasState) {
       this.#lostState = new SessionError(
         code,
-        `the temporary tables and PRAGMA settings of this connection are gone: ${cause}`,
-        'create and set them again, then repeat the request',
+        `the temporary tables and PRAGMA settings of this connection were lost: ${cause}`,
+        'recreate them, then retry the request',
       );
     }
     await connection.close().catch(() => undefined);
@@ -448,7 +448,7 @@ export class SessionStream {
     const limitMs = this.#options.limits.writeTransactionIdleMs;
     this.#lost = new LostTransaction(
       'TRANSACTION_TIMEOUT',
-      `the write transaction was rolled back: nothing happened in it for ${limitMs} ms, and others waited to write`,
+      `the write transaction was rolled back: it was idle for ${limitMs} ms while other writers were waiting`,
     );
     let failed = false;
     try {
@@ -477,7 +477,7 @@ const ROLLBACK: Step = {
 };
 
 function streamClosed(): SessionError {
-  return new SessionError('STREAM_CLOSED', 'the stream is closed', 'open another one');
+  return new SessionError('STREAM_CLOSED', 'the stream is closed', 'open a new stream');
 }
 
 function runOptions(consistency: Consistency, signal: AbortSignal | undefined): Omit<RunOptions, 'onEvent'> {

@@ -41,8 +41,8 @@ export class Sessions {
     if (this.#streams.size >= this.limits.maxStreams && !this.makeRoom()) {
       throw new SessionError(
         'OVERLOADED',
-        `${this.limits.maxStreams} streams are open on this compute node, which is its limit`,
-        'close streams that are not needed, or try again later',
+        `this compute node has reached its limit of ${this.limits.maxStreams} open streams`,
+        'close unused streams, or retry later',
       );
     }
     const stream: SessionStream = new SessionStream({

@@ -26,14 +26,14 @@ export class StoredSql {
     if (this.#texts.size >= maxStoredSqlCount) {
       throw new SessionError(
         'SQL_STORE_TOO_MANY',
-        `${maxStoredSqlCount} SQL texts are stored here already`,
+        `the limit of ${maxStoredSqlCount} stored SQL texts has been reached`,
         'close some with close_sql, or send the SQL with the statement',
       );
     }
     if (this.#bytes + sql.length > maxStoredSqlBytes) {
       throw new SessionError(
         'SQL_STORE_TOO_LARGE',
-        `stored SQL texts may take ${maxStoredSqlBytes} bytes together`,
+        `stored SQL texts are limited to ${maxStoredSqlBytes} bytes in total`,
         'close some with close_sql, or send the SQL with the statement',
       );
     }

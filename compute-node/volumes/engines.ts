@@ -34,7 +34,7 @@ export interface SqlEnginesOptions {
   readonly meterOf?: (volume: string) => StatementMeter;
 }
 
-const FOLLOWED_REASON = 'the volume is written to at another compute node';
+const FOLLOWED_REASON = "the volume's primary is another compute node";
 /** Points in time get a smaller cache, because there can be many and they are used briefly. */
 const PAST_PAGE_CACHE_BYTES = 64 * MIB;
 

@@ -148,7 +148,7 @@ export class OpenVolumes {
     const found = await this.#options.directory.lookup(name);
     if (found !== null) return found;
     throw new TidemarkError('VOLUME_NOT_FOUND', `there is no volume '${name}'`, {
-      nextStep: `List volumes with 'tidemark volumes', or make it with 'tidemark volumes create ${name}'.`,
+      nextStep: `List volumes with 'tidemark volumes', or create it with 'tidemark volumes create ${name}'.`,
     });
   }
 
@@ -198,7 +198,7 @@ export class OpenVolumes {
     const { past, release } = await this.#registry.holdPast(followerKey(name), async (onEnded) => {
       const log = await follow();
       const onFollowedEnd = (reason: Error): void =>
-        onEnded(new TidemarkError('DEPOSED', 'its holder says no more of it', { cause: reason }));
+        onEnded(new TidemarkError('DEPOSED', "the feed from the volume's primary ended", { cause: reason }));
       try {
         return { name, log, engine: await this.#options.engines.openFollowed(log, onFollowedEnd) };
       } catch (error) {
@@ -259,13 +259,9 @@ export class OpenVolumes {
 
   #closeUnused(name: string): Promise<void> {
     // DEPOSED lets idle connections continue on whichever node reopens the volume.
-    const reason = new TidemarkError(
-      'DEPOSED',
-      `volume '${name}' was closed: nobody had used it for a while`,
-      {
-        nextStep: 'Send it again: it is opened when it is used.',
-      },
-    );
+    const reason = new TidemarkError('DEPOSED', `volume '${name}' was closed because it was idle`, {
+      nextStep: 'Retry the request; the volume reopens automatically.',
+    });
     return this.#registry.end(name, reason).catch(() => undefined);
   }
 

@@ -288,9 +288,9 @@ export class VolumeRegistry {
       if (closing === null) {
         throw new TidemarkError(
           'OVERLOADED',
-          `${this.#volumes.size} volumes and ${this.#pasts.size} moments are open and in use on this compute node`,
+          `${this.#volumes.size} volumes and ${this.#pasts.size} points in time are open and in use on this compute node`,
           {
-            nextStep: 'Close connections to volumes that are not needed, or raise --max-open-volumes.',
+            nextStep: 'Close connections to unused volumes, or raise --max-open-volumes.',
           },
         );
       }
@@ -327,8 +327,8 @@ export class VolumeRegistry {
     this.#options.logger.log(
       isDeposed ? 'warn' : 'error',
       isDeposed
-        ? 'the term of a volume is over here; it is opened anew on its next use'
-        : 'the SQL engine of a volume broke; the volume is opened anew on its next use',
+        ? 'this compute node is no longer the primary of a volume; the volume reopens on its next use'
+        : 'the SQL engine of a volume crashed; the volume reopens on its next use',
       { volume: key, error: reason },
     );
     this.#startClosing(entries, key, entry);
@@ -369,9 +369,13 @@ function isAtRest({ opened, holds }: OpenEntry<OpenedPast>): boolean {
 
 /** DEPOSED makes an idle connection reopen the volume with its next statement. */
 function evicted(): TidemarkError {
-  return new TidemarkError('DEPOSED', 'the volume was closed to make room for another (--max-open-volumes)', {
-    nextStep: 'Send the request again: the volume is opened when it is used.',
-  });
+  return new TidemarkError(
+    'DEPOSED',
+    'the volume was closed so that another could be opened (--max-open-volumes)',
+    {
+      nextStep: 'Retry the request; the volume reopens automatically.',
+    },
+  );
 }
 
 function longestIdle<T extends OpenedPast>(

@@ -53,29 +53,33 @@ function systemCode(cause: unknown): string {
 function troubleWith(path: string, cause: unknown): Trouble {
   switch (systemCode(cause)) {
     case 'ENOSPC':
-      return { code: 'DISK_FULL', why: `the disk of ${path} is full`, nextStep: 'Free space there' };
+      return {
+        code: 'DISK_FULL',
+        why: `the disk of ${path} is full`,
+        nextStep: 'Free up space on that disk',
+      };
     case 'EDQUOT':
       return {
         code: 'DISK_FULL',
-        why: `this user's quota on the disk of ${path} is used up`,
-        nextStep: 'Free space there, have the quota raised',
+        why: `this user's quota on the disk of ${path} is exhausted`,
+        nextStep: 'Free up space on that disk, raise the quota',
       };
     case 'EROFS':
       return {
         why: `${path} is on a read-only file system`,
         nextStep:
-          'Mount it for writing (a system that met a faulty disk makes it read-only by itself: see its log)',
+          'Remount it read-write (the system may have made it read-only after a disk error: check the system log)',
       };
     case 'EACCES':
     case 'EPERM':
       return refusedAccess((cause as NodeJS.ErrnoException).path ?? path);
     case 'ENOENT':
-      return { why: `${path} leads to a place that is not there`, nextStep: 'Make that place' };
+      return { why: `${path} refers to a location that does not exist`, nextStep: 'Create that location' };
     case 'EEXIST':
     case 'ENOTDIR':
       return {
         why: `${nearest(path).place} is a file, not a directory`,
-        nextStep: 'Move it away',
+        nextStep: 'Move that file',
       };
     case 'EMFILE':
     case 'ENFILE':
@@ -85,8 +89,8 @@ function troubleWith(path: string, cause: unknown): Trouble {
       };
     default:
       return {
-        why: (cause as Error | null)?.message ?? 'the system does not say why',
-        nextStep: `Check ${path} and its disk (the system's log, SMART)`,
+        why: (cause as Error | null)?.message ?? 'the operating system gave no reason',
+        nextStep: `Check ${path} and its disk (system log, SMART)`,
       };
   }
 }
@@ -95,11 +99,14 @@ function refusedAccess(path: string): Trouble {
   const { place, stats } = nearest(path);
   const own = process.getuid?.();
   if (stats === null || own === undefined || stats.uid === own) {
-    return { why: `this process may not write to ${place}`, nextStep: 'Change its permissions (chmod)' };
+    return {
+      why: `this process has no permission to write to ${place}`,
+      nextStep: 'Change its permissions (chmod)',
+    };
   }
   const owner = userName(stats.uid);
   return {
-    why: `${place} belongs to ${owner}, and this process runs as ${userName(own)}`,
+    why: `${place} belongs to ${owner}, but this process runs as ${userName(own)}`,
     nextStep: `Run it as ${owner}, give the directory to ${userName(own)} (chown -R)`,
   };
 }

@@ -70,9 +70,10 @@ export function requireSpareRoom(
   if (freeBytes >= neededBytes) return;
   throw new TidemarkError(
     'DISK_FULL',
-    `${path} has ${formatBytes(freeBytes)} free, and needs ${formatBytes(neededBytes)}`,
+    `${path} has ${formatBytes(freeBytes)} free, but needs ${formatBytes(neededBytes)}`,
     {
-      nextStep: 'Free space there. The last of it is left to storage nodes, which may share the disk.',
+      nextStep:
+        'Free up space on that disk. Some space is reserved for storage nodes, which may share the disk.',
     },
   );
 }

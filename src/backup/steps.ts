@@ -67,7 +67,7 @@ export function* readSteps(bytes: Uint8Array): Generator<Step> {
   const take = (length: number): number => {
     end += length;
     if (end > bytes.length)
-      throw new TidemarkError('CORRUPT', 'an object of the backup ends inside a commit');
+      throw new TidemarkError('CORRUPT', 'a backup object ends in the middle of a commit');
     return end - length;
   };
   while (end < bytes.length) {

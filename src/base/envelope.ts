@@ -47,11 +47,11 @@ export function openEnvelope(format: Format, bytes: Uint8Array, checksum: Checks
 /** Verifies the envelope's version and checksum, and returns a view of its MessagePack payload. */
 export function payloadOf(format: Format, bytes: Uint8Array, checksum: Checksum): Uint8Array {
   if (bytes.length <= ENVELOPE_BYTES) {
-    throw new TidemarkError('CORRUPT', `${format.what}: ${bytes.length} bytes are too few`);
+    throw new TidemarkError('CORRUPT', `${format.what}: too short (${bytes.length} bytes)`);
   }
   if (bytes[0] !== format.version) {
-    throw new TidemarkError('WRONG_FORMAT', `${format.what}: format version ${bytes[0]} is not known here`, {
-      nextStep: `This build knows version ${format.version}; run the build that wrote the data.`,
+    throw new TidemarkError('WRONG_FORMAT', `${format.what}: format version ${bytes[0]} is not supported`, {
+      nextStep: `This build supports version ${format.version}; run the build that wrote the data.`,
     });
   }
   const stated =

@@ -59,7 +59,7 @@ export class FieldReader {
   /** Throws CORRUPT if any field is left unread. */
   end(): void {
     if (this.#at !== this.#fields.length)
-      throw this.#corrupt('end', `${this.#fields.length - this.#at} fields too many`);
+      throw this.#corrupt('end', `${this.#fields.length - this.#at} unexpected extra fields`);
   }
 
   /** Throws CORRUPT unless `condition` holds. Use it for constraints that span fields. */

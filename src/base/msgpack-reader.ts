@@ -38,7 +38,7 @@ export class MsgpackReader {
           : token === 0xdd
             ? this.#uint(4)
             : unexpected(token, 'an array');
-    if (length > this.#bytes.length - this.at) throw corrupt('an array is cut off');
+    if (length > this.#bytes.length - this.at) throw corrupt('an array is truncated');
     return length;
   }
 
@@ -89,7 +89,7 @@ export class MsgpackReader {
 
   #token(): number {
     const token = this.#bytes[this.at];
-    if (token === undefined) throw corrupt('a value is cut off');
+    if (token === undefined) throw corrupt('a value is truncated');
     this.at += 1;
     return token;
   }
@@ -97,7 +97,7 @@ export class MsgpackReader {
   #skip(length: number): void {
     this.start = this.at;
     this.end = this.at + length;
-    if (this.end > this.#bytes.length) throw corrupt('a value is cut off');
+    if (this.end > this.#bytes.length) throw corrupt('a value is truncated');
     this.at = this.end;
   }
 
@@ -114,7 +114,7 @@ export class MsgpackReader {
 }
 
 function unexpected(token: number, wanted: string): never {
-  throw corrupt(`type byte 0x${token.toString(16)} where ${wanted} should be`);
+  throw corrupt(`found type byte 0x${token.toString(16)} instead of ${wanted}`);
 }
 
 function corrupt(what: string): TidemarkError {

@@ -45,7 +45,7 @@ export function unpackStrict(bytes: Uint8Array): unknown {
 /** Returns where the value that starts at `at` ends. */
 function walkValue(bytes: Uint8Array, at: number, depth: number): number {
   const token = bytes[at];
-  if (token === undefined) throw corrupt('value is cut off');
+  if (token === undefined) throw corrupt('value is truncated');
   if (token < 0x80) return at + 1; // positive fixint
   if (token >= 0x90 && token <= 0x9f) return walkArray(bytes, at + 1, token & 0x0f, depth);
   if (token >= 0xa0 && token <= 0xbf) return skip(bytes, at + 1, token & 0x1f);
@@ -77,7 +77,7 @@ function walkValue(bytes: Uint8Array, at: number, depth: number): number {
     case 0xdd: // array32
       return walkArray(bytes, at + 5, readLength(bytes, at + 1, 4), depth);
     default:
-      throw corrupt(`type byte 0x${token.toString(16)} is not used in any of our formats`);
+      throw corrupt(`type byte 0x${token.toString(16)} is not used in any Tidemark format`);
   }
 }
 
@@ -90,7 +90,7 @@ function walkArray(bytes: Uint8Array, at: number, count: number, depth: number):
 }
 
 function readLength(bytes: Uint8Array, at: number, width: number): number {
-  if (at + width > bytes.length) throw corrupt('length is cut off');
+  if (at + width > bytes.length) throw corrupt('length is truncated');
   let length = 0;
   for (let i = 0; i < width; i += 1) length = length * 256 + (bytes[at + i] as number);
   return length;
@@ -98,7 +98,7 @@ function readLength(bytes: Uint8Array, at: number, width: number): number {
 
 function skip(bytes: Uint8Array, at: number, length: number): number {
   const end = at + length;
-  if (end > bytes.length) throw corrupt('value is cut off');
+  if (end > bytes.length) throw corrupt('value is truncated');
   return end;
 }
 

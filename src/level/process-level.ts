@@ -100,7 +100,7 @@ export class ProcessLevel implements Speaker {
 function tooOld({ who, highest }: Speaker, level: number): TidemarkError {
   return new TidemarkError(
     'WRONG_FORMAT',
-    `this cluster is at level ${level}, and ${who} knows level ${highest} only`,
+    `this cluster is at level ${level}, but ${who} supports only level ${highest}`,
     { nextStep: 'Start it with the release that the other processes run, or a newer one.' },
   );
 }

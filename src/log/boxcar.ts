@@ -7,13 +7,13 @@ import type { Boxcar, RedoRecord } from './record.ts';
 
 export function firstRecord(boxcar: Boxcar): RedoRecord {
   const record = boxcar.records[0];
-  assert(record !== undefined, 'a boxcar holds at least one record');
+  assert(record !== undefined, 'a boxcar must have at least one record');
   return record;
 }
 
 export function lastRecord(boxcar: Boxcar): RedoRecord {
   const record = boxcar.records[boxcar.records.length - 1];
-  assert(record !== undefined, 'a boxcar holds at least one record');
+  assert(record !== undefined, 'a boxcar must have at least one record');
   return record;
 }
 
@@ -58,7 +58,7 @@ export function followsOn(boxcar: Boxcar, next: Boxcar): boolean {
 }
 
 export function concatBoxcars(boxcar: Boxcar, next: Boxcar): Boxcar {
-  assert(followsOn(boxcar, next), 'boxcars do not follow each other');
+  assert(followsOn(boxcar, next), 'boxcars are not consecutive');
   return { ...boxcar, records: [...boxcar.records, ...next.records] };
 }
 

@@ -83,7 +83,7 @@ export function sealRecord(fields: Omit<RedoRecord, 'checksum'>, context: number
 export function encodeBoxcar(boxcar: Boxcar, crc32: Crc32): Uint8Array {
   const { volume, pg, birthEpoch, records } = boxcar;
   const first = records[0];
-  assert(first !== undefined, 'a boxcar holds at least one record');
+  assert(first !== undefined, 'a boxcar must have at least one record');
   const fields: unknown[] = [volume, pg, birthEpoch.number, birthEpoch.writerId, first.prevLsn];
   let prevLsn: Lsn = first.prevLsn;
   for (const record of records) {
@@ -115,7 +115,7 @@ export interface PackedBoxcar extends Omit<Boxcar, 'records'> {
 }
 
 export function unpackBoxcar(bytes: Uint8Array, crc32: Crc32): PackedBoxcar {
-  if (bytes.length > MAX_MESSAGE_BYTES) throw corrupt(`${bytes.length} bytes are more than any message has`);
+  if (bytes.length > MAX_MESSAGE_BYTES) throw corrupt(`${bytes.length} bytes exceeds the message size limit`);
   const { buffer, byteOffset, byteLength } = payloadOf(BOXCAR_FORMAT, bytes, crc32);
   // Use a plain Uint8Array even if the input is a Buffer, so that the bodies are plain too.
   const payload = new Uint8Array(buffer, byteOffset, byteLength);
@@ -160,7 +160,7 @@ export function unpackBoxcar(bytes: Uint8Array, crc32: Crc32): PackedBoxcar {
     records.put(index, lsn, page, flags, commitTimeMicros, checksum, start, end);
     prevLsn = lsn;
   }
-  if (!reader.isAtEnd) throw corrupt('bytes behind the last record');
+  if (!reader.isAtEnd) throw corrupt('trailing bytes after the last record');
   return { volume, pg, birthEpoch, records };
 }
 

@@ -148,7 +148,7 @@ export function checkBody(kind: RecordKind, bytes: Uint8Array, start = 0, end = 
   }
   let at = start + (move === null ? 0 : moveHeaderBytes(move));
   let offset = 0;
-  if (at > end) throw new TidemarkError('CORRUPT', "a delta's move is cut off");
+  if (at > end) throw new TidemarkError('CORRUPT', "a delta's move is truncated");
   while (at < end) {
     const skip = varintAt(bytes, at);
     at += skip < 0x80 ? 1 : 2;
@@ -288,7 +288,7 @@ function writeVarint(at: number, value: number): number {
  */
 function varintAt(body: Uint8Array, at: number): number {
   const low = body[at];
-  if (low === undefined) throw new TidemarkError('CORRUPT', "a delta's range header is cut off");
+  if (low === undefined) throw new TidemarkError('CORRUPT', "a delta's range header is truncated");
   if (low < 0x80) return low;
   const high = body[at + 1];
   if (high === undefined || high === 0) {

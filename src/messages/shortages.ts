@@ -29,7 +29,7 @@ function diskText(nodes: readonly NodeId[], spaces: readonly DiskSpace[]): strin
   const place = spaces.every((space) => space.path === path) ? path : parentOf(path);
   const leftBytes = Math.min(...spaces.map(({ freeBytes }) => freeBytes));
   const left = `${formatBytes(leftBytes)} left on the disk of ${place}`;
-  return `${listed(nodes)} ${nodes.length === 1 ? 'has' : 'have'} ${left}, and ${formatBytes(neededBytes)} are needed`;
+  return `${listed(nodes)} ${nodes.length === 1 ? 'has' : 'have'} ${left}, but ${formatBytes(neededBytes)} are required`;
 }
 
 function parentOf(path: string): string {

@@ -28,7 +28,10 @@ export class QuorumSet {
   constructor(sets: readonly (readonly NodeId[])[]) {
     assert(sets.length === 1 || sets.length === 2, `${sets.length} member sets`);
     for (const set of sets) {
-      assert(new Set(set).size === COPIES, `a member set has ${COPIES} different nodes: ${set.join(', ')}`);
+      assert(
+        new Set(set).size === COPIES,
+        `a member set must have ${COPIES} distinct nodes: ${set.join(', ')}`,
+      );
     }
     this.sets = sets.map((set) => [...set]);
     this.nodes = [...new Set(sets.flat())];

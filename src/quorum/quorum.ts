@@ -16,8 +16,8 @@ export const COPIES_PER_AZ = 2;
 assert(READ_QUORUM + WRITE_QUORUM > COPIES, 'read and write quorums do not overlap');
 assert(2 * WRITE_QUORUM > COPIES, 'two write quorums do not overlap');
 assert(AZ_COUNT * COPIES_PER_AZ === COPIES, 'copies do not fill the AZs');
-assert(COPIES - COPIES_PER_AZ >= WRITE_QUORUM, 'an AZ lost is the write quorum lost');
-assert(COPIES - COPIES_PER_AZ - 1 >= READ_QUORUM, 'an AZ and a node lost is the read quorum lost');
+assert(COPIES - COPIES_PER_AZ >= WRITE_QUORUM, 'losing an AZ loses the write quorum');
+assert(COPIES - COPIES_PER_AZ - 1 >= READ_QUORUM, 'losing an AZ and a node loses the read quorum');
 
 /** A write quorum is impossible once this many of the six nodes are down or refuse. */
 export const WRITE_BLOCKING = 3;

@@ -53,10 +53,7 @@ export class VolumeTracker {
   /** Adds the next PG in index order. `tail` is its last record before this run, or NO_LSN if it has none. */
   addPg(pg: PgIndex, quorum: QuorumSet, tail: Lsn): void {
     assert(pg === this.#pgs.length, `PG ${pg} added after ${this.#pgs.length} others`);
-    assert(
-      tail <= this.#point.vdl || tail === 0,
-      `tail ${tail} of PG ${pg} lies above VDL ${this.#point.vdl}`,
-    );
+    assert(tail <= this.#point.vdl || tail === 0, `tail ${tail} of PG ${pg} is above VDL ${this.#point.vdl}`);
     this.#pgs.push({ tracker: new PgTracker(quorum, tail), lastSentLsn: tail, tailAtVdl: tail });
   }
 
@@ -104,7 +101,7 @@ export class VolumeTracker {
 
   /** Returns an SCL that guarantees that a segment of `pg` can serve a read at `at`. */
   requiredScl(pg: PgIndex, at: Lsn): Lsn {
-    assert(at <= this.#point.vdl, `read point ${at} lies above VDL ${this.#point.vdl}`);
+    assert(at <= this.#point.vdl, `read point ${at} is above VDL ${this.#point.vdl}`);
     return Math.min(at, this.#stateOf(pg).tailAtVdl) as Lsn;
   }
 
@@ -149,7 +146,7 @@ export class VolumeTracker {
     }
     assert(
       oldVdl <= vdl && oldVcl <= vcl && vdl <= vcl && vcl <= this.#sentLsn,
-      'VDL ≤ VCL ≤ sent is broken',
+      'the invariant VDL ≤ VCL ≤ sent is violated',
     );
     if (vcl !== oldVcl || vdl !== oldVdl) this.#point = { vcl, vdl };
   }

@@ -66,7 +66,7 @@ export function accept(
     return refuse(
       state,
       'BAD_REQUEST',
-      `no proposal has ballot ${formatEpoch(ballot)} and version ${version}`,
+      `ballot ${formatEpoch(ballot)} and version ${version} are not valid for a proposal`,
     );
   }
   if (compareEpochs(ballot, state.promised) < 0) return { state, reply: nack(state) };
@@ -75,7 +75,11 @@ export function accept(
   if (order < 0) return { state, reply: nack(state) };
   if (order === 0) {
     if (sameBytes(value, state.value)) return { state, reply: { ...nack(state), accepted: true } };
-    return refuse(state, 'CORRUPT', `ballot ${formatEpoch(ballot)} version ${version} came with two values`);
+    return refuse(
+      state,
+      'CORRUPT',
+      `ballot ${formatEpoch(ballot)} version ${version} was proposed with two different values`,
+    );
   }
   const after: AcceptorState = {
     promised: ballot,
@@ -112,10 +116,13 @@ export function decodeAcceptor(bytes: Uint8Array): AcceptorState {
     value: new Uint8Array(fields.bytes('value')),
   };
   fields.end();
-  fields.check((state.acceptedBallot === null) === (state.acceptedVersion === 0), 'accepted by half');
+  fields.check(
+    (state.acceptedBallot === null) === (state.acceptedVersion === 0),
+    'accepted ballot and version are inconsistent',
+  );
   fields.check(
     state.acceptedBallot === null || compareEpochs(state.acceptedBallot, state.promised) <= 0,
-    'accepted above its promise',
+    'accepted ballot is above the promise',
   );
   return state;
 }

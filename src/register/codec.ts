@@ -77,11 +77,11 @@ export function decodeCluster(bytes: Uint8Array): ClusterValue {
   };
   fields.end();
   const nodeIds = value.nodes.map((node) => node.nodeId);
-  fields.check(areDistinct(nodeIds), 'two nodes of one id');
-  fields.check(areDistinct(value.draining), 'one node drained twice');
+  fields.check(areDistinct(nodeIds), 'duplicate node id');
+  fields.check(areDistinct(value.draining), 'duplicate draining node');
   fields.check(
     value.draining.every((node) => nodeIds.includes(node)),
-    'a draining node that is none of the cluster',
+    'a draining node is not in the cluster',
   );
   return value;
 }
@@ -104,7 +104,7 @@ export function decodeName(bytes: Uint8Array): NameValue {
     registerGeneration: fields.int('register generation', 0),
   };
   fields.end();
-  fields.check(areMembers(value.registerMembers), `not ${COPIES} different register members`);
+  fields.check(areMembers(value.registerMembers), `expected ${COPIES} distinct register members`);
   return value;
 }
 
@@ -145,7 +145,7 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
   fields.end();
   fields.check(pgs.length > 0, 'no PG');
   fields.check(runs.length > 0, 'no run');
-  fields.check(inheritedPgs <= pgs.length, 'more PGs inherited than there are');
+  fields.check(inheritedPgs <= pgs.length, 'more PGs inherited than exist');
   const value: ManifestValue = {
     format: REGISTER_FORMAT,
     volume,
@@ -176,7 +176,7 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
     pins: fields.list('pin', readPin),
   };
   fields.end();
-  fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'two pins of one name');
+  fields.check(areDistinct(value.pins.map((pin) => pin.name)), 'duplicate pin name');
   return value;
 }
 
@@ -289,7 +289,10 @@ function readRun(element: unknown, what: string): Run {
     lastCommitTimeMicros: fields.int('last commit time', 0),
   };
   fields.end();
-  fields.check((run.lastLsn === null) === (run.closingTails === null), 'closed by half');
+  fields.check(
+    (run.lastLsn === null) === (run.closingTails === null),
+    'last LSN and closing tails are inconsistent',
+  );
   fields.check(run.lastLsn === null || run.lastLsn >= run.firstLsn - 1, 'ends before it starts');
   return run;
 }
@@ -303,7 +306,7 @@ function checkRuns(value: ManifestValue, fields: FieldReader): void {
     fields.check(next === undefined || next.id > run.id, 'run ids out of order');
     fields.check(
       next === undefined || !isSealed(next) || isSealed(run),
-      'a sealed run after one that is not',
+      'a sealed run follows an unsealed run',
     );
     fields.check(run.lastLsn !== null || next === undefined, 'a run before the last is open');
     fields.check(
@@ -311,8 +314,8 @@ function checkRuns(value: ManifestValue, fields: FieldReader): void {
       'runs overlap or are out of order',
     );
     if (run.parent !== null && run.parent.volume === volume) {
-      fields.check(firstLsnOf.has(run.parent.run), 'a run whose parent does not come before it');
-      fields.check(run.parent.lsn < run.firstLsn, "a run that starts before its parent's point");
+      fields.check(firstLsnOf.has(run.parent.run), 'a run precedes its parent');
+      fields.check(run.parent.lsn < run.firstLsn, 'a run starts before its branch point');
     }
     firstLsnOf.set(run.id, run.firstLsn);
   }
@@ -328,8 +331,8 @@ function readPg(element: unknown, what: string, nodes: readonly NodeId[]): Omit<
   const members = fields.list('member', readMember);
   const proposed = fields.nullable('proposed members', readMembers);
   fields.end();
-  fields.check(areMembers(members), `not ${COPIES} different members`);
-  fields.check(proposed === null || areMembers(proposed), `not ${COPIES} different proposed members`);
+  fields.check(areMembers(members), `expected ${COPIES} distinct members`);
+  fields.check(proposed === null || areMembers(proposed), `expected ${COPIES} distinct proposed members`);
   return { configVersion, members, proposed };
 }
 

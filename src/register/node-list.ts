@@ -31,12 +31,13 @@ export function formatNodeList(nodes: readonly ClusterNode[]): string {
 
 /** Parses a node id such as `az1-a`. Throws BAD_REQUEST if it is invalid. */
 export function parseNodeId(text: string): NodeId {
-  if (!LABEL_PATTERN.test(text)) throw badList(`"${text}" cannot be a node id`, LABEL_RULE);
+  if (!LABEL_PATTERN.test(text)) throw badList(`"${text}" is not a valid node id`, LABEL_RULE);
   return text as NodeId;
 }
 
 export function parseAz(text: string): string {
-  if (!LABEL_PATTERN.test(text)) throw badList(`"${text}" cannot be an availability zone label`, LABEL_RULE);
+  if (!LABEL_PATTERN.test(text))
+    throw badList(`"${text}" is not a valid availability zone label`, LABEL_RULE);
   return text;
 }
 
@@ -71,7 +72,7 @@ function assertUnique(nodes: readonly ClusterNode[], key: (node: ClusterNode) =>
   const seen = new Set<string>();
   for (const node of nodes) {
     const value = key(node);
-    if (seen.has(value)) throw badList(`${what} "${value}" stands twice in the list of storage nodes`);
+    if (seen.has(value)) throw badList(`${what} "${value}" appears twice in the list of storage nodes`);
     seen.add(value);
   }
 }
@@ -80,7 +81,7 @@ const LABEL_RULE = 'Use letters, digits, ".", "_" and "-" (at most 63, beginning
 
 function badList(
   message: string,
-  nextStep = `Write each node as ${FORM}; separate nodes by commas.`,
+  nextStep = `Write each node as ${FORM}; separate nodes with commas.`,
 ): TidemarkError {
   return new TidemarkError('BAD_REQUEST', message, { nextStep });
 }

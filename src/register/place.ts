@@ -57,7 +57,7 @@ export function movedFrom(place: RegisterPlace, value: Uint8Array | null): Moved
   if (moved === null || moved.place.generation > place.generation) return moved;
   throw new TidemarkError(
     'CORRUPT',
-    `a register of generation ${place.generation} moved to ${moved.place.generation}`,
+    `a register of generation ${place.generation} moved to generation ${moved.place.generation}, which is not newer`,
   );
 }
 
@@ -79,6 +79,6 @@ export function decodeMoved(bytes: Uint8Array | null): MovedRegister | null {
   ) as NodeId[];
   const generation = fields.int('generation', 1);
   fields.end();
-  fields.check(new Set(members).size === COPIES && members.length === COPIES, `not ${COPIES} members`);
+  fields.check(new Set(members).size === COPIES && members.length === COPIES, `expected ${COPIES} members`);
   return { value, place: { members, generation } };
 }

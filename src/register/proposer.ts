@@ -149,11 +149,14 @@ export class Proposer {
   constructor(members: readonly NodeId[], operation: RegisterOperation) {
     assert(
       new Set(members).size === COPIES,
-      `a register has ${COPIES} different members: ${members.join(', ')}`,
+      `a register must have ${COPIES} distinct members: ${members.join(', ')}`,
     );
     if (operation.kind === 'create') assert(operation.writerId !== '', 'NO_EPOCH is not a ballot');
     else if (operation.kind !== 'peek')
-      assert(operation.ballot.number > LOWEST_NUMBER, 'not a ballot, or the lowest, which makes a register');
+      assert(
+        operation.ballot.number > LOWEST_NUMBER,
+        'the ballot must be above the lowest one, which is reserved for creating a register',
+      );
     this.members = [...members];
     this.#operation = operation;
   }
@@ -247,7 +250,8 @@ export class Proposer {
     const phase = this.#phase;
     if (phase.kind !== 'peeking' && phase.kind !== 'preparing') return [];
     const learned = summarize([...phase.replies.values()]);
-    if (learned.conflict) return this.#fail('CORRUPT', false, 'one ballot and version holds two values');
+    if (learned.conflict)
+      return this.#fail('CORRUPT', false, 'two different values have the same ballot and version');
     if (phase.kind === 'peeking') return this.#decidePeek(learned);
 
     if (this.#count('yes') < WRITE_QUORUM) return this.#failWhenBlocked();
@@ -271,8 +275,8 @@ export class Proposer {
     if (this.#operation.kind === 'read') return this.#ask('preparing', this.#operation.ballot);
     const answered = this.#count('yes');
     if (answered < WRITE_QUORUM)
-      return this.#fail('NO_QUORUM', false, `only ${answered} of ${COPIES} answered`);
-    return this.#fail('UNDECIDED', false, 'no four acceptors agree');
+      return this.#fail('NO_QUORUM', false, `only ${answered} of ${COPIES} responded`);
+    return this.#fail('UNDECIDED', false, 'fewer than four acceptors agree');
   }
 
   #propose(version: number, value: Uint8Array, isOwn: boolean): readonly ProposerEffect[] {

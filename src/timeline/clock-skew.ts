@@ -19,8 +19,8 @@ export function stampLeadMicros(newestMicros: number, wallMicros: number): numbe
 export function clockBehindError(what: string, newestMicros: number, wallMicros: number): TidemarkError {
   return new TidemarkError(
     'CLOCK_SKEW',
-    `${what} has a commit stamped ${formatTime(newestMicros)}, but the clock says ${formatTime(wallMicros)}, so this time may name the wrong state`,
-    { nextStep: 'Name an LSN or a snapshot instead, and check the clocks of the compute nodes.' },
+    `${what} has a commit with timestamp ${formatTime(newestMicros)}, but the clock reads ${formatTime(wallMicros)}, so this time may resolve to the wrong state`,
+    { nextStep: 'Specify an LSN or a snapshot instead, and check the clocks of the compute nodes.' },
   );
 }
 
@@ -35,7 +35,7 @@ export function skewedTimeError(
   const since = span.afterMicros === 0 ? '' : ` from ${formatTime(span.afterMicros)}`;
   return new TidemarkError(
     'CLOCK_SKEW',
-    `${what} was stamped by a wrong clock${since} until ${formatTime(span.beforeMicros)}, so ${formatTime(micros)} may name the wrong state`,
-    { nextStep: 'Name an LSN, a snapshot, or a time outside that period.' },
+    `${what} has timestamps from an incorrect clock${since} until ${formatTime(span.beforeMicros)}, so ${formatTime(micros)} may resolve to the wrong state`,
+    { nextStep: 'Specify an LSN, a snapshot, or a time outside that period.' },
   );
 }

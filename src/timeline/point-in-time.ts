@@ -29,7 +29,7 @@ const TIME =
 const LSN = /^lsn:(\d{1,16})$/i;
 
 const FORMS =
-  'a time (2026-11-21T10:00:00Z), a while ago (-15m, -2h30m, -1d), lsn:N, or the name of a snapshot';
+  'a timestamp (2026-11-21T10:00:00Z), a relative time (-15m, -2h30m, -1d), lsn:N, or the name of a snapshot';
 
 /** Parses a point in time. Throws BAD_REQUEST with a list of the accepted forms. */
 export function parseMoment(text: string): Moment {
@@ -104,7 +104,7 @@ function zoneSeconds(zone: string): number {
 }
 
 function notAMoment(text: string): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `'${text.slice(0, 80)}' names no moment`, {
-    nextStep: `Give ${FORMS}.`,
+  return new TidemarkError('BAD_REQUEST', `'${text.slice(0, 80)}' is not a valid point in time`, {
+    nextStep: `Specify ${FORMS}.`,
   });
 }

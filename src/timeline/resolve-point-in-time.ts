@@ -110,7 +110,7 @@ export function foundPoint(
   found: Lsn | null,
 ): ReadPoint {
   const run = runById(runs, id);
-  if (run === null) throw new TidemarkError('CUT', `there is no run ${id}`);
+  if (run === null) throw new TidemarkError('CUT', `run ${id} does not exist`);
   return { volume, run: id, lsn: found ?? startOf(run) };
 }
 
@@ -124,10 +124,10 @@ export function requireKept(history: KnownHistory, point: ReadPoint, floorMicros
   const since = floorMicros === null ? '' : `, ${formatTime(floorMicros)}`;
   throw new TidemarkError(
     'GONE',
-    `${name} can be read back to lsn:${retention.floor}${since}; what came before is not kept`,
+    `${name} can be read back to lsn:${retention.floor}${since}; earlier history is no longer retained`,
     {
       nextStep:
-        'Name a later moment, or a snapshot. A longer window keeps more from now on: `tidemark window`.',
+        'Specify a later point in time, or a snapshot. To retain more history from now on, use `tidemark window`.',
     },
   );
 }
@@ -163,8 +163,8 @@ function snapshotPoint({ name, retention }: KnownHistory, snapshot: string): Rea
   throw new TidemarkError('SNAPSHOT_NOT_FOUND', `${name} has no snapshot '${snapshot}'`, {
     nextStep:
       known.length === 0
-        ? 'It has none yet. A moment can also be named by its time or its LSN.'
-        : `It has ${known.slice(0, 5).join(', ')}${known.length > 5 ? ' …' : ''}.`,
+        ? 'It has no snapshots yet. You can also specify a time or an LSN.'
+        : `Available snapshots: ${known.slice(0, 5).join(', ')}${known.length > 5 ? ' …' : ''}.`,
   });
 }
 
@@ -188,8 +188,8 @@ function planLsn(history: KnownHistory, lsn: Lsn): MomentPlan {
     if (!isNewest) return { kind: 'unknown' };
     throw new TidemarkError(
       'IN_FUTURE',
-      `lsn:${lsn} lies in the future: ${history.name} is at lsn:${durableLsn}`,
-      { nextStep: 'Name a moment that has been.' },
+      `lsn:${lsn} is in the future: ${history.name} is at lsn:${durableLsn}`,
+      { nextStep: 'Specify a point in time in the past.' },
     );
   }
   return { kind: 'find', run: run.id, throughLsn: lsn, throughMicros: ANY_TIME };
@@ -200,8 +200,8 @@ function planMomentInTime(history: KnownHistory, moment: Moment, micros: number)
   if (micros > nowMicros) {
     throw new TidemarkError(
       'IN_FUTURE',
-      `${formatMoment(moment)} lies in the future: it is ${formatTime(nowMicros)} now`,
-      { nextStep: 'Name a moment that has been; a time without a zone is UTC.' },
+      `${formatMoment(moment)} is in the future: the current time is ${formatTime(nowMicros)}`,
+      { nextStep: 'Specify a time in the past; a time without a time zone is UTC.' },
     );
   }
   const found = planTime(runs, durableLsn, micros);
@@ -210,7 +210,7 @@ function planMomentInTime(history: KnownHistory, moment: Moment, micros: number)
     if (bornMicros === 0 && !isNewest) return { kind: 'unknown' };
     const since = bornMicros === 0 ? '' : `, which was ${formatTime(bornMicros)}`;
     throw new TidemarkError('BEFORE_CREATION', `${formatMoment(moment)} is before ${name} was made${since}`, {
-      nextStep: 'Name a later moment.',
+      nextStep: 'Specify a later point in time.',
     });
   }
   const isOpen = runById(runs, found.run)?.lastLsn === null;
@@ -224,8 +224,8 @@ function cutError({ name, runs, durableLsn }: KnownHistory, lsn: Lsn): TidemarkE
     ...(before === undefined ? [] : [before.lastLsn ?? durableLsn]),
     ...(after === undefined ? [] : [startOf(after)]),
   ].map((moment) => `lsn:${moment}`);
-  return new TidemarkError('CUT', `lsn:${lsn} does not exist: no record of ${name} ever had it`, {
-    nextStep: `Near it are ${near.join(' and ')}.`,
+  return new TidemarkError('CUT', `lsn:${lsn} does not exist: ${name} never had a record with that LSN`, {
+    nextStep: `Nearest valid LSNs: ${near.join(' and ')}.`,
   });
 }
 

@@ -54,7 +54,7 @@ export function runById(runs: readonly Run[], id: RunId): Run | null {
 /** Returns the newest run. It is the one being written, or is closed if the volume was dropped. */
 export function headRun(runs: readonly Run[]): Run {
   const head = runs[runs.length - 1];
-  assert(head !== undefined, 'a volume has at least one run');
+  assert(head !== undefined, 'a volume must have at least one run');
   return head;
 }
 

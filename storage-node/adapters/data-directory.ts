@@ -134,7 +134,7 @@ async function readIdentity(path: string): Promise<IdentityCopies | null> {
   if (newest === undefined) {
     if (copies.every((copy) => copy === null)) return null;
     throw new TidemarkError('CORRUPT', `${join(path, IDENTITY_FILES[0])} is damaged, and so is its copy`, {
-      nextStep: 'Give this storage node an empty directory: it gets its data from the others.',
+      nextStep: 'Start this storage node with an empty directory; it will recover its data from its peers.',
     });
   }
   const toMend = IDENTITY_FILES.filter((_, index) => {
@@ -171,8 +171,8 @@ async function claim(path: string, nodeId: NodeId, keys: MasterKeys | null): Pro
   const own = [...KEY_FILES, ...[...IDENTITY_FILES, ...KEY_FILES].map((name) => `${name}.new`)];
   const foreign = (await readdir(path)).filter((name) => !own.includes(name) && name !== 'lost+found');
   if (foreign.length > 0) {
-    throw new TidemarkError('NOT_EMPTY', `${path} is not a storage node's data directory, and not empty`, {
-      nextStep: 'Give an empty directory, or the one this storage node had before (--data DIR).',
+    throw new TidemarkError('NOT_EMPTY', `${path} is not empty and is not a storage node's data directory`, {
+      nextStep: 'Specify an empty directory, or the one that this storage node used before (--data DIR).',
     });
   }
   const vault = keys === null ? null : Vault.create();
@@ -189,14 +189,14 @@ function checkIdentity(
   if (format > highest) {
     throw new TidemarkError(
       'WRONG_FORMAT',
-      `${path} has format ${format}; this build knows formats up to ${highest}`,
+      `${path} has format ${format}; this build supports formats up to ${highest}`,
       { nextStep: 'Start this storage node with the build that wrote the directory, or a newer one.' },
     );
   }
   if (owner !== nodeId) {
     throw new TidemarkError(
       'WRONG_CLUSTER',
-      `${path} holds the data of storage node ${owner}, not of ${nodeId}`,
+      `${path} contains the data of storage node ${owner}, not of ${nodeId}`,
       { nextStep: `Start this node with its own directory, or start it as ${owner}.` },
     );
   }

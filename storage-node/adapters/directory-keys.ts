@@ -25,8 +25,8 @@ export async function writeKey(path: string, vault: Vault, { newest }: MasterKey
 export async function openVault(path: string, keys: MasterKeys | null): Promise<Vault> {
   const wrapped = await readKeys(path);
   if (keys === null) {
-    throw new TidemarkError('WRONG_KEY', `${path} is encrypted, and no master key was given`, {
-      nextStep: `Give master key ${wrapperOf(wrapped[0])}: --encryption-key-file FILE, or one of its neighbours.`,
+    throw new TidemarkError('WRONG_KEY', `${path} is encrypted, but no master key was provided`, {
+      nextStep: `Provide master key ${wrapperOf(wrapped[0])} with --encryption-key-file, --encryption-key-command or --encryption-key.`,
     });
   }
   let failure: unknown;
@@ -51,7 +51,7 @@ export async function isWrappedBy(path: string, masterKeyId: string): Promise<bo
   return copies.every((copy) => copy !== null && wrapperOf(copy) === masterKeyId);
 }
 
-const EMPTY_IT = 'Give this storage node an empty directory: it gets its data from the others.';
+const EMPTY_IT = 'Start this storage node with an empty directory; it will recover its data from its peers.';
 
 function readCopies(path: string): Promise<(Uint8Array | null)[]> {
   return Promise.all(KEY_FILES.map((name) => readCopy(join(path, name))));
@@ -60,9 +60,13 @@ function readCopies(path: string): Promise<(Uint8Array | null)[]> {
 async function readKeys(path: string): Promise<readonly [Uint8Array, ...Uint8Array[]]> {
   const [first, ...others] = (await readCopies(path)).filter((copy) => copy !== null);
   if (first !== undefined) return [first, ...others];
-  throw new TidemarkError('CORRUPT', `${join(path, KEY_FILES[0])} is damaged or gone, and so is its copy`, {
-    nextStep: EMPTY_IT,
-  });
+  throw new TidemarkError(
+    'CORRUPT',
+    `${join(path, KEY_FILES[0])} is damaged or missing, and so is its copy`,
+    {
+      nextStep: EMPTY_IT,
+    },
+  );
 }
 
 /** Returns the wrapped key, or null if the file is damaged or missing. */

@@ -81,7 +81,7 @@ export function decodeGuard(bytes: Uint8Array, crc32: Crc32): GuardFile | null {
   if (format !== GUARD_FORMAT) {
     throw new TidemarkError(
       'WRONG_FORMAT',
-      `the guard has format ${format}; this build knows ${GUARD_FORMAT}`,
+      `the hard state has format ${format}; this build supports ${GUARD_FORMAT}`,
       {
         nextStep: 'Start this storage node with the build that wrote its data directory, or a newer one.',
       },

@@ -91,7 +91,7 @@ export class FileJournalDisk implements JournalDisk {
       const sizeBytes = ringBytes - (ringBytes % SECTOR_BYTES);
       await preallocate(path, sizeBytes);
       const made = await openIfPresent(path);
-      if (made === null) throw new Error(`${path} vanished`);
+      if (made === null) throw new Error(`${path} has disappeared`);
       return new FileJournalDisk(directory, made, sizeBytes, true);
     } catch (cause) {
       if (cause instanceof TidemarkError) throw cause;
@@ -105,7 +105,8 @@ export class FileJournalDisk implements JournalDisk {
         ? scratch.subarray(0, lengthBytes)
         : Buffer.allocUnsafeSlow(lengthBytes);
     const { bytesRead } = await this.#ring.read(bytes, 0, lengthBytes, offset);
-    if (bytesRead !== lengthBytes) throw diskError(`the journal's ring ends before ${offset + lengthBytes}`);
+    if (bytesRead !== lengthBytes)
+      throw diskError(`the journal ring ends before offset ${offset + lengthBytes}`);
     return bytes;
   }
 
@@ -190,7 +191,7 @@ async function preallocate(path: string, sizeBytes: number): Promise<void> {
   } catch (cause) {
     // On a full disk, the partial file would use up the remaining space.
     await rm(temporary, { force: true });
-    throw fileError(`cannot make a journal of ${sizeBytes / MIB} MiB`, dirname(path), cause);
+    throw fileError(`cannot create a journal of ${sizeBytes / MIB} MiB`, dirname(path), cause);
   }
   await rename(temporary, path);
   await sync(dirname(path));
@@ -248,6 +249,6 @@ async function openIfPresent(path: string): Promise<FileHandle | null> {
 
 function diskError(message: string): TidemarkError {
   return new TidemarkError('IO_ERROR', message, {
-    nextStep: "Check the disk (the system's log, SMART) before this storage node is started again.",
+    nextStep: 'Check the disk (system log, SMART) before you restart this storage node.',
   });
 }

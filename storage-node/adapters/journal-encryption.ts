@@ -16,7 +16,7 @@ export function openPayload(payload: Uint8Array, sealer: Sealer | null): Uint8Ar
   const opened = sealer.open(payload);
   if (opened !== null) return opened;
   throw new TidemarkError('CORRUPT', 'a journal entry with an intact checksum cannot be decrypted', {
-    nextStep: 'Give this storage node an empty directory: it gets its data from the others.',
+    nextStep: 'Start this storage node with an empty directory; it will recover its data from its peers.',
   });
 }
 

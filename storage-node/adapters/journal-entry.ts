@@ -57,7 +57,9 @@ export function decodeOps(payload: Uint8Array): readonly DurableOp[] {
   try {
     packed = unpackr.unpack(payload);
   } catch (cause) {
-    throw new TidemarkError('CORRUPT', 'a journal entry with an intact checksum is not msgpack', { cause });
+    throw new TidemarkError('CORRUPT', 'a journal entry with an intact checksum is not valid MessagePack', {
+      cause,
+    });
   }
   if (!Array.isArray(packed)) throw malformed();
   return packed.map(decodeOp);
@@ -78,7 +80,10 @@ export function entrySectors(payloadBytes: number): number {
 
 /** Writes payload and padding into `target`, which has exactly the entry's sectors. */
 export function putPayload(payload: Uint8Array, target: Uint8Array): void {
-  assert(target.length === entrySectors(payload.length) * SECTOR_BYTES, 'the target is the entry’s sectors');
+  assert(
+    target.length === entrySectors(payload.length) * SECTOR_BYTES,
+    'the target must have the size of the entry’s sectors',
+  );
   target.set(payload, ENTRY_HEADER_BYTES);
   target.fill(0, ENTRY_HEADER_BYTES + payload.length);
 }
@@ -143,7 +148,7 @@ export function entryIsIntact(entry: Uint8Array, header: EntryHeader, crc32: Crc
   if (format !== ENTRY_FORMAT) {
     throw new TidemarkError(
       'WRONG_FORMAT',
-      `the journal has entries of format ${format}; this build knows ${ENTRY_FORMAT}`,
+      `the journal has entries of format ${format}; this build supports ${ENTRY_FORMAT}`,
       {
         nextStep: 'Start this storage node with the build that wrote its data directory, or a newer one.',
       },
@@ -164,6 +169,6 @@ function getNumber(view: DataView, at: number): number {
 function malformed(): TidemarkError {
   return new TidemarkError(
     'CORRUPT',
-    'a journal entry with an intact checksum holds something else than operations',
+    'a journal entry with an intact checksum does not contain a list of operations',
   );
 }

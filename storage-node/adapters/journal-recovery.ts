@@ -176,7 +176,7 @@ class RingReader {
       this.#window = NO_BYTES;
       const window = (await this.#tryRead(offset, wanted)) ?? (await this.#tryRead(offset, lengthBytes));
       if (window === null) {
-        this.#findings.push(`the journal's ring cannot be read at ${offset}`);
+        this.#findings.push(`the journal ring cannot be read at offset ${offset}`);
         return null;
       }
       this.#start = offset;
@@ -287,9 +287,9 @@ function doubts(
   if (newer === undefined || isWhole(newer)) return [];
   const keys = new Set([...newer.damagedKeys, ...(older?.damagedKeys ?? [])]);
   const lost = [...keys].filter((key) => !values.has(key) && !written.has(key));
-  const findings = lost.map((key) => `the guard's value of ${key} is damaged in every copy`);
+  const findings = lost.map((key) => `the hard state value of ${key} is damaged in every copy`);
   if (newer.lostRecords > 0 && (older === undefined || older.lostRecords > 0)) {
-    findings.push(`${newer.lostRecords} values of the guard are lost with their names in every copy`);
+    findings.push(`${newer.lostRecords} hard state values and their keys are lost in every copy`);
   }
   return findings;
 }
@@ -318,13 +318,13 @@ function copyInto(target: Map<string, Uint8Array>, source: ReadonlyMap<string, U
 function findGaps(needed: readonly EntryHeader[], first: number, last: number): readonly string[] {
   const gaps: string[] = [];
   const missing = (from: number, to: number): void => {
-    if (from <= to) gaps.push(`journal entries ${from} to ${to}, known durable, are missing or damaged`);
+    if (from <= to) gaps.push(`durable journal entries ${from} to ${to} are missing or damaged`);
   };
   let previous: EntryHeader | null = null;
   for (const entry of needed) {
     missing(previous === null ? first : previous.sequence + 1, entry.sequence - 1);
     if (previous?.sequence === entry.sequence - 1 && previous.checksum !== entry.previousChecksum) {
-      gaps.push(`journal entry ${entry.sequence} does not follow the one before it`);
+      gaps.push(`journal entry ${entry.sequence} does not follow the previous entry`);
     }
     previous = entry;
   }

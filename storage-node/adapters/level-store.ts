@@ -190,9 +190,9 @@ function compact(db: Db, start: Uint8Array, end: Uint8Array): Promise<void> {
 export function openError(directory: string, error: unknown): TidemarkError {
   const cause = (error as Error).cause ?? error;
   if (codeOf(cause) === 'LEVEL_LOCKED') {
-    return new TidemarkError('IN_USE', `another process uses the data directory of ${directory}`, {
+    return new TidemarkError('IN_USE', `another process is using the data directory of ${directory}`, {
       cause,
-      nextStep: 'Stop that process, or give this storage node a data directory of its own (--data DIR).',
+      nextStep: 'Stop that process, or give this storage node its own data directory (--data DIR).',
     });
   }
   return storeError('cannot open the store', directory, cause);
@@ -203,7 +203,7 @@ function storeError(message: string, directory: string, cause: unknown): Tidemar
     return new TidemarkError('CORRUPT', `${message} (${directory}): ${(cause as Error).message}`, {
       cause,
       nextStep:
-        'The disk has lost or changed data: check it. The other storage nodes hold copies of everything here.',
+        'Check the disk: it has lost or corrupted data. The other storage nodes have copies of all data on this node.',
     });
   }
   return fileError(message, directory, cause);

@@ -38,7 +38,7 @@ export function checkSystem(logger: Logger, platform = process.platform): void {
   if (platform === 'darwin') {
     logger.log(
       'warn',
-      'on macOS a power cut can damage the store of a storage node: it mends itself from nodes on other machines',
+      'on macOS a power failure can damage the store of a storage node; the node then repairs it from nodes on other machines',
     );
   }
 }

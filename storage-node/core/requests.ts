@@ -133,7 +133,7 @@ function whyForeign(ctx: NodeContext, request: NodeRequest): Refusal | null {
       request.method === 'scrub' ||
       ((request.method === 'registerPrepare' || request.method === 'registerAccept') &&
         request.body.key === CLUSTER_KEY);
-    return isOpen ? null : refusal('WRONG_CLUSTER', 'the request names no cluster');
+    return isOpen ? null : refusal('WRONG_CLUSTER', 'the request has no cluster id');
   }
   if (ctx.clusterId === '') {
     const isLasting =

@@ -389,7 +389,7 @@ export class StorageNodeDriver implements ServerHandlers {
     if (!this.#areFaultsKnown || !this.#core.isReady || !this.#core.isIntact) return;
     this.#areFaultsKnown = false;
     this.#options.storeFaults.settle();
-    this.#options.logger.log('info', 'the damage found in the store is healed');
+    this.#options.logger.log('info', 'repaired the damage found in the store');
   }
 
   #reportDisk(): void {
@@ -402,8 +402,8 @@ export class StorageNodeDriver implements ServerHandlers {
     this.#diskRoom = diskRoom;
     this.#post({ kind: 'disk', room: diskRoom });
     const { logger } = this.#options;
-    if (diskRoom === 'enough') logger.log('info', 'the disk has room again: appends are taken');
-    else logger.log('error', 'the disk is nearly full: appends are refused', { room: diskRoom });
+    if (diskRoom === 'enough') logger.log('info', 'the disk has free space again: accepting appends');
+    else logger.log('error', 'the disk is nearly full: rejecting appends', { room: diskRoom });
   }
 
   #refuseForSpace({ volume, pg, epoch }: AppendRequest): NodeReply {

@@ -207,5 +207,5 @@ async function complaintsIn(
 
 async function takeOversIn(cluster: RealCluster, computeNodes: readonly string[]): Promise<number> {
   const logs = await Promise.all(computeNodes.map((name) => cluster.log(name)));
-  return logs.join('\n').split('"message":"volume taken over"').length - 1;
+  return logs.join('\n').split('"message":"took over the volume"').length - 1;
 }

@@ -70,7 +70,7 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     const { page } = opened;
     await page.getByLabel('Token').fill('wrong');
     await page.keyboard.press('Enter');
-    await page.getByText('The token is wrong.').waitFor();
+    await page.getByText('The token is invalid.').waitFor();
     await page.getByLabel('Token').fill(TOKEN);
     await page.keyboard.press('Enter');
     await page.getByRole('grid').waitFor();

@@ -398,7 +398,7 @@ describe('what cannot be', () => {
     'says which moments there are instead',
     async () => {
       expect((await tidemark('clone', `main@${cut}`, 'new')).err).toMatch(
-        /Near it are lsn:\d+ and lsn:\d+\./,
+        /Nearest valid LSNs: lsn:\d+ and lsn:\d+\./,
       );
       expect((await tidemark('clone', `short@${gone}`, 'new')).err).toMatch(/back to lsn:\d+/);
       expect((await tidemark('backtrack', 'main', '--to', '2001-01-01')).err).toMatch(/before main was made/);

@@ -153,10 +153,10 @@ describe.each(Object.entries(ROUTES) as [string, RouteEntry][])('%s', (route, ne
       const told = `${role}: ${answer.status} ${answer.message}`;
       if (missing === undefined) {
         expect([401, 403], told).not.toContain(answer.status);
-        expect(answer.message, told).not.toMatch(/^there is no (?:GET|POST|PUT|DELETE) /);
+        expect(answer.message, told).not.toMatch(/^there is no endpoint (?:GET|POST|PUT|DELETE) /);
       } else {
         expect(answer, told).toMatchObject({ status: 403, code: 'FORBIDDEN' });
-        expect(answer.message, told).toContain(`this takes the role '${missing}' on `);
+        expect(answer.message, told).toContain(`this operation requires the role '${missing}' on `);
       }
     }
     expect([401, 403]).not.toContain((await ask(route, ADMINISTRATOR)).status);
@@ -314,9 +314,9 @@ describe('@libsql/client', () => {
     await writer.execute({ sql: 'INSERT INTO city VALUES (?)', args: ['Lisbon'] });
     const reader = connect(url, await roleOn('main', 'read'));
     expect((await reader.execute('SELECT name FROM city')).rows[0]?.name).toBe('Lisbon');
-    await expect(reader.execute('DELETE FROM city')).rejects.toThrow(/takes the role 'write'/);
+    await expect(reader.execute('DELETE FROM city')).rejects.toThrow(/requires the role 'write'/);
     const stranger = connect(url, await roleOn('other', 'admin'));
-    await expect(stranger.execute('SELECT 1')).rejects.toThrow(/takes the role 'read' on volume 'main'/);
+    await expect(stranger.execute('SELECT 1')).rejects.toThrow(/requires the role 'read' on volume 'main'/);
     const late = connect(url, await maker.token([], { exp: inSeconds(-60) }));
     await expect(late.execute('SELECT 1')).rejects.toThrow(/expired/);
   });

@@ -52,7 +52,7 @@ describe('a volume that another compute node holds', () => {
     expect(await countOf('copy')).toBe(ROWS);
     // Wherever it is held now, a full volume is refused at both, with its own reason.
     for (const node of NODES) {
-      await expect(tidemark(node, 'import', file, 'copy')).rejects.toThrow('has tables already');
+      await expect(tidemark(node, 'import', file, 'copy')).rejects.toThrow('already has tables');
     }
   });
 

@@ -45,11 +45,11 @@ async function cities(): Promise<unknown> {
 }
 
 it.each([
-  ['the base', '_base_', /no complete copy/],
-  ['the first log', '_log_0_0_', /lacks a piece.*main@lsn:0,/s],
-  ['a middle log', '_log_0_3_', /lacks a piece.*main@lsn:3,/s],
+  ['the base', '_base_', /no complete base copy/],
+  ['the first log', '_log_0_0_', /is missing a piece.*main@lsn:0,/s],
+  ['a middle log', '_log_0_3_', /is missing a piece.*main@lsn:3,/s],
   ['a part of a copy', '/parts/', /is missing.*lsn:10000004/s],
-  ['the last log', '_log_', /lacks a piece.*main@lsn:20000004,/s],
+  ['the last log', '_log_', /is missing a piece.*main@lsn:20000004,/s],
 ])('fails without %s, and names what can be restored', { timeout: 120_000 }, async (_, part, message) => {
   await store.delete(keyOf(part));
   const failure = { code: 1, text: expect.stringMatching(message) };

@@ -113,7 +113,7 @@ it(
       'CREATE CLONE scratch FROM main',
       'ALTER VOLUME dev SET foreign_keys = OFF',
     );
-    await expect(tidemark('backup')).rejects.toThrow(/makes no backups.*--backup/s);
+    await expect(tidemark('backup')).rejects.toThrow(/backups are not enabled.*--backup/s);
     await real.killAll();
     await cp(real.directory, join(folder, 'disks'), { recursive: true });
 
@@ -127,7 +127,7 @@ it(
     expect(await sql('as-early', 'SELECT a FROM t')).toEqual([1]);
     await expect(tidemark('restore', 'store', 'main', 'as-early')).rejects.toThrow(/NOT_EMPTY/);
     await expect(tidemark('restore', 'store', 'main@-3d', 'old')).rejects.toThrow(
-      /does not reach.*NO_BACKUP/,
+      /does not cover.*NO_BACKUP/,
     );
     expect(await ask('volumes/main/timeline')).toMatchObject({
       backups: [{ fromMicros: expect.any(Number) }],
@@ -147,7 +147,7 @@ it(
       .at(-1) as string;
     await writeFile(newest, 'rotten');
     await expect(tidemark('restore', store, 'main', '--file', 'no.db')).rejects.toThrow(
-      /is damaged.*nearest/s,
+      /is damaged.*Nearest/s,
     );
     expect((await readdir(folder)).sort()).toEqual(['disks', 'store']);
     await expect(tidemark('backup', 'verify')).rejects.toThrow(/main: .*is damaged/);
@@ -210,7 +210,7 @@ it(
     await caughtUp('main');
     const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
     const said = await runProgram({ nodes, volume: 'own', create: true, backup: { url: 'clear' } });
-    expect(said).toMatch(/backup of 'own' lacks its last commits: storage nodes encrypt/);
+    expect(said).toMatch(/backup of 'own' is missing the latest commits: the storage nodes are encrypted/);
     expect(await readdir(folder)).not.toContain('clear');
     await tidemark('keys', 'rotate', 'key');
     await expect

@@ -141,10 +141,10 @@ describe('a script', () => {
 });
 
 it('console passes on why the compute node refuses', async () => {
-  const refusal = JSON.stringify({ code: 'FORBIDDEN', message: 'this compute node takes only TLS' });
+  const refusal = JSON.stringify({ code: 'FORBIDDEN', message: 'this compute node accepts only TLS' });
   const url = await serve((_, response) => response.writeHead(403).end(refusal));
   expect(await tidemark(url, ['console', '--no-open'])).toEqual({
     code: 1,
-    text: expect.stringContaining('takes only TLS'),
+    text: expect.stringContaining('accepts only TLS'),
   });
 });

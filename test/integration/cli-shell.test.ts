@@ -41,7 +41,7 @@ it('a refused login has its next step beside the message, not in it too', async 
   const own = await startTestServer({ token: 'secret' });
   await expect(ShellHarness.open(own.url)).rejects.toMatchObject({
     code: 'UNAUTHORIZED',
-    message: 'a token is needed here',
+    message: 'a token is required',
     nextStep: expect.stringContaining('Authorization'),
   });
   await own.close();

@@ -77,7 +77,7 @@ it('repairs tables that were damaged while their node was down', async () => {
   expect(tables.length).toBeGreaterThan(0);
   for (const table of tables) await flipInto(table);
   await real.startStorage(NODE);
-  expect(await real.log(NODE)).toMatch(/the store is checked/);
+  expect(await real.log(NODE)).toMatch(/finished checking the store/);
   const nodes = await scrub();
   expect(nodes).toHaveLength(6);
   for (const { error, scrub: told } of nodes) {
@@ -86,7 +86,7 @@ it('repairs tables that were damaged while their node was down', async () => {
   }
   await expect
     .poll(() => real.log(NODE), { timeout: 20_000 })
-    .toMatch(/the damage found in the store is healed/);
+    .toMatch(/repaired the damage found in the store/);
   await expectRows();
   const again = await scrub('main', '--node', NODE);
   expect(again).toMatchObject([{ nodeId: NODE, scrub: { damagedPages: 0, pagesInDoubt: 0 } }]);
@@ -105,7 +105,7 @@ it('finds a table that is damaged under a running node, and mends the store with
     error: null,
     scrub: { pagesInDoubt: 0 },
   });
-  expect(await real.log(NODE)).toMatch(/the store cannot be read: it is closed and mended/);
+  expect(await real.log(NODE)).toMatch(/the store cannot be read: closing and repairing it/);
   expect(real.pid(NODE)).toBe(pid);
   expect(real.crashes).toEqual([]);
   await expectRows();

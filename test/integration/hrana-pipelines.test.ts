@@ -185,7 +185,7 @@ describe('pipelines', () => {
     const answer = await pipeline([{ type: 'get_autocommit' }], null, 'v2');
     expect(answer).toMatchObject({
       status: 400,
-      body: { message: expect.stringContaining('needs version 3') },
+      body: { message: expect.stringContaining('requires version 3') },
     });
   });
 

@@ -155,10 +155,10 @@ describe('other ways', () => {
       expect(made.out).toContain('dev');
       const wrong = await shell.script('create clone dev from main@-15m;\n');
       expect(wrong).toMatchObject({ ok: false });
-      expect(wrong.err).toMatch(/near "@": a moment is named by AT 'moment'[\s\S]*\^/);
+      expect(wrong.err).toMatch(/near "@": AT 'when' instead of @[\s\S]*\^/);
       const gone = await shell.script(`backtrack to 'lsn:2';\n`);
       expect(gone.err).toBe('line 1: Error: history begins at LSN 10 (GONE)\n  Name a later one.\n');
-      expect((await shell.script('.help\n')).out).toContain("BACKTRACK [volume] TO 'moment';");
+      expect((await shell.script('.help\n')).out).toContain("BACKTRACK [volume] TO 'when';");
     } finally {
       shell.close();
     }

@@ -126,7 +126,7 @@ describe('hello', () => {
   it('must come first', async () => {
     const raw = await RawWs.open(test.wsUrl, ['hrana3'], null);
     raw.post({ type: 'open_stream', stream_id: 1 });
-    expect(await raw.closed).toEqual({ code: 1008, reason: 'a request came before hello' });
+    expect(await raw.closed).toEqual({ code: 1008, reason: 'a request was received before hello' });
   });
 
   it('must come soon', async () => {
@@ -135,7 +135,7 @@ describe('hello', () => {
     const raw = await RawWs.open(own.wsUrl, ['hrana3'], null);
     const greeted = await RawWs.open(own.wsUrl);
     await timers.pass(60_000);
-    expect(await raw.closed).toEqual({ code: 1008, reason: 'no hello came' });
+    expect(await raw.closed).toEqual({ code: 1008, reason: 'no hello message was received' });
     expect(await greeted.ask({ type: 'open_stream', stream_id: 0 })).toMatchObject({ type: 'response_ok' });
     await own.close();
   });

@@ -54,7 +54,9 @@ describe('volumes and pages', () => {
 
   it('names the way to SQL where there is none', async () => {
     const { body } = await postJson(`${url}/main/query`, {});
-    expect(body.message).toMatch(/^there is no POST \/query; SQL goes to POST \/ or POST \/v2\/pipeline/);
+    expect(body.message).toMatch(
+      /^there is no endpoint POST \/query; send SQL to POST \/ or POST \/v2\/pipeline/,
+    );
   });
 
   it.each([

@@ -114,7 +114,7 @@ function startLoad(): { stop(): Promise<number> } {
 
 /** MiB/s of each hydration that the node has done. */
 async function speedsOf(node: StorageNodeName): Promise<readonly number[]> {
-  const lines = (await real.log(node)).split('\n').filter((line) => line.includes('all pages are copied'));
+  const lines = (await real.log(node)).split('\n').filter((line) => line.includes('copied all pages'));
   return lines.map((line) => {
     const [bytes, tookMs] = ['bytes', 'tookMs'].map((field) =>
       Number(new RegExp(`${field}"?[=:] ?(\\d+)`).exec(line)?.[1]),

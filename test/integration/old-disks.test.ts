@@ -74,7 +74,7 @@ async function expectHealed(): Promise<void> {
 }
 
 async function doubtsOf(node: StorageNodeName): Promise<number> {
-  return (await real.log(node)).split('may have forgotten').length - 1;
+  return (await real.log(node)).split('may have lost promised or acknowledged state').length - 1;
 }
 
 it('old copies of two directories at once, and a lost one: found out, made whole, nothing lost', async () => {

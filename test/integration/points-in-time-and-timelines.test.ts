@@ -124,7 +124,7 @@ describe('moments', () => {
     expect(seen).toEqual(diary.map(({ rows }) => rows));
     expect(await readAt('many', 'release')).toEqual(diary[3]!.rows);
     await expect(runOn(connections[0]!, 'insert into t (text) values (1)')).rejects.toThrow(
-      /SQLITE_READONLY: a moment of the past is read-only/,
+      /SQLITE_READONLY: a past point in time is read-only/,
     );
     await Promise.all(connections.map((connection) => connection.close()));
     for (const { release } of opened) release();

@@ -114,7 +114,7 @@ describe('the past of a volume', () => {
       const past = client(`main@lsn:${diary[3]!.lsn}`, protocol);
       await expect(past.execute('delete from t')).rejects.toMatchObject({
         code: 'SQLITE_READONLY',
-        message: expect.stringContaining('a moment of the past is read-only'),
+        message: expect.stringContaining('a past point in time is read-only'),
       });
       const transaction = await past.transaction('write');
       await expect(transaction.execute('create table u (x)')).rejects.toMatchObject({

@@ -97,7 +97,7 @@ describe('a running statement', () => {
     expect(killed.body).toMatchObject({ id, volume: volume.name, sql: COUNTED, ended: true });
     const [result] = (await answer).body.results;
     expect(result).toMatchObject({ type: 'error', error: { code: 'KILLED' } });
-    expect(result.error.message).toContain('ended by an operator');
+    expect(result.error.message).toContain('cancelled by an operator');
     expect(await statements()).toEqual([]);
 
     expect((await kill(id)).body).toMatchObject({ code: 'STATEMENT_OVER' });

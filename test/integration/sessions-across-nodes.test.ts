@@ -185,7 +185,7 @@ describe.each([FIRST, SECOND])('session state at %s', (node) => {
     await stream.sequence('PRAGMA foreign_keys = OFF; BEGIN');
     await failOver(volume);
     await stream.run('ROLLBACK');
-    await expect(stream.run(insert(1))).rejects.toThrow('PRAGMA settings of this connection are gone');
+    await expect(stream.run(insert(1))).rejects.toThrow('PRAGMA settings of this connection were lost');
     await stream.run(insert(2));
     expect(await kept(volume)).toEqual([2]);
   });

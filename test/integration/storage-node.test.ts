@@ -192,7 +192,7 @@ describe('a storage node process', () => {
     const second = await NodeProcess.start(dataDir);
     const status = await statusOf(second.client);
     expect(status.segments[0]).toMatchObject({ scl, quarantined: false });
-    expect(second.stderr.join('')).toMatch(/the journal supplied records that the store had lost/);
+    expect(second.stderr.join('')).toMatch(/recovered records from the journal that the store had lost/);
     await expectPages(second.client, volume, scl);
     await second.kill();
   });
@@ -284,10 +284,10 @@ describe('startStorageNode', () => {
     }
     await log.until(() => log.replies.length === 700);
     expect(log.replies.at(-1)).toMatchObject({ scl: 5_600, refusal: null });
-    // A page in doubt would say why.
-    expect(told.filter((line) => line.includes('doubt'))).toEqual([]);
+    // A suspect page would be logged with its reason.
+    expect(told.filter((line) => line.includes('suspect'))).toEqual([]);
     await expectPages(client, volume, 5_600);
-    expect(told.filter((line) => line.includes('doubt'))).toEqual([]);
+    expect(told.filter((line) => line.includes('suspect'))).toEqual([]);
     client.close();
   }, 60_000);
 

@@ -119,7 +119,7 @@ it('tells who comes the wrong way what to do, and lets probes in', async () => {
   );
   expect(await Promise.all(statuses)).toEqual([200, 403, 403, 403, 403]);
   expect(await ask(`${secureUrl()}/-/status`, undefined, { 'tidemark-peer': 'x' })).toContain(
-    'none was shown',
+    'none was presented',
   );
   const health = ['health', '--storage-node', real.addressOf('az1-a')];
   await expect(tidemark(...health)).rejects.toThrow('only mutual TLS');
@@ -186,7 +186,7 @@ it('takes renewed certificates while it runs', async () => {
   );
   expect(statSync(join(real.directory, FILES.key)).mode & 0o777).toBe(0o600);
   for (const name of [...STORAGE_NODES, ...COMPUTE_NODES]) {
-    await expect.poll(() => real.log(name), WITHIN).toContain('new certificates are in force');
+    await expect.poll(() => real.log(name), WITHIN).toContain('loaded new certificates');
   }
   const expiry = /^tidemark_certificate_expiry_seconds (\S+)$/m.exec(await ask(`${secureUrl()}/metrics`));
   expect((Number(expiry?.[1]) - Date.now() / 1_000) / 86_400).toBeCloseTo(700, 0);

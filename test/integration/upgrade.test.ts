@@ -59,7 +59,7 @@ it('a cluster goes from one release to the next process by process, and its leve
     code: 1,
     stderr: expect.stringMatching(
       new RegExp(
-        `stays at level ${HIGHEST_LEVEL}: storage node ${last} .* knows level ${HIGHEST_LEVEL} only`,
+        `stays at level ${HIGHEST_LEVEL}: storage node ${last} .* supports only level ${HIGHEST_LEVEL}`,
       ),
     ),
   });
@@ -88,10 +88,12 @@ it('a cluster goes from one release to the next process by process, and its leve
   // The way back is closed, for disks and for processes without one.
   upgraded.clear();
   await cluster.signal(last, 'SIGTERM');
-  await expect(cluster.startStorage(last)).rejects.toThrow(/has format \d+; this build knows formats up to/);
+  await expect(cluster.startStorage(last)).rejects.toThrow(
+    /has format \d+; this build supports formats up to/,
+  );
   await expect(cluster.startCompute('compute-2')).rejects.toThrow(
     new RegExp(
-      `this cluster is at level ${NEXT_LEVEL}, and compute node compute-2 knows level ${HIGHEST_LEVEL} only`,
+      `this cluster is at level ${NEXT_LEVEL}, but compute node compute-2 supports only level ${HIGHEST_LEVEL}`,
     ),
   );
   const { rows } = await db.execute('SELECT count(*) AS n, max(id) AS last FROM entry');

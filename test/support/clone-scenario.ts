@@ -109,7 +109,7 @@ export class CloneLife {
       }
     }
     const doubt = this.cluster.logs.find(
-      ({ level, message }) => level === 'error' && message === 'pages in doubt',
+      ({ level, message }) => level === 'error' && message === 'found suspect pages',
     );
     if (!this.damagesTables) assert.equal(doubt, undefined, 'pages came in doubt without damage');
   }

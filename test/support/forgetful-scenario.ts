@@ -188,7 +188,8 @@ export class ForgetfulLife {
     this.cluster.pump();
     this.cluster.advance(2_500);
     for (const { node, message } of this.cluster.logs.slice(logged)) {
-      if (message.includes('may have forgotten')) this.fault(node, 'was suspected without a reason');
+      if (message.includes('may have lost promised or acknowledged state'))
+        this.fault(node, 'was suspected without a reason');
     }
   }
 

@@ -393,7 +393,7 @@ class MemoryConnection implements EngineConnection {
         throw new SqlFailure({
           code: 'SQLITE_MISUSE',
           extendedCode: null,
-          message: 'the SQL text holds no statement',
+          message: 'the SQL text contains no statement',
           offset: null,
         });
       }

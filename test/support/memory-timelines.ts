@@ -91,7 +91,7 @@ export class MemoryTimelines implements Timelines {
     checkName(snapshot);
     const { snapshots } = this.#held(name);
     if (snapshots.has(snapshot))
-      throw new TidemarkError('SNAPSHOT_EXISTS', `'${name}' has a snapshot '${snapshot}' already`);
+      throw new TidemarkError('SNAPSHOT_EXISTS', `'${name}' already has a snapshot '${snapshot}'`);
     snapshots.set(snapshot, point.lsn);
     return snapshotOf(name, snapshot, point.lsn);
   }

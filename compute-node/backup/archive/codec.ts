@@ -37,13 +37,14 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
   const decrypted = async (stored: Uint8Array, place: string): Promise<Uint8Array> => {
     if (stored[0] === PLAIN) return stored.subarray(1 + NONCE_BYTES);
     if (stored[0] !== ENCRYPTED) {
-      throw new TidemarkError('WRONG_FORMAT', `${place} has format ${stored[0]}, which is not known here`, {
+      throw new TidemarkError('WRONG_FORMAT', `${place} has unsupported format ${stored[0]}`, {
         nextStep: 'Use the release that wrote the backup, or a newer one.',
       });
     }
     const vault = await keys.toRead(Buffer.from(stored.subarray(1, 1 + DATA_KEY_ID_BYTES)).toString('hex'));
     const opened = vault.open(stored.subarray(1 + DATA_KEY_ID_BYTES), Buffer.from(place));
-    if (opened === null) throw new TidemarkError('CORRUPT', `${place} was changed, or moved from elsewhere`);
+    if (opened === null)
+      throw new TidemarkError('CORRUPT', `${place} was modified, or moved from another location`);
     return opened;
   };
   return {

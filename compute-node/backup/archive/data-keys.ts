@@ -79,7 +79,7 @@ export class DataKeys {
     for (const { id, master } of retired) {
       if ((await this.#unwrapBy({ id, master: newest })) !== null) continue;
       throw new TidemarkError('IN_USE', `the backup in ${this.#store.url} still needs master key ${master}`, {
-        nextStep: `Give the compute nodes both keys, ${newest} as the first, and try again.`,
+        nextStep: `Configure both keys on the compute nodes, with ${newest} first, and retry.`,
       });
     }
     for (const wrap of retired) await this.#store.delete(keyOf(wrap));
@@ -141,13 +141,13 @@ export class DataKeys {
     const needed = [...new Set(wraps.map(({ master }) => master))].filter((id) => !given.includes(id));
     if (needed.length === 0) {
       return new TidemarkError('WRONG_KEY', `${what}, and its data key in ${FOLDER} is missing or damaged`, {
-        nextStep: 'Bring that folder back: a copy of a backup must include it.',
+        nextStep: 'Restore that folder: a copy of a backup must include it.',
       });
     }
     return new TidemarkError(
       'WRONG_KEY',
-      `${what} under master key ${needed.join(' or ')}; given: ${given.join(', ') || 'none'}`,
-      { nextStep: 'Give that key with --encryption-key-file or --encryption-key-command.' },
+      `${what} under master key ${needed.join(' or ')}; keys provided: ${given.join(', ') || 'none'}`,
+      { nextStep: 'Provide that key with --encryption-key-file or --encryption-key-command.' },
     );
   }
 }

@@ -9,7 +9,7 @@ export async function putChecked(store: ObjectStore, key: string, bytes: Uint8Ar
   if (back !== null && Buffer.compare(back, bytes) === 0) return;
   throw new TidemarkError(
     'CORRUPT',
-    `the backup in ${store.url} took an object and ${back === null ? 'does not have it' : 'changed it'}: ${key}`,
-    { nextStep: 'It is tried again. If that goes on, do not trust this store.' },
+    `the backup store at ${store.url} accepted an object but ${back === null ? 'did not return it' : 'returned different content'}: ${key}`,
+    { nextStep: 'The upload will be retried. If the error persists, do not trust this store.' },
   );
 }

@@ -50,9 +50,9 @@ export async function chooseState(
   if (others.length === 0 && (isTold || outcomes.length === 1)) return first;
   throw new TidemarkError(
     'BAD_REQUEST',
-    `several volumes were called '${name}': ${all.map(described).join('; ')}`,
+    `the backup contains several volumes named '${name}': ${all.map(described).join('; ')}`,
     {
-      nextStep: 'Say which one with --id.',
+      nextStep: 'Select one with --id.',
     },
   );
 }
@@ -93,8 +93,9 @@ function stateIn(
   const what = `the backup of '${survey.archive.place.name}'`;
   const { newest } = catalogue;
   if (newest === null) {
-    return new TidemarkError('NO_BACKUP', `${what} has no complete copy of its pages`, {
-      nextStep: 'If its cluster runs, `tidemark backup status` shows how far the first one is.',
+    return new TidemarkError('NO_BACKUP', `${what} has no complete base copy`, {
+      nextStep:
+        'If its cluster is running, `tidemark backup status` shows the progress of the first base copy.',
     });
   }
   const end: Bound = { by: 'lsn', value: newest.lsn };
@@ -104,9 +105,9 @@ function stateIn(
     if (moment.micros <= nowMicros) return { survey, bound: end, isPastEnd: true };
     return new TidemarkError(
       'IN_FUTURE',
-      `${formatMoment(moment)} lies in the future: it is ${formatTime(nowMicros)} now`,
+      `${formatMoment(moment)} is in the future: the current time is ${formatTime(nowMicros)}`,
       {
-        nextStep: 'Name a moment that has been; a time without a zone is UTC.',
+        nextStep: 'Specify a time in the past; a time without a time zone is UTC.',
       },
     );
   }
@@ -114,7 +115,9 @@ function stateIn(
   if (bound === null) {
     const known = label?.snapshots.map(({ name }) => name).join(', ');
     return new TidemarkError('SNAPSHOT_NOT_FOUND', `${what} has no snapshot '${formatMoment(moment)}'`, {
-      nextStep: known ? `It has ${known}.` : 'It has none. Name the moment by its time or its LSN.',
+      nextStep: known
+        ? `Available snapshots: ${known}.`
+        : 'It has no snapshots. Specify a time or an LSN instead.',
     });
   }
   if (moment.kind === 'snapshot' && survey.hasDamagedLabel === true) {
@@ -126,11 +129,11 @@ function stateIn(
   const gap = gapsOf(catalogue.spans).find((span) => isWithin(span, bound));
   const oldest = catalogue.spans[0]?.from ?? newest;
   return gap === undefined
-    ? new TidemarkError('NO_BACKUP', `${what} does not reach ${formatMoment(moment)}`, {
-        nextStep: `Name a moment from ${stateText(oldest)} to ${stateText(newest)}.`,
+    ? new TidemarkError('NO_BACKUP', `${what} does not cover ${formatMoment(moment)}`, {
+        nextStep: `Specify a point in time from ${stateText(oldest)} to ${stateText(newest)}.`,
       })
     : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatMoment(moment)}`, {
-        nextStep: `The nearest moments are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
+        nextStep: `The nearest restorable points are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
       });
 }
 
@@ -138,7 +141,7 @@ function cutOff({ archive }: ArchiveSurvey, newest: State): TidemarkError {
   const { name } = archive.place;
   return new TidemarkError(
     'CORRUPT',
-    `the backup of '${name}' lacks a piece: the commits after ${stateText(newest)} cannot be restored`,
+    `the backup of '${name}' is missing a piece: the commits after ${stateText(newest)} cannot be restored`,
     {
       nextStep: `Restore ${name}@lsn:${newest.lsn}, the nearest point in time, to go without them. If the cluster is running, \`tidemark backup verify\` uploads the piece again.`,
     },
@@ -159,7 +162,7 @@ async function noBackup(archive: Archive, { name, id }: RestoreWish): Promise<Ti
     'NO_BACKUP',
     `${archive.store.url} has no backup of ${isEmpty ? 'any volume' : which}`,
     {
-      nextStep: isEmpty ? 'Give the address that the compute nodes have as --backup.' : SEE_LIST,
+      nextStep: isEmpty ? 'Use the same location as --backup on the compute nodes.' : SEE_LIST,
     },
   );
 }

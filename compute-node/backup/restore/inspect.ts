@@ -14,7 +14,7 @@ export interface Damage {
 export function labelDamage({ label, hasDamagedLabel }: ArchiveSurvey): readonly Damage[] {
   if (label !== null && hasDamagedLabel !== true) return [];
   const what = label === null ? "the backup's labels are missing or damaged" : 'its newest label is damaged';
-  const why = `${what}: the last commits cannot be confirmed, and snapshots and the setting for foreign keys may be lost`;
+  const why = `${what}: the last commits cannot be confirmed, and snapshots and the foreign key setting may be lost`;
   return [{ piece: null, why }];
 }
 

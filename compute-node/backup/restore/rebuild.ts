@@ -81,9 +81,9 @@ export async function tryRebuild(options: RebuildOptions): Promise<TrialOutcome>
 
 async function inFolder<T>(parent: string, prefix: string, work: (path: string) => Promise<T>): Promise<T> {
   const folder = await mkdtemp(join(parent, prefix)).catch((cause: Error) => {
-    throw new TidemarkError('IO_ERROR', `nothing can be written in ${parent}: ${cause.message}`, {
+    throw new TidemarkError('IO_ERROR', `cannot write to ${parent}: ${cause.message}`, {
       cause,
-      nextStep: 'Check that the directory is there, and open to this user.',
+      nextStep: 'Check that the directory exists and that this user can write to it.',
     });
   });
   try {
@@ -108,11 +108,13 @@ async function run(
   try {
     return await new Promise<RebuiltState>((resolve, reject) => {
       interrupt = () =>
-        reject(new TidemarkError('INTERRUPTED', 'the restore was interrupted; nothing is left of it'));
+        reject(
+          new TidemarkError('INTERRUPTED', 'the restore was interrupted; its partial output was removed'),
+        );
       if (signal.aborted) interrupt();
       signal.addEventListener('abort', interrupt);
       worker.once('error', (cause) =>
-        reject(new TidemarkError('INTERNAL', `the restore broke off: ${cause.message}`, { cause })),
+        reject(new TidemarkError('INTERNAL', `the restore failed: ${cause.message}`, { cause })),
       );
       worker.on('message', (message: FromRebuild) => {
         if (message.kind === 'progress') options.onProgress?.(message.progress);

@@ -60,7 +60,7 @@ class Replay {
     const { archive } = this.#survey;
     let { catalogue } = this.#survey;
     const unusable = new Set<string>();
-    let why = 'a piece of it is missing';
+    let why = 'a piece is missing';
     for (;;) {
       const onward = this.#state === null ? null : catalogue.routeOn(this.#state, this.#bound);
       const route = onward ?? catalogue.route(this.#bound);
@@ -125,7 +125,10 @@ class Replay {
 
   #requireAt({ lsn, micros }: State, { name }: Piece): void {
     if (this.#state?.lsn === lsn && this.#state.micros === micros) return;
-    throw new TidemarkError('CORRUPT', `piece ${name} is of another history than those before it`);
+    throw new TidemarkError(
+      'CORRUPT',
+      `piece ${name} belongs to a different history than the preceding pieces`,
+    );
   }
 
   #advance(bytes: number): void {
@@ -144,8 +147,8 @@ class Replay {
       {
         nextStep:
           near.length === 0
-            ? 'Bring that object back from another copy of the backup.'
-            : `The nearest that can be restored without it: ${near.join(' and ')}.`,
+            ? 'Recover that object from another copy of the backup.'
+            : `Nearest points that can be restored without it: ${near.join(' and ')}.`,
       },
     );
   }

@@ -71,7 +71,7 @@ async function check(
   if (result.kind === 'fits') return result.rowWarnings;
   throw new TidemarkError('CORRUPT', `the database from the backup of '${wish.name}' ${result.why}`, {
     nextStep:
-      'The volume itself may have had this fault. Name an earlier moment, or take it as it is with --no-check.',
+      'The volume itself may have had this problem. Specify an earlier point in time, or skip the check with --no-check.',
   });
 }
 
@@ -81,7 +81,7 @@ function failureOf(error: unknown, { path }: RebuildSetup): TidemarkError {
   const { syscall, message } = error as NodeJS.ErrnoException;
   if (syscall === undefined) throw error;
   return new TidemarkError('IO_ERROR', `${path} cannot be written: ${message}`, {
-    nextStep: 'A restore needs room for the whole database there. TMPDIR says where temporary files go.',
+    nextStep: 'A restore needs free space for the whole database there. Set TMPDIR to move temporary files.',
   });
 }
 

@@ -60,14 +60,14 @@ export class Chore {
     this.#dueMs = Number.POSITIVE_INFINITY;
     try {
       await this.#work();
-      if (this.#error !== null) logger.log('info', `${this.#what} works again`);
+      if (this.#error !== null) logger.log('info', `${this.#what} succeeded after earlier failures`);
       this.#error = null;
       this.#failures = 0;
     } catch (cause) {
       // Catch every error: even a bug in the backup must not cause an outage.
       const error = isTidemarkError(cause) ? cause : new TidemarkError('INTERNAL', String(cause), { cause });
       if (error.code !== this.#error?.code && !this.#isStopped)
-        logger.log('warn', `${this.#what} fails, and is tried again; commits go on`, { error });
+        logger.log('warn', `${this.#what} failed; will retry (commits are not affected)`, { error });
       this.#error = error;
       this.#failures += 1;
       this.#notBeforeMs = this.#nowMs() + Math.min(limits.retryMs * this.#failures, limits.patienceMs);

@@ -41,7 +41,7 @@ export class BackupHoldings implements ArchiveSurvey {
     const generation = (known[0]?.place.generation ?? 0) + 1;
     if (generation > 1) {
       const message =
-        'the backup has commits that the volume has not: it stays as it is, and a new one begins';
+        'the backup contains commits that the volume does not; keeping it and starting a new backup';
       context.logger.log('warn', message, { name, generation });
     }
     const archive = context.archive.at({ name, volume, generation });

@@ -28,7 +28,7 @@ export async function relist({ holdings, context, log }: BackupTerm): Promise<re
     ({ from, to }) => !spans.some((span) => span.from.lsn <= from.lsn && to.lsn <= span.to.lsn),
   );
   if (lost.length > 0)
-    context.logger.log('error', 'the store has lost some of the backup', {
+    context.logger.log('error', 'part of the backup is missing from the store', {
       name: log.name,
       had: lost,
       has: spans,
@@ -93,15 +93,14 @@ export async function verify(term: BackupTerm, readsAll: boolean): Promise<void>
   const { problem, damaged } = await trial.catch((error: unknown) => {
     // A local problem would also fail an immediate retry, so record it and wait for the next trial.
     if (!isTidemarkError(error) || error.code === 'UNAVAILABLE' || error.code === 'INTERRUPTED') throw error;
-    return { problem: `it could not be tried: ${error.message}`, damaged: null };
+    return { problem: `the trial restore could not run: ${error.message}`, damaged: null };
   });
   // Damaged pieces leave a hole, which is repaired like any other. A problem that persists after one new base
   // is in the volume itself.
   if (damaged !== null && damaged.length > 0) await holdings.distrust(damaged);
   else if (damaged !== null && problem !== null && problem !== holdings.label.verified?.problem)
     await copyBase(term);
-  if (problem !== null)
-    context.logger.log('error', 'a trial restore has failed', { name: log.name, problem });
+  if (problem !== null) context.logger.log('error', 'a trial restore failed', { name: log.name, problem });
   await holdings.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
 }
 

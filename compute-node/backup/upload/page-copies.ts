@@ -182,7 +182,7 @@ export class PageCopies {
   }
 
   #gone(lsn: Lsn): TidemarkError {
-    return new TidemarkError('GONE', `${this.#log.name}@lsn:${lsn} is not kept any more`);
+    return new TidemarkError('GONE', `${this.#log.name}@lsn:${lsn} is no longer retained`);
   }
 }
 

@@ -92,7 +92,7 @@ async function pull(
   }
   // Every read quorum includes a node that once held each durable record, so more nodes need not be asked.
   if (answers >= READ_QUORUM) return [];
-  throw new TidemarkError('NO_QUORUM', `only ${answers} storage nodes of PG ${pg} show their log`, {
-    nextStep: 'Check with `tidemark status` which storage nodes are reachable.',
+  throw new TidemarkError('NO_QUORUM', `only ${answers} storage nodes of PG ${pg} returned their log`, {
+    nextStep: 'Run `tidemark status` to see which storage nodes are reachable.',
   });
 }

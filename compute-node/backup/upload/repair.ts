@@ -83,7 +83,7 @@ async function leap(
     (await copies.all('base', backlog.durable));
   if (from !== null) {
     const gap = { name: log.name, afterLsn: from.lsn, beforeLsn: piece.to.lsn };
-    context.logger.log('warn', 'the backup has a gap: moments inside it cannot be restored', gap);
+    context.logger.log('warn', 'the backup has a gap: points in time inside it cannot be restored', gap);
   }
   return piece;
 }

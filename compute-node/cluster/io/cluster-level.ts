@@ -92,7 +92,7 @@ export class ClusterLevel {
       throw new TidemarkError(
         'NOT_UPGRADED',
         `the cluster stays at level ${level}: ${hindrances.join('; ')}`,
-        { nextStep: 'Start every process with the new release, then ask again.' },
+        { nextStep: 'Restart every process with the new release, then retry.' },
       );
     }
     if (possible > level) await this.#commit(possible);
@@ -112,7 +112,7 @@ export class ClusterLevel {
     );
     const committed = content.value === null ? level : decodeLevel(content.value);
     await this.#actAt(committed);
-    logger.log('info', 'the cluster is at a new level: older releases cannot join it any more', {
+    logger.log('info', 'raised the cluster level; older releases can no longer join', {
       clusterLevel: committed,
     });
   }
@@ -129,7 +129,7 @@ export class ClusterLevel {
       await this.raise();
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      logger.log('debug', 'the level of the cluster cannot be raised yet', { error });
+      logger.log('debug', 'the cluster level cannot be raised yet', { error });
     }
     if (this.#isClosed || level.inForce === level.highest) return;
     this.#timer = timers.after(RETRY_PAUSE_MS, () => void this.#raiseByItself());

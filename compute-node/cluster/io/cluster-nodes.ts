@@ -56,15 +56,19 @@ async function checkAnswers(
     .call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS })
     .catch((cause: unknown) => {
       if (isTidemarkError(cause, 'WRONG_FORMAT')) throw cause;
-      throw new TidemarkError('UNAVAILABLE', `no storage node answers at ${address}`, {
+      throw new TidemarkError('UNAVAILABLE', `no storage node responds at ${address}`, {
         nextStep: `Start it first: tidemark storage-node --node-id ${nodeId} --az ${az} …, then add it.`,
         cause,
       });
     });
   if (status.nodeId !== nodeId || status.az !== az) {
-    throw new TidemarkError('BAD_REQUEST', `at ${address} answers ${status.nodeId} in ${status.az}`, {
-      nextStep: 'Name the node and its zone as it was started.',
-    });
+    throw new TidemarkError(
+      'BAD_REQUEST',
+      `the storage node at ${address} is ${status.nodeId} in ${status.az}`,
+      {
+        nextStep: 'Specify the node id and zone that the node was started with.',
+      },
+    );
   }
   if (status.clusterId !== '' && status.clusterId !== clusterId) {
     throw new TidemarkError('WRONG_CLUSTER', `${nodeId} belongs to cluster ${status.clusterId}`, {
@@ -76,14 +80,14 @@ async function checkAnswers(
 function checkIsFree(cluster: ClusterValue, { nodeId, az, address }: ClusterNode): void {
   const sameId = cluster.nodes.find((known) => known.nodeId === nodeId);
   if (sameId !== undefined && sameId.az !== az) {
-    throw new TidemarkError('BAD_REQUEST', `${nodeId} is in ${sameId.az} already`, {
-      nextStep: 'Give the new node an id of its own.',
+    throw new TidemarkError('BAD_REQUEST', `${nodeId} already exists in ${sameId.az}`, {
+      nextStep: 'Give the new node a unique id.',
     });
   }
   const sameAddress = cluster.nodes.find((known) => known.address === address && known.nodeId !== nodeId);
   if (sameAddress !== undefined) {
     throw new TidemarkError('BAD_REQUEST', `${address} is the address of ${sameAddress.nodeId}`, {
-      nextStep: 'Give every storage node an address of its own.',
+      nextStep: 'Give every storage node a unique address.',
     });
   }
 }

@@ -24,6 +24,6 @@ export async function clusterSecret(
     current === null ? encodeSecret(random.id(SECRET_CHARS)) : null,
   );
   if (content.value === null)
-    throw new TidemarkError('INTERNAL', 'the secret register is empty after it was made');
+    throw new TidemarkError('INTERNAL', 'the secret register is empty after it was created');
   return decodeSecret(content.value);
 }

@@ -79,7 +79,7 @@ export class ClusterView {
       await this.refresh();
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      this.#options.logger.log('debug', 'the cluster register could not be read; tried again later', {
+      this.#options.logger.log('debug', 'could not read the cluster register; will retry', {
         error,
       });
     }

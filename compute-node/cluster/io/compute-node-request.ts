@@ -55,8 +55,11 @@ export async function askComputeNode(
   } catch (cause) {
     throw new TidemarkError(
       'UNAVAILABLE',
-      `compute node ${computeId}, which holds the volume, does not answer at ${url}`,
-      { cause, nextStep: 'Start it with --advertise-url URL, where the other compute nodes reach it.' },
+      `the volume's primary, compute node ${computeId}, does not respond at ${url}`,
+      {
+        cause,
+        nextStep: 'Start it with --advertise-url set to a URL that the other compute nodes can reach.',
+      },
     );
   }
   if ((response.statusCode ?? 500) < 300) return answer;
@@ -88,8 +91,10 @@ export function refuseUnlessMeant({ headers }: IncomingMessage, computeId: strin
   if (meant === undefined || meant === encodeURIComponent(computeId)) return;
   throw new TidemarkError(
     'UNAVAILABLE',
-    `at ${headers.host}, where compute node ${percentDecoded(String(meant))} is said to be, compute node ${computeId} answers`,
-    { nextStep: 'Start each with --advertise-url URL, where the other compute nodes reach it.' },
+    `expected compute node ${percentDecoded(String(meant))} at ${headers.host}, but reached compute node ${computeId}`,
+    {
+      nextStep: 'Start each compute node with --advertise-url set to a URL at which the others can reach it.',
+    },
   );
 }
 

@@ -98,7 +98,7 @@ export class ComputeNodes {
       return true;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      logger.log('warn', 'the list of compute nodes could not be changed; tried again later', { error });
+      logger.log('warn', 'could not update the list of compute nodes; will retry', { error });
       return false;
     }
   }

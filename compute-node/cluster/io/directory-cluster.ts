@@ -54,11 +54,11 @@ export async function joinCluster(options: JoinOptions, members: readonly NodeId
     );
     content = made.content;
     isNew = made.changed;
-    if (made.changed) options.logger.log('info', 'cluster made', { nodes: options.nodes.length });
+    if (made.changed) options.logger.log('info', 'created the cluster', { nodes: options.nodes.length });
     if (made.changed && silent.length > 0) {
       options.logger.log('warn', 'created a new, empty cluster although some storage nodes did not respond', {
         silent,
-        nextStep: 'If they hold an earlier cluster, stop now: its volumes are not part of this one.',
+        nextStep: 'If they belong to an earlier cluster, stop now: its volumes are not part of this one.',
       });
     }
   }
@@ -74,13 +74,13 @@ export async function joinCluster(options: JoinOptions, members: readonly NodeId
       ? null
       : encodeCluster(withAddresses(cluster, options.nodes));
   });
-  options.logger.log('info', 'addresses of storage nodes updated in the cluster register');
+  options.logger.log('info', 'updated storage node addresses in the cluster register');
   return { cluster: read(moved.content), content: moved.content, isNew };
 }
 
 function read(content: RegisterContent): ClusterValue {
   if (content.value === null)
-    throw new TidemarkError('INTERNAL', 'the cluster register is empty after it was made');
+    throw new TidemarkError('INTERNAL', 'the cluster register is empty after it was created');
   return decodeCluster(content.value);
 }
 
@@ -111,7 +111,7 @@ async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<r
   for (const answer of answers) {
     if (answer.status === 'rejected' || answer.value === undefined || answer.value.clusterId === '') continue;
     throw wrongCluster(
-      `storage node ${answer.value.nodeId} belongs to cluster ${answer.value.clusterId}, of which the six bootstrap nodes know nothing`,
+      `storage node ${answer.value.nodeId} belongs to cluster ${answer.value.clusterId}, which is unknown to the six bootstrap nodes`,
     );
   }
   return nodes.filter((_, index) => answers[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
@@ -128,7 +128,7 @@ function refuseIfOther(cluster: ClusterValue, nodes: readonly ClusterNode[]): vo
     bootstrapSix(cluster.nodes).toSorted().join() === bootstrapSix(nodes).toSorted().join();
   if (configured.every((place) => known.includes(place)) && sameBootstrap()) return;
   throw wrongCluster(
-    `the storage nodes belong to a cluster of ${known.join(', ')}; configured are ${configured.join(', ')}`,
+    `the storage nodes belong to a cluster of ${known.join(', ')}, but the configuration lists ${configured.join(', ')}`,
   );
 }
 
@@ -139,7 +139,7 @@ function placeOf(node: ClusterNode): string {
 function wrongCluster(message: string): TidemarkError {
   return new TidemarkError('WRONG_CLUSTER', message, {
     nextStep:
-      'Configure the storage nodes of one cluster, in the order in which it was made; nodes that join later are added with `tidemark node add`.',
+      'Configure the storage nodes of one cluster, in the same order as when it was created. Add further nodes with `tidemark node add`.',
   });
 }
 

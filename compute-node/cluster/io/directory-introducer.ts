@@ -86,10 +86,10 @@ export class ClusterIntroducer {
       // value.
       if (refusal !== null) return;
       this.#told.set(node, version);
-      if (clusterId === '') this.#logger.log('info', 'storage node introduced to its cluster', { node });
+      if (clusterId === '') this.#logger.log('info', 'registered a storage node with its cluster', { node });
     } catch (error) {
       // The node is unreachable. The next round retries.
-      this.#logger.log('debug', 'storage node not introduced yet', { node, error });
+      this.#logger.log('debug', 'could not register a storage node with its cluster yet', { node, error });
     }
   }
 }

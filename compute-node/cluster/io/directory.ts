@@ -134,14 +134,14 @@ export async function openDirectory(options: DirectoryOptions): Promise<VolumeDi
 /** Throws BAD_NAME with the rule that the name breaks. */
 export function checkVolumeName(name: string): void {
   if (!VOLUME_NAME_PATTERN.test(name)) {
-    throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' cannot be a volume's name`, {
+    throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' is not a valid volume name`, {
       nextStep: 'Use 1 to 63 lower-case letters, digits and hyphens, beginning with a letter or digit.',
     });
   }
   if (RESERVED_VOLUME_NAMES.has(name)) {
     throw new TidemarkError(
       'BAD_NAME',
-      `'${name}' is a path of the client protocol and cannot be a volume's name`,
+      `'${name}' is reserved by the client protocol and cannot be a volume name`,
       {
         nextStep: 'Choose another name.',
       },
@@ -232,8 +232,8 @@ class RegisterDirectory implements VolumeDirectory {
     if (value === null) return null;
     const found = decodeName(value);
     if (found.name !== name) {
-      throw new TidemarkError('CORRUPT', `the register of name '${name}' holds '${found.name}'`, {
-        nextStep: 'Keep the data directories of the storage nodes as they are and report this.',
+      throw new TidemarkError('CORRUPT', `the name register for '${name}' contains '${found.name}'`, {
+        nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
       });
     }
     return found.volume === null ? null : { ...found, volume: found.volume };
@@ -320,7 +320,7 @@ class RegisterDirectory implements VolumeDirectory {
 }
 
 export function volumeExists(name: string): TidemarkError {
-  return new TidemarkError('VOLUME_EXISTS', `volume '${name}' exists already`, {
+  return new TidemarkError('VOLUME_EXISTS', `volume '${name}' already exists`, {
     nextStep: 'Use that volume, or choose another name.',
   });
 }

@@ -37,9 +37,13 @@ export class VolumeHeld extends TidemarkError {
 
   constructor(volume: string, holder: VolumeHolder) {
     const { computeId, url } = holder;
-    super('VOLUME_HELD', `volume '${volume}' is held by compute node ${nameOfLife(computeId)} at ${url}`, {
-      nextStep: `Connect to ${url}, or end that compute node: its volumes can be used here a moment later.`,
-    });
+    super(
+      'VOLUME_HELD',
+      `volume '${volume}' already has a primary: compute node ${nameOfLife(computeId)} at ${url}`,
+      {
+        nextStep: `Connect to ${url}, or stop that compute node; its volumes become available here shortly afterwards.`,
+      },
+    );
     this.holder = holder;
   }
 }
@@ -73,13 +77,13 @@ export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey
     answers = null;
     if (replies.length >= READ_QUORUM) return summarizeSurvey(options.name.volume, nodes.length, replies);
     if (options.clock.now().monotonicMs >= options.deadlineMs) {
-      const why = problems.length > 0 ? problems.join('; ') : 'no answer in time';
+      const why = problems.length > 0 ? problems.join('; ') : 'timed out';
       throw new TidemarkError(
         'NO_QUORUM',
-        `volume '${options.name.name}': fewer than three storage nodes answered: ${why}`,
+        `volume '${options.name.name}': fewer than three storage nodes responded: ${why}`,
         {
           nextStep:
-            'Start the storage nodes that did not answer, or check the network to them, then try again.',
+            'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
         },
       );
     }

@@ -68,7 +68,7 @@ async function scanNode(
   prefix: string,
 ): Promise<readonly AcceptedRegister[]> {
   const client = clients.get(node);
-  if (client === undefined) throw new TidemarkError('UNAVAILABLE', `no storage node ${node} is configured`);
+  if (client === undefined) throw new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);
   const found: AcceptedRegister[] = [];
   for (;;) {
     const after = found.at(-1)?.key ?? '';
@@ -106,9 +106,10 @@ function agreedValue(copies: readonly AcceptedRegister[]): Uint8Array | null {
 function tooFew(answered: number, prefix: string): TidemarkError {
   return new TidemarkError(
     'NO_QUORUM',
-    `${answered} of three needed storage nodes listed their registers ${prefix}*`,
+    `only ${answered} of the three required storage nodes listed their registers ${prefix}*`,
     {
-      nextStep: 'Start the storage nodes that did not answer, or check the network to them, then try again.',
+      nextStep:
+        'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
     },
   );
 }

@@ -285,7 +285,7 @@ export function failAtOnce(
 ): void {
   if (failure.code === 'CORRUPT') {
     throw new TidemarkError('CORRUPT', `register ${key}: ${failure.message}`, {
-      nextStep: 'Keep the data directories of the storage nodes as they are and report this.',
+      nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
     });
   }
   const unlike = [...problems.values()].filter((problem) => problem.code === 'WRONG_FORMAT');
@@ -304,8 +304,8 @@ export function failAtOnce(
 }
 
 function noTurn(key: string): TidemarkError {
-  return new TidemarkError('OVERLOADED', `register ${key}: other changes took all the time there was`, {
-    nextStep: 'Try again; should it happen again, look whether the storage nodes answer.',
+  return new TidemarkError('OVERLOADED', `register ${key}: timed out because of concurrent updates`, {
+    nextStep: 'Retry. If the error persists, check that the storage nodes respond.',
   });
 }
 
@@ -318,6 +318,7 @@ export function noQuorum(
     message.includes(node) ? message : `${node}: ${message}`,
   );
   return new TidemarkError('NO_QUORUM', `register ${key}: ${[failure.message, ...why].join('; ')}`, {
-    nextStep: 'Start the storage nodes that did not answer, or check the network to them, then try again.',
+    nextStep:
+      'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
   });
 }

@@ -106,7 +106,8 @@ export class ProposerSession {
 
   #client(node: NodeId): StorageNodeClient {
     const client = this.#target.clients.get(node);
-    if (client === undefined) throw new TidemarkError('UNAVAILABLE', `no storage node ${node} is configured`);
+    if (client === undefined)
+      throw new TidemarkError('UNAVAILABLE', `storage node ${node} is not configured`);
     return client;
   }
 

@@ -100,8 +100,8 @@ export class VolumeRecords {
  * is cleaned up in the same way (timelines/drops.ts).
  */
 export function makingTooSlow(name: string): TidemarkError {
-  return new TidemarkError('UNAVAILABLE', `making volume '${name}' took too long and was given up`, {
-    nextStep: 'Try again.',
+  return new TidemarkError('UNAVAILABLE', `creating volume '${name}' timed out`, {
+    nextStep: 'Retry the request.',
   });
 }
 

@@ -61,28 +61,30 @@ function shapeOf(name: string, header: Uint8Array, sizeBytes: number): SqliteFil
   if (Buffer.from(header.buffer, 0, 16).toString('latin1') !== SQLITE_MAGIC) {
     throw notADatabase(name, whatElse(header));
   }
-  if (sizeBytes < HEADER_BYTES) throw corrupt(name, `it ends after ${sizeBytes} bytes, in its header`);
+  if (sizeBytes < HEADER_BYTES) throw corrupt(name, `it ends inside its header, after ${sizeBytes} bytes`);
   const rawSize = u16(header, AT.pageSize);
   const pageSizeBytes = rawSize === 1 ? 65_536 : rawSize;
   if (pageSizeBytes < 512 || (pageSizeBytes & (pageSizeBytes - 1)) !== 0) {
-    throw corrupt(name, `its header gives a page size of ${pageSizeBytes} bytes`);
+    throw corrupt(name, `its header specifies a page size of ${pageSizeBytes} bytes`);
   }
   const onDisk = Math.floor(sizeBytes / pageSizeBytes);
   const inHeader = u32(header, AT.pages);
   // Old SQLite versions did not maintain the page count. The change counter shows whether it is valid.
   const isKept = inHeader > 0 && u32(header, CHANGE_COUNTER_AT) === u32(header, VALID_FOR_AT);
   if (isKept && inHeader > onDisk) {
-    throw corrupt(name, `it has ${onDisk} of the ${inHeader} pages that its header gives: it is cut off`);
+    throw corrupt(
+      name,
+      `it is truncated: it has ${onDisk} of the ${inHeader} pages that its header specifies`,
+    );
   }
   if (!isKept && sizeBytes % pageSizeBytes !== 0) {
     throw corrupt(
       name,
-      `its ${sizeBytes} bytes are no whole number of ${pageSizeBytes}-byte pages; it may be cut off`,
+      `its size of ${sizeBytes} bytes is not a whole number of ${pageSizeBytes}-byte pages; it may be truncated`,
     );
   }
   const pages = isKept ? inHeader : onDisk;
-  if (u32(header, AT.freelistPages) >= pages)
-    throw corrupt(name, 'its list of free pages is longer than the file');
+  if (u32(header, AT.freelistPages) >= pages) throw corrupt(name, 'its freelist is longer than the file');
   const isOurFormat =
     pageSizeBytes === PAGE_SIZE_BYTES && header[AT.reserved] === 0 && u32(header, AT.encoding) <= UTF8;
   return { sizeBytes, isOurFormat };
@@ -97,23 +99,23 @@ function whatElse(head: Uint8Array): string {
     begins(0x28, 0xb5, 0x2f, 0xfd) ||
     begins(0x42, 0x5a, 0x68)
   ) {
-    return 'it is packed; unpack it first';
+    return 'it is compressed; decompress it first';
   }
   const end = head.indexOf(0);
   const text = Buffer.from(end < 0 ? head : head.subarray(0, end)).toString('latin1');
-  if (/^[\t\r\n\x20-\x7e]{16,}/.test(text)) return 'it is text';
-  return 'it does not begin like one. If it is encrypted, write it without encryption first (SQLCipher: sqlcipher_export)';
+  if (/^[\t\r\n\x20-\x7e]{16,}/.test(text)) return 'it is a text file';
+  return 'it has no SQLite header. If it is encrypted, decrypt it first (SQLCipher: sqlcipher_export)';
 }
 
 function notADatabase(name: string, why: string): TidemarkError {
   return new TidemarkError('NOT_A_DATABASE', `${name} is not a SQLite database: ${why}`, {
     nextStep:
-      'Give a SQLite database file. `tidemark sql` loads the rest: SQL text with .read, CSV and JSON with .import.',
+      'Provide a SQLite database file. For other formats use `tidemark sql`: .read for SQL text, .import for CSV and JSON.',
   });
 }
 
 function corrupt(name: string, why: string): TidemarkError {
   return new TidemarkError('CORRUPT', `${name} is damaged: ${why}`, {
-    nextStep: "Check it with sqlite3's integrity_check; .recover may save what is left.",
+    nextStep: "Check it with sqlite3's integrity_check; .recover may salvage the remaining data.",
   });
 }

@@ -41,7 +41,7 @@ export function loaderOptions(module: SqliteModule, mayGrowTo: (bytes: number) =
       memory.grow = (pages) => {
         // The loader catches this, as it does the RangeError of WebAssembly's own limit.
         if (!mayGrowTo(memory.buffer.byteLength + pages * WASM_PAGE_BYTES))
-          throw new RangeError('over the budget');
+          throw new RangeError('the memory budget is exceeded');
         return grow(pages);
       };
       onDone(new WebAssembly.Instance(module, imports), module);

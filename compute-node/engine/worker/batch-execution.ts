@@ -371,7 +371,7 @@ export class Program {
   #applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): ChangesetOutcome {
     const handle = this.#handle();
     if (handle.isAutocommit || !this.#connection.holdsWriterLock()) {
-      throw failure('SQLITE_MISUSE', 'a changeset is applied in a write transaction');
+      throw failure('SQLITE_MISUSE', 'a changeset must be applied in a write transaction');
     }
     this.#turns.startClock(false);
     try {
@@ -463,7 +463,7 @@ export class Program {
     const { code, message } = failed.error;
     return failure(
       code === 'TRANSACTION_TIMEOUT' ? code : 'TRANSACTION_LOST',
-      `the transaction was rolled back when a statement of it failed (${message}); nothing of it was kept: send ROLLBACK, then begin it again`,
+      `the transaction was rolled back because a statement failed (${message}); none of its changes were saved: send ROLLBACK, then retry the transaction`,
     );
   }
 
@@ -471,7 +471,7 @@ export class Program {
     if (this.output.bytes <= MAX_RETURNED_BYTES) return;
     throw failure(
       'SQLITE_TOOBIG',
-      `the statement returns more than ${MAX_RETURNED_BYTES} bytes, which have to wait for its commit; nothing was changed. Run it in a transaction, or without RETURNING`,
+      `the statement returns more than ${MAX_RETURNED_BYTES} bytes, which must be buffered until it commits; nothing was changed. Run it in a transaction, or without RETURNING`,
     );
   }
 
@@ -528,7 +528,7 @@ export function loseTransaction(connection: Connection, limits: EngineLimits): v
   connection.openHandle?.rollback();
   connection.lost = failure(
     'TRANSACTION_TIMEOUT',
-    `the transaction was open for more than ${limits.transactionTimeoutMs} ms and was rolled back; nothing of it was kept: send ROLLBACK, then begin it again`,
+    `the transaction was open for more than ${limits.transactionTimeoutMs} ms and was rolled back; none of its changes were saved: send ROLLBACK, then retry the transaction`,
   );
   connection.settle(limits.transactionTimeoutMs);
 }

@@ -29,7 +29,7 @@ export interface ReadSource {
 const PATIENCE_MS = 10;
 
 /** An internal signal that the read must restart in a reader thread. Clients never see it. */
-export const OUTLASTED = failure('SQLITE_INTERRUPT', 'takes longer than others should wait for it');
+export const OUTLASTED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
 
 export interface ConnectionEnvironment {
   readonly writerLock: WriterLock<Connection>;

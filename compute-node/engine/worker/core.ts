@@ -240,7 +240,7 @@ export class EngineCore {
         return;
       case 'read-ended': {
         const { offload, task } = this.#connection(message.connection);
-        assert(offload !== null && task !== null, 'the end of a read that nobody waits for');
+        assert(offload !== null && task !== null, 'a read finished that no connection is waiting for');
         offload.ended = message;
         this.#scheduler.wake(task);
         return;
@@ -439,7 +439,7 @@ export class EngineCore {
     this.#mtrBytes += packed.length;
     this.#commits += 1;
     const writer = this.#writerLock.owner;
-    assert(writer !== null, 'an MTR made without the writer lock');
+    assert(writer !== null, 'an MTR was created without the writer lock');
     // An MTR from `#erase` or from an import's VACUUM belongs to no batch.
     const run = writer.program?.run ?? 0;
     const { inLine } = this.#writerLock;
@@ -480,7 +480,7 @@ export class EngineCore {
 
   #beginImport(): void {
     if (this.#connections.has(IMPORT_CONNECTION)) {
-      const error = { code: 'OVERLOADED', message: 'another import into the volume is under way' } as const;
+      const error = { code: 'OVERLOADED', message: 'another import into the volume is in progress' } as const;
       this.#post({ kind: 'import-ready', error, schemaCookie: 0 });
       return;
     }

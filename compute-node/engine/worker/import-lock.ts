@@ -27,12 +27,15 @@ export function* beginImport(
     while (!writerLock.acquire(connection, nowMs())) {
       const wake = yield { kind: 'event', deadlineMs };
       if (wake === 'late' && !connection.holdsWriterLock()) {
-        return refuse('OVERLOADED', 'another connection holds the writer lock; import when nobody writes');
+        return refuse(
+          'OVERLOADED',
+          'another connection holds the writer lock; retry the import when no client is writing',
+        );
       }
     }
     handle.setReadMode('head');
     if (handle.queryNumber('SELECT count(*) FROM sqlite_schema') > 0) {
-      return refuse('NOT_EMPTY', 'the volume has tables already; import into a new volume');
+      return refuse('NOT_EMPTY', 'the volume already has tables; import into a new volume');
     }
     // Remove the free pages of dropped tables first, or the import would overwrite them before it commits.
     if (handle.queryNumber('PRAGMA page_count') > 1) {

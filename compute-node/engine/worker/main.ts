@@ -218,7 +218,7 @@ function publish(core: EngineCore, shared: SharedState): void {
   shared.set('writerLockWanted', statistics.isWriterLockWanted ? 1 : 0);
 }
 
-assert(parentPort !== null, 'the SQL worker runs in a worker thread');
+assert(parentPort !== null, 'the SQL worker must run in a worker thread');
 const starter = parentPort;
 const start = workerData as (EngineStart | CheckSetup) & { readonly memory: BudgetSlot };
 const memoryShare = new MemoryShare(start.memory);

@@ -64,7 +64,7 @@ export class WritePermission {
     if (bytes <= limit) return;
     throw failure(
       'SQLITE_FULL',
-      `VACUUM rewrites the whole database in one transaction: ${bytes} bytes, more than the ${limit} that one may have`,
+      `VACUUM rewrites the whole database in one transaction: ${bytes} bytes exceeds the transaction limit of ${limit}`,
     );
   }
 
@@ -82,7 +82,7 @@ export class WritePermission {
       const because = obstacle === null ? '' : ` (${obstacle.why})`;
       throw failure(
         obstacle?.code ?? 'NO_QUORUM',
-        `the volume has taken no writes for ${waitMs} ms: too few storage nodes answer${because}; reads go on`,
+        `the volume has accepted no writes for ${waitMs} ms: too few storage nodes respond${because}; reads still work`,
         obstacle === null ? {} : { nextStep: obstacle.nextStep },
       );
     }

@@ -123,7 +123,7 @@ export class ReadRouter {
         this.#onReply(event.attempt, event.reply, nowMs);
         break;
       case 'lost':
-        this.#onAttemptOver(event.attempt, 'its stream went down', nowMs);
+        this.#onAttemptOver(event.attempt, 'its stream disconnected', nowMs);
         break;
       case 'node-up':
         this.#upNodes.add(event.node);
@@ -133,7 +133,7 @@ export class ReadRouter {
       case 'node-down':
         this.#upNodes.delete(event.node);
         for (const [id, attempt] of [...this.#attempts]) {
-          if (attempt.node === event.node) this.#onAttemptOver(id, 'its stream went down', nowMs);
+          if (attempt.node === event.node) this.#onAttemptOver(id, 'its stream disconnected', nowMs);
         }
         break;
       case 'tick':
@@ -186,7 +186,7 @@ export class ReadRouter {
       hedgeAtMs: Number.POSITIVE_INFINITY,
       retryAtMs: null,
       retryPauseMs: RETRY_PAUSE_MS,
-      lastTrouble: 'no storage node of it is connected',
+      lastTrouble: 'none of its storage nodes is connected',
     };
     this.#active.set(id, state);
     this.#tryNext(state, nowMs);
@@ -268,7 +268,7 @@ export class ReadRouter {
       }
       this.#avoided.set(avoidKey(attempt.node, state.fetch.pg), nowMs + AVOID_MS);
       this.#dropAttempt(id);
-      this.#goOn(state, `${attempt.node} sent a wrong reply: ${fault}`, nowMs);
+      this.#goOn(state, `${attempt.node} sent an invalid reply: ${fault}`, nowMs);
       return;
     }
     const { code, message } = reply.refusal;
@@ -277,13 +277,13 @@ export class ReadRouter {
     this.#dropAttempt(id);
     if (isFinalWord) {
       const error = new TidemarkError(code, `read at LSN ${state.fetch.lsn}: ${message}`, {
-        nextStep: 'Read at a newer point: the history asked for is not kept.',
+        nextStep: 'Read at a later point in time: the requested history is no longer retained.',
       });
       this.#finish(state, { kind: 'failed', fetchId: state.id, error }, nowMs);
       return;
     }
     if (code !== 'BEHIND') this.#avoided.set(avoidKey(attempt.node, state.fetch.pg), nowMs + AVOID_MS);
-    this.#goOn(state, `${attempt.node} refused with ${code} (${message})`, nowMs);
+    this.#goOn(state, `${attempt.node} rejected the request with ${code} (${message})`, nowMs);
   }
 
   #onAttemptOver(id: AttemptId, why: string, nowMs: number): void {
@@ -292,7 +292,7 @@ export class ReadRouter {
     const state = attempt.fetchId === null ? undefined : this.#active.get(attempt.fetchId);
     this.#latencyOf(attempt.node).onNoAnswer();
     this.#dropAttempt(id);
-    if (state !== undefined) this.#goOn(state, `${attempt.node} did not answer: ${why}`, nowMs);
+    if (state !== undefined) this.#goOn(state, `${attempt.node} did not respond: ${why}`, nowMs);
   }
 
   #dropAttempt(id: AttemptId): void {
@@ -333,7 +333,7 @@ export class ReadRouter {
     }
     while (this.#waiting.length > 0 && nowMs >= this.#waiting[0]!.deadlineMs) {
       const { id, fetch } = this.#waiting.shift()!;
-      this.#effects.push(this.#timedOut(id, fetch, 'too many reads are on the way'));
+      this.#effects.push(this.#timedOut(id, fetch, 'too many reads are in flight'));
     }
     for (const [id, attempt] of this.#attempts) {
       if (attempt.fetchId !== null || nowMs - attempt.sentAtMs < ATTEMPT_TIMEOUT_MS) continue;
@@ -353,7 +353,7 @@ export class ReadRouter {
       state.attempts.delete(id);
       this.#attempts.delete(id);
       this.#latencyOf(attempt.node).onNoAnswer();
-      state.lastTrouble = `${attempt.node} did not answer within ${ATTEMPT_TIMEOUT_MS} ms`;
+      state.lastTrouble = `${attempt.node} did not respond within ${ATTEMPT_TIMEOUT_MS} ms`;
     }
     if (state.attempts.size < MAX_ATTEMPTS_IN_FLIGHT) this.#tryNext(state, nowMs);
     else state.hedgeAtMs = this.#attemptTimeoutOf(state);
@@ -371,8 +371,8 @@ export class ReadRouter {
   #timedOut(fetchId: FetchId, fetch: Fetch, trouble: string): ReadEffect {
     const error = new TidemarkError(
       'NO_QUORUM',
-      `no storage node could serve pages of PG ${fetch.pg} at LSN ${fetch.lsn} within ${this.#timeoutMs} ms; last: ${trouble}`,
-      { nextStep: 'Check with `tidemark status` which storage nodes are reachable, then read again.' },
+      `no storage node could serve pages of PG ${fetch.pg} at LSN ${fetch.lsn} within ${this.#timeoutMs} ms; last error: ${trouble}`,
+      { nextStep: 'Run `tidemark status` to see which storage nodes are reachable, then retry the read.' },
     );
     return { kind: 'failed', fetchId, error };
   }

@@ -43,7 +43,7 @@ export class VolumeFeed {
   }
 
   onSubmitted({ changes }: Mtr, { firstLsn, cpl }: SubmittedMtr): void {
-    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#told) + 1, 'a feed that has missed an MTR');
+    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#told) + 1, 'the feed missed an MTR');
     this.#waiting.push({ cpl, pages: changes.map(({ page }) => page) });
   }
 

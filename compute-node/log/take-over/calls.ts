@@ -78,7 +78,7 @@ export class Calls {
     this.#outgoing = [];
     assert(
       outgoing.every((call) => call.token < this.#nextToken),
-      'tokens are given out once',
+      'a call token must be issued only once',
     );
     return outgoing;
   }

@@ -142,7 +142,7 @@ function followToProven(
   for (const segment of segments) {
     if (segment.vdl > known.lsn) known = { lsn: segment.vdl, tail: segment.tail };
     else if (segment.vdl === known.lsn && segment.vdl > beforeHead && segment.tail !== known.tail) {
-      const detail = `${segment.nodeId} was told tail ${segment.tail} for VDL ${segment.vdl}, another segment ${known.tail}`;
+      const detail = `${segment.nodeId} has tail ${segment.tail} for VDL ${segment.vdl}, but another segment has tail ${known.tail}`;
       shortages.push({ kind: 'conflict', pg, detail });
     }
   }
@@ -157,14 +157,14 @@ function followToProven(
     else {
       if (record.lsn > known.lsn) {
         if (record.prevLsn !== tail)
-          missing(`record ${record.prevLsn}, which ${record.lsn} follows, is in no inventory`);
+          missing(`record ${record.prevLsn}, the predecessor of ${record.lsn}, is in no inventory`);
         tail = record.lsn;
       }
       if (record.isCpl) lastCommitTimeMicros = Math.max(lastCommitTimeMicros, record.commitTimeMicros);
     }
   }
   if (segments.every((segment) => denies(segment, tail)))
-    missing(`no segment that answered holds record ${tail}, which is durable`);
+    missing(`no responding segment has durable record ${tail}`);
   const isProvenListed = records.some((record) => record.lsn === proven);
   return { pg, tail, lastCommitTimeMicros, isProvenListed, beyond, shortages };
 }
@@ -193,7 +193,7 @@ function union(
       const known = byLsn.get(entry.lsn);
       if (known === undefined) byLsn.set(entry.lsn, entry);
       else if (!sameRecord(known, entry)) {
-        const detail = `${segment.nodeId} holds another record ${entry.lsn} than the segments before it`;
+        const detail = `${segment.nodeId} has a different record ${entry.lsn} than the other segments`;
         conflicts.push({ kind: 'conflict', pg: reports.pg, detail });
       }
     }
@@ -221,7 +221,7 @@ function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
     for (const record of chain.beyond) {
       const other = owners.get(record.lsn);
       if (other !== undefined) {
-        const detail = `record ${record.lsn} is also held by PG ${(chains[other.position] as PgChain).pg}`;
+        const detail = `record ${record.lsn} also exists in PG ${(chains[other.position] as PgChain).pg}`;
         return { kind: 'shortage', shortages: [{ kind: 'conflict', pg: chain.pg, detail }] };
       }
       owners.set(record.lsn, { position, record });
@@ -235,7 +235,7 @@ function followDense(chains: readonly PgChain[], proven: Lsn): ComputedLog {
     const { position, record } = next;
     if (record.prevLsn !== tailsAtVcl[position]) {
       const pg = (chains[position] as PgChain).pg;
-      const detail = `record ${record.lsn} follows ${record.prevLsn}, the PG's tail before it is ${tailsAtVcl[position]}`;
+      const detail = `record ${record.lsn} follows ${record.prevLsn}, but the PG's preceding tail is ${tailsAtVcl[position]}`;
       return { kind: 'shortage', shortages: [{ kind: 'missing', pg, detail }] };
     }
     tailsAtVcl[position] = record.lsn;

@@ -138,7 +138,7 @@ export class Fencing {
   problems(): readonly string[] {
     return this.#segments.flat().flatMap((segment) => {
       if (segment.state === 'reported' && segment.problem === null) return [];
-      return [`${segment.node} (PG ${segment.pg}): ${segment.problem ?? 'no answer yet'}`];
+      return [`${segment.node} (PG ${segment.pg}): ${segment.problem ?? 'no response yet'}`];
     });
   }
 
@@ -195,7 +195,7 @@ export class Fencing {
     const last = entries.at(-1);
     if (!done) {
       if (last === undefined) {
-        this.askAnew(segment, 'its inventory does not go on');
+        this.askAnew(segment, 'its inventory makes no progress');
         return;
       }
       this.#list(segment, last.lsn);
@@ -205,7 +205,7 @@ export class Fencing {
     if (promise === null || segment.entries.length !== promise.entryCount) {
       this.askAnew(
         segment,
-        `it announced ${promise?.entryCount} records and listed ${segment.entries.length}`,
+        `it announced ${promise?.entryCount} records but listed ${segment.entries.length}`,
       );
       return;
     }
@@ -218,7 +218,7 @@ export class Fencing {
     segment.isIntact = isIntact(segment, promise);
     segment.problem = segment.isIntact
       ? null
-      : 'it misses data that it acknowledged (quarantine), or not all that its PG ever had yet (newcomer)';
+      : "it lost acknowledged data (quarantined), or has not finished copying its PG's history (hydrating)";
     this.reportsVersion += 1;
   }
 
@@ -274,5 +274,7 @@ function isAscending(entries: readonly InventoryEntry[], afterLsn: Lsn): boolean
 }
 
 export function describeRefusal(refusal: Refusal | null): string {
-  return refusal === null ? 'it refused without a reason' : `${refusal.code}: ${refusal.message}`;
+  return refusal === null
+    ? 'it rejected the request without a reason'
+    : `${refusal.code}: ${refusal.message}`;
 }

@@ -81,7 +81,7 @@ export class Installing {
 
   problems(): readonly string[] {
     return this.#targets.flatMap(({ node, pg, installed, problem }) =>
-      installed === null ? [`${node} (PG ${pg}): ${problem ?? 'no answer yet'}`] : [],
+      installed === null ? [`${node} (PG ${pg}): ${problem ?? 'no response yet'}`] : [],
     );
   }
 

@@ -218,7 +218,7 @@ export class Replication {
     const reply = outcome.body;
     if (this.#isRefused(segment, reply.refusal)) return;
     if (reply.incarnation !== segment.promise?.incarnation) {
-      this.#fencing.askAnew(segment, 'it restarted during the take-over');
+      this.#fencing.askAnew(segment, 'it restarted during the takeover');
       return;
     }
     if (!sameEpoch(reply.epoch, this.#context.epoch)) return;

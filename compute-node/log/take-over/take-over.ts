@@ -127,7 +127,7 @@ export class TakeOver {
     this.#wallMicros = now.wallMicros;
     if (event.kind === 'start') this.#deadlineMs = now.monotonicMs + this.#options.timeoutMs;
     else if (event.kind === 'answered' || event.kind === 'unanswered') this.#calls.deliver(event);
-    else if (event.kind !== 'tick') assertNever(event, 'take-over event');
+    else if (event.kind !== 'tick') assertNever(event, 'takeover event');
     this.#decideOrFail();
     return this.#effects();
   }
@@ -178,10 +178,10 @@ export class TakeOver {
     if (manifest.volume !== volume || compareEpochs(manifest.epoch, this.#options.epoch) > 0) {
       throw new TidemarkError(
         'CORRUPT',
-        `the manifest register of volume ${volume} holds what cannot be its manifest`,
+        `the manifest register of volume ${volume} contains an invalid manifest`,
         {
           nextStep:
-            'Do not write to this volume; keep the data directories of its storage nodes and report this.',
+            'Do not write to this volume. Keep the data directories of its storage nodes, and report this error.',
         },
       );
     }
@@ -299,8 +299,8 @@ export class TakeOver {
     const { epoch, name } = this.#options;
     const error = new TidemarkError(
       'DEPOSED',
-      `taking over volume '${name.name}' in epoch ${formatEpoch(epoch)} was overtaken: ${by} has promised ${formatEpoch(promised)}`,
-      { nextStep: 'Another compute node is taking the volume over; try again in a moment.' },
+      `the takeover of volume '${name.name}' in epoch ${formatEpoch(epoch)} was superseded: ${by} has promised ${formatEpoch(promised)}`,
+      { nextStep: 'Another compute node is taking over the volume; retry shortly.' },
     );
     this.#outcome ??= { kind: 'failed', error, promised };
   }
@@ -325,10 +325,10 @@ export class TakeOver {
     const { name } = this.#options.name;
     return new TidemarkError(
       'NO_QUORUM',
-      `volume '${name}': fewer than four of ${what} answered: ${problems.join('; ')}`,
+      `volume '${name}': fewer than four of ${what} responded: ${problems.join('; ')}`,
       {
         nextStep:
-          'Start the storage nodes that did not answer, or check the network to them, then try again.',
+          'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
       },
     );
   }
@@ -338,9 +338,9 @@ export class TakeOver {
     const details = shortages.map(describeShortage).concat(this.#fencing?.problems() ?? []);
     return new TidemarkError(
       'DATA_AT_RISK',
-      `volume '${name}' was not opened, and nothing was cut: ${details.join('; ')}`,
+      `volume '${name}' was not opened, and its log was not truncated: ${details.join('; ')}`,
       {
-        nextStep: 'Bring back the storage nodes that did not answer, with their data, then try again.',
+        nextStep: 'Restart the storage nodes that did not respond, with their data, then retry.',
       },
     );
   }
@@ -349,9 +349,9 @@ export class TakeOver {
 function describeShortage(shortage: Shortage): string {
   switch (shortage.kind) {
     case 'promises':
-      return `PG ${shortage.pg}: ${shortage.have} of four needed segments promised`;
+      return `PG ${shortage.pg}: ${shortage.have} of the four required segments promised`;
     case 'inventories':
-      return `PG ${shortage.pg}: ${shortage.have} of three needed segments are intact`;
+      return `PG ${shortage.pg}: ${shortage.have} of the three required segments are intact`;
     case 'missing':
     case 'conflict':
       return `${shortage.pg === null ? 'volume' : `PG ${shortage.pg}`}: ${shortage.detail}`;
@@ -370,26 +370,26 @@ function checkKept(
   if (retention === null || isKept(runs, retention, { volume, ...point })) return;
   throw new TidemarkError(
     'GONE',
-    `LSN ${point.lsn} lies before what is kept of the volume, from LSN ${retention.floor} on`,
-    { nextStep: 'Choose a moment within the window, or a snapshot.' },
+    `LSN ${point.lsn} precedes the retained history of the volume, which starts at LSN ${retention.floor}`,
+    { nextStep: 'Choose a point in time within the history window, or a snapshot.' },
   );
 }
 
 function tooManyRuns(name: string, level: number): TidemarkError {
   return new TidemarkError(
     'TOO_LARGE',
-    `volume '${name}' was opened so often that its manifest has no room for once more`,
+    `volume '${name}' has been opened so many times that its manifest is full`,
     {
       nextStep:
         level < LEVELS.sealedRuns
-          ? 'Run `tidemark upgrade`: from the next level on old openings are forgotten.'
-          : 'Start the storage nodes that are down; once they have put their log in page form, old openings are forgotten.',
+          ? 'Run `tidemark upgrade`: the next level removes old runs from the manifest.'
+          : 'Start the storage nodes that are down; old runs are removed from the manifest once those nodes have coalesced their log.',
     },
   );
 }
 
 function dropped(name: string): TidemarkError {
   return new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped`, {
-    nextStep: 'Create a volume under another name, or clone one from a pin that is left.',
+    nextStep: 'Create a volume with another name, or clone one from a remaining pin.',
   });
 }

@@ -143,7 +143,7 @@ class HeldRegister {
     return this.#version;
   }
   get problem(): string {
-    return this.#problem?.message ?? 'no answer yet';
+    return this.#problem?.message ?? 'no response yet';
   }
 
   /** Starts acquiring the register, or retries a proposal that had no quorum. Throws if it cannot retry. */
@@ -205,7 +205,7 @@ export class RegisterReader {
   }
 
   get problem(): string {
-    return this.#problem?.message ?? 'no answer yet';
+    return this.#problem?.message ?? 'no response yet';
   }
 
   decide(): void {
@@ -305,10 +305,11 @@ function runProposer(
 function registerError(key: string, code: FailedProposal['code'], message: string): TidemarkError {
   if (code === 'CORRUPT') {
     return new TidemarkError('CORRUPT', `register ${key}: ${message}`, {
-      nextStep: 'Keep the data directories of the storage nodes as they are and report this.',
+      nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
     });
   }
   return new TidemarkError('NO_QUORUM', `register ${key}: ${message}`, {
-    nextStep: 'Start the storage nodes that did not answer, or check the network to them, then try again.',
+    nextStep:
+      'Start the storage nodes that did not respond, or check the network connection to them, then retry.',
   });
 }

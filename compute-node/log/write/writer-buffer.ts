@@ -73,7 +73,7 @@ export class BoxcarBuffer {
 
   /** Releases all boxcars before `ordinal`. */
   releaseBefore(ordinal: number): void {
-    assert(ordinal <= this.end, `release of ${ordinal}, only ${this.end} were sealed`);
+    assert(ordinal <= this.end, `cannot release boxcar ${ordinal}: only ${this.end} were closed`);
     if (ordinal <= this.#first) return;
     this.#first = ordinal;
     if (this.#first - this.#slotBase >= COMPACT_SLOTS || this.#first === this.end) {

@@ -135,7 +135,7 @@ export class Configuration {
       emit(this.#installs.farewell(node, pg));
       nodes.forgetIfIdle(node);
     }
-    const what = proposed === null ? 'the members of a PG have changed' : 'the members of a PG are to change';
+    const what = proposed === null ? 'finished a PG membership change' : 'started a PG membership change';
     this.#log(what, { pg, configVersion, members, proposed });
   }
 

@@ -5,32 +5,32 @@ import { type Epoch, formatEpoch } from '../../../src/log/epoch.ts';
 export function deposedError(epoch: Epoch, by: Epoch): TidemarkError {
   return new TidemarkError(
     'DEPOSED',
-    `this writer's term ${formatEpoch(epoch)} ended: ${formatEpoch(by)} was promised by a storage node`,
-    { nextStep: 'Open the volume again, or send the request to the compute node that holds it now.' },
+    `this writer's epoch ${formatEpoch(epoch)} ended: a storage node promised epoch ${formatEpoch(by)}`,
+    { nextStep: 'Reopen the volume, or send the request to its new primary.' },
   );
 }
 
 export function volumeDropped(volume: string): TidemarkError {
   return new TidemarkError('VOLUME_DROPPED', `volume ${volume} was dropped`, {
-    nextStep: 'List the volumes with `tidemark volumes`; a dropped one does not come back.',
+    nextStep: 'List the volumes with `tidemark volumes`; a dropped volume cannot be reopened.',
   });
 }
 
 export function tooManyRecords(count: number, most: number): TidemarkError {
-  return new TidemarkError('TOO_LARGE', `a transaction of ${count} pages; ${most} are the most`, {
+  return new TidemarkError('TOO_LARGE', `the transaction changes ${count} pages; the limit is ${most}`, {
     nextStep: 'Split the transaction into smaller ones.',
   });
 }
 
 export function overloaded(waitingRecords: number): TidemarkError {
-  return new TidemarkError('OVERLOADED', `${waitingRecords} records wait for their quorum`, {
+  return new TidemarkError('OVERLOADED', `${waitingRecords} records are waiting for a write quorum`, {
     nextStep: 'Wait until the storage nodes have caught up, then retry.',
   });
 }
 
 export function volumeClosed(name: string): TidemarkError {
   return new TidemarkError('UNAVAILABLE', `volume ${name} is closed on this compute node`, {
-    nextStep: 'Open it again, or retry once the compute node is back.',
+    nextStep: 'Reopen it, or retry once the compute node is back.',
   });
 }
 
@@ -39,7 +39,7 @@ export function unknownAtClose(name: string): TidemarkError {
     'OUTCOME_UNKNOWN',
     `volume ${name} was closed before a write quorum confirmed this commit`,
     {
-      nextStep: 'Open the volume again and read whether the change is there before repeating it.',
+      nextStep: 'Reopen the volume and check whether the change was applied before you retry.',
     },
   );
 }

@@ -44,7 +44,7 @@ export class FloorWindow {
 
   /** Records the volume's LSN at a time before this writer opened it. */
   learn(lsn: Lsn, atMs: number): void {
-    assert(!this.covers(atMs), 'learned is only what samples do not tell');
+    assert(!this.covers(atMs), 'the samples already cover this time');
     if (this.#samples.some((sample) => sample.atMs <= atMs && sample.lsn >= lsn)) return;
     const later = this.#samples.filter(
       (sample) => this.covers(sample.atMs) || (sample.atMs > atMs && sample.lsn > lsn),

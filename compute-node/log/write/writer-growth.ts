@@ -24,7 +24,7 @@ export function wantedPgs(page: number, pgPages: number): number {
 
 export function checkPgFits(pg: PgIndex): void {
   if (pg < MAX_PGS) return;
-  throw new TidemarkError('TOO_LARGE', `PG ${pg} is beyond the ${MAX_PGS} that a volume can have`, {
+  throw new TidemarkError('TOO_LARGE', `PG ${pg} exceeds the limit of ${MAX_PGS} PGs per volume`, {
     nextStep: 'Create volumes with larger protection groups.',
   });
 }

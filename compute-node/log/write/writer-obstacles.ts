@@ -12,7 +12,7 @@ export function roomObstacle(shortages: Shortages, isLasting: boolean): WriteObs
   return {
     code: 'DISK_FULL',
     why: shortageText(shortages),
-    nextStep: 'Free space there, as docs/operate.md says: writes then go on by themselves.',
+    nextStep: 'Free up disk space on those nodes (see docs/operate.md); writes then resume automatically.',
     isLasting,
   };
 }
@@ -25,7 +25,7 @@ export function quorumObstacle(links: Iterable<NodeLink>, shortages: Shortages):
   for (const { nodeId, isUp, refusal } of links) {
     if (!isUp) unreachable.push(nodeId);
     else if (refusal !== null && !shortages.has(nodeId)) {
-      refusals.push(`${nodeId} refuses (${refusal.code}: ${refusal.message})`);
+      refusals.push(`${nodeId} rejects writes (${refusal.code}: ${refusal.message})`);
       isOfDisks &&= refusal.code === 'DISK_FULL';
     }
   }
@@ -38,7 +38,7 @@ export function quorumObstacle(links: Iterable<NodeLink>, shortages: Shortages):
   return {
     code: isOfDisks && unreachable.length === 0 ? 'DISK_FULL' : 'NO_QUORUM',
     why: troubles.join('; '),
-    nextStep: 'See `tidemark status`: writes need four storage nodes of six, and go on by themselves.',
+    nextStep: 'Check `tidemark status`: writes need four of six storage nodes, and resume automatically.',
     isLasting: false,
   };
 }

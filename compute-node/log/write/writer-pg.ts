@@ -120,7 +120,7 @@ export class PgStream {
    */
   seal(limits: WriterLimits, point: { vdl: Lsn; tail: Lsn }, nowMs: number): boolean {
     if (this.#pending.length === 0) return false;
-    assert(this.isCommitted, `records for PG ${this.pg} before the manifest that names it is committed`);
+    assert(this.isCommitted, `records for PG ${this.pg} were sent before its manifest was committed`);
     let from = 0;
     while (from < this.#pending.length && this.#mayStart(limits)) {
       const to = this.#batchEnd(from, limits.maxBoxcarBytes);
@@ -191,7 +191,7 @@ export class PgStream {
     const { clusterId, volume, epoch, crc32 } = this.#term;
     const first = records[0];
     const last = records[records.length - 1];
-    assert(first !== undefined && last !== undefined, 'an empty boxcar');
+    assert(first !== undefined && last !== undefined, 'a boxcar must not be empty');
     let commitCount = 0;
     for (const record of records) {
       this.#pendingBytes -= recordSizeBytes(record);

@@ -147,7 +147,7 @@ export class Sending {
     this.#emit({
       kind: 'log',
       level: 'warn',
-      message: 'a storage node fell too far behind and is left to catch up by itself',
+      message: 'a storage node fell too far behind and must catch up from its peers',
       fields: { volume: this.#term.volume, node: node.nodeId, pgs: spared.length },
     });
   }

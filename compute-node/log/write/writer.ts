@@ -91,8 +91,8 @@ export class VolumeWriter {
     const { takenOver, cluster, crc32 } = options;
     const { manifest } = takenOver;
     const run = headRun(manifest.runs);
-    assert(sameEpoch(run.epoch, takenOver.epoch), 'the head run is of another epoch');
-    assert(takenOver.vdl === run.firstLsn - 1, 'VDL after a take-over is the head run’s first − 1');
+    assert(sameEpoch(run.epoch, takenOver.epoch), 'the head run belongs to another epoch');
+    assert(takenOver.vdl === run.firstLsn - 1, 'after a takeover, VDL must be the head run’s first LSN − 1');
     this.volume = manifest.volume;
     this.epoch = takenOver.epoch;
     const { clusterId, constants } = cluster();
@@ -231,7 +231,7 @@ export class VolumeWriter {
    */
   submit(mtr: Mtr, now: Now, inLine = 0): SubmittedMtr {
     const count = mtr.changes.length;
-    assert(count > 0, 'an empty MTR');
+    assert(count > 0, 'an MTR must not be empty');
     this.#life.checkIsOpen();
     this.#pressure.check(count);
     const { pgPages } = this.#manifests.manifest;
@@ -395,7 +395,7 @@ export class VolumeWriter {
     if (lane.isPaused(nowMs)) return;
     lane.pause(nowMs);
     if (lane.install === 'done' && !HAS_THE_MANIFEST.has(refusal.code)) lane.install = 'needed';
-    this.#log('warn', 'a storage node refused records', {
+    this.#log('warn', 'a storage node rejected records', {
       node: lane.nodeId,
       pg: lane.pgIndex,
       code: refusal.code,

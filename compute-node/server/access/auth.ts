@@ -19,9 +19,10 @@ export class Auth {
     if (token !== null && !/^[!-~]+$/.test(token)) {
       throw new TidemarkError(
         'BAD_REQUEST',
-        'the token has blanks or other characters that no header can carry',
+        'the token contains whitespace or other characters that are not valid in an HTTP header',
         {
-          nextStep: 'Use letters, digits and punctuation; does it end with a newline, as files do?',
+          nextStep:
+            'Use only letters, digits and punctuation. If the token comes from a file, check for a trailing newline.',
         },
       );
     }
@@ -58,7 +59,7 @@ export class Auth {
     if (token == null) {
       throw new SessionError(
         'UNAUTHORIZED',
-        'a token is needed here',
+        'a token is required',
         'send it as Authorization: Bearer TOKEN (authToken in clients)',
       );
     }
@@ -66,8 +67,8 @@ export class Auth {
     if (this.#tokens !== null) return this.#tokens.check(token);
     throw new SessionError(
       'UNAUTHORIZED',
-      'the token is wrong',
-      "use the token of the compute node's configuration",
+      'the token is invalid',
+      'use the token that the compute node is configured with',
     );
   }
 }

@@ -21,6 +21,6 @@ export function keySetWarning({ authAudience, authIssuer }: ExpectedClaims): str
 export function requireKeysForClaims(settings: ExpectedClaims & { readonly authKeys?: string }): void {
   if (settings.authKeys || !(settings.authAudience || settings.authIssuer)) return;
   throw new TidemarkError('BAD_REQUEST', '--auth-audience and --auth-issuer apply only to signed tokens', {
-    nextStep: 'Give --auth-keys as well.',
+    nextStep: 'Set --auth-keys as well.',
   });
 }

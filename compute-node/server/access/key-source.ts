@@ -95,8 +95,8 @@ export class KeySource {
   #look(): Promise<void> {
     this.#reading ??= (this.#isFetched ? this.#fetch() : this.#readFile())
       .catch((error: unknown) => {
-        const kept = this.#keys.length === 0 ? 'there are none yet' : 'those from before stay in force';
-        this.#problem = `the keys for tokens cannot be read; ${kept}`;
+        const kept = this.#keys.length === 0 ? 'no keys are loaded yet' : 'the previous keys remain in use';
+        this.#problem = `the token verification keys cannot be read; ${kept}`;
         this.#logger.log('warn', this.#problem, { from: this.#place, error });
       })
       .finally(() => {
@@ -118,7 +118,7 @@ export class KeySource {
     } catch (cause) {
       if (this.#seen === 'missing') return;
       this.#seen = 'missing';
-      throw this.#unusable(`the keys for tokens cannot be read (${(cause as Error).message})`, cause);
+      throw this.#unusable(`the token verification keys cannot be read (${(cause as Error).message})`, cause);
     }
     this.#take(text);
   }
@@ -131,7 +131,7 @@ export class KeySource {
       text = await response.text();
       if (!response.ok) throw new Error(`status ${response.status}`);
     } catch (cause) {
-      throw this.#unusable(`no keys for tokens come from ${this.#place}`, cause);
+      throw this.#unusable(`could not fetch token verification keys from ${this.#place}`, cause);
     }
     if (text !== this.#seen) this.#take(text);
     this.#problem = null;
@@ -145,7 +145,10 @@ export class KeySource {
       // An empty response is more likely a failure of the server than a decision.
       const isEmptied = error instanceof NoKeys && (this.#isFetched ? isKeySetText(text) : this.#version > 0);
       if (!isEmptied)
-        throw this.#unusable(`${this.#place} has no keys for tokens: ${(error as Error).message}`, error);
+        throw this.#unusable(
+          `${this.#place} has no token verification keys: ${(error as Error).message}`,
+          error,
+        );
       if (!isKeySetText(text) && !this.#staysEmpty()) return;
       this.#keys = [];
     }
@@ -153,7 +156,10 @@ export class KeySource {
     this.#problem = null;
     this.#version += 1;
     const { length } = this.#keys;
-    this.#logger.log(length === 0 ? 'warn' : 'info', 'keys for tokens', { from: this.#place, keys: length });
+    this.#logger.log(length === 0 ? 'warn' : 'info', 'loaded token verification keys', {
+      from: this.#place,
+      keys: length,
+    });
     for (const listener of this.#listeners) listener();
   }
 

@@ -57,10 +57,10 @@ export class Origins {
     if (LOOPBACK_PAGE.test(origin) || this.#allowed.has(origin)) return;
     throw new SessionError(
       'FORBIDDEN',
-      `pages of ${shown(origin)} may not use this compute node`,
+      `web pages from origin ${shown(origin)} may not use this compute node`,
       origin === NO_ORIGIN || hostIn(origin) === ''
-        ? 'serve the page from an address of its own, or start the compute node with a token'
-        : `if they are yours, start it with TIDEMARK_ALLOW_ORIGIN=${shown(origin)}, or with a token`,
+        ? 'serve the page from a web server, or start the compute node with a token'
+        : `if you trust this origin, start the compute node with TIDEMARK_ALLOW_ORIGIN=${shown(origin)}, or with a token`,
     );
   }
 
@@ -73,8 +73,8 @@ export class Origins {
     const pages = origin === undefined ? 'other sites' : shown(origin);
     throw new SessionError(
       'FORBIDDEN',
-      `pages of ${pages} may not administer this compute node`,
-      'use the tidemark command; if that is this compute node behind a proxy, have the proxy pass the Host header on',
+      `web pages from ${pages} may not administer this compute node`,
+      'use the tidemark command; if that origin is this compute node behind a proxy, configure the proxy to forward the Host header',
     );
   }
 
@@ -90,8 +90,8 @@ export class Origins {
     if (socket instanceof TLSSocket && socket.getX509Certificate()?.checkHost(name) !== undefined) return;
     throw new SessionError(
       'FORBIDDEN',
-      `this compute node does not know itself by the name ${shown(name)}`,
-      `if it is its own, start it with TIDEMARK_ALLOW_ORIGIN=http://${shown(host)}, or with a token`,
+      `the host name ${shown(name)} is not allowed on this compute node`,
+      `if the name belongs to this compute node, start it with TIDEMARK_ALLOW_ORIGIN=http://${shown(host)}, or with a token`,
     );
   }
 }
@@ -124,8 +124,8 @@ export function parseOrigins(text: string): readonly string[] {
 function originOf(url: string): string {
   const { protocol, host } = URL.canParse(url) ? new URL(url) : { protocol: '', host: '' };
   if (host !== '') return `${protocol}//${host}`;
-  throw new TidemarkError('BAD_REQUEST', `"${url}" names no origin`, {
-    nextStep: 'Write it like https://app.example.com or http://127.0.0.1:3000.',
+  throw new TidemarkError('BAD_REQUEST', `"${url}" is not a valid origin`, {
+    nextStep: 'Use the form https://app.example.com or http://127.0.0.1:3000.',
   });
 }
 

@@ -21,7 +21,8 @@ export interface TokenKey {
 const PEM = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----/g;
 const ED25519_BYTES = 32;
 const MIN_RSA_BITS = 2_048;
-const MAKE_KEYS = '`tidemark token keygen` makes keys; PEM files and JSON Web Key Sets of others do, too.';
+const MAKE_KEYS =
+  'Create keys with `tidemark token keygen`, or use existing PEM files or a JSON Web Key Set.';
 
 /** The text is well-formed, and lists no key that can be used here. */
 export class NoKeys extends TidemarkError {
@@ -46,7 +47,7 @@ export function parseTokenKeys(text: string): readonly TokenKey[] {
     const jwk = { kty: 'OKP', crv: 'Ed25519', x: raw.toString('base64url') };
     return [usable(publicKey(jwk), null, false)];
   }
-  throw bad('there is no public key in it');
+  throw bad('it contains no public key');
 }
 
 function keySet(text: string): readonly TokenKey[] {
@@ -54,9 +55,9 @@ function keySet(text: string): readonly TokenKey[] {
   try {
     ({ keys } = JSON.parse(text) as { keys: unknown });
   } catch (cause) {
-    throw bad('it is no JSON', cause);
+    throw bad('it is not valid JSON', cause);
   }
-  if (!Array.isArray(keys)) throw bad('it has no list "keys"');
+  if (!Array.isArray(keys)) throw bad('it has no "keys" array');
   // Skip unusable keys, since a set may contain keys for other applications.
   const found = keys.flatMap((jwk: JsonWebKey | null) => {
     if (typeof jwk !== 'object' || jwk === null || (jwk.use ?? 'sig') !== 'sig') return [];
@@ -67,7 +68,7 @@ function keySet(text: string): readonly TokenKey[] {
       return [];
     }
   });
-  if (found.length === 0) throw new NoKeys('none of its keys can be used here');
+  if (found.length === 0) throw new NoKeys('none of its keys is supported');
   return found;
 }
 
@@ -75,7 +76,7 @@ function publicKey(from: string | JsonWebKey): KeyObject {
   try {
     return typeof from === 'string' ? createPublicKey(from) : createPublicKey({ key: from, format: 'jwk' });
   } catch (cause) {
-    throw bad('a key in it cannot be read', cause);
+    throw bad('it contains an unreadable key', cause);
   }
 }
 
@@ -90,12 +91,14 @@ function usable(key: KeyObject, id: string | null, isShared: boolean): TokenKey 
           ? ['RS256']
           : null;
   if (algorithms !== null) return { id, algorithms, key, isShared };
-  throw bad(`a key of the kind ${type} in it signs by none of EdDSA, ES256 and RS256 (of 2048 bits or more)`);
+  throw bad(
+    `it contains a key of type ${type} that supports none of EdDSA, ES256 and RS256 (2048 bits or more)`,
+  );
 }
 
 function privateKey(): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', 'a private key stands in it: whoever has that can make tokens', {
-    nextStep: 'Keep it away from compute nodes, and give them the public one.',
+  return new TidemarkError('BAD_REQUEST', 'it contains a private key, which can be used to create tokens', {
+    nextStep: 'Keep the private key off the compute nodes, and give them the public key.',
   });
 }
 

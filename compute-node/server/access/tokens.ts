@@ -89,7 +89,7 @@ export class Tokens {
     const { version } = this.#source;
     let found = await this.#verify(token);
     if (found === null && (await this.#source.hasNewer())) found = await this.#verify(token);
-    if (found === null) throw refused('none of the keys here has signed the token');
+    if (found === null) throw refused('the token was not signed by any of the configured keys');
     // An issuer, like the publisher of a key set, signs for other applications as well.
     const isShared = found.key.isShared || Boolean(this.#expected.authIssuer);
     const client = clientOf(found.payload, isShared, digest);
@@ -109,7 +109,7 @@ export class Tokens {
     try {
       header = decodeProtectedHeader(token);
     } catch {
-      throw refused('the token is wrong');
+      throw refused('the token is invalid');
     }
     for (const key of this.#source.keys) {
       if (!key.algorithms.includes(header.alg ?? '')) continue;
@@ -132,7 +132,7 @@ export class Tokens {
           const flag = error.claim === 'aud' ? '--auth-audience' : '--auth-issuer';
           throw refused(`the token's "${error.claim}" claim is missing, or does not match ${flag}`);
         }
-        if (error instanceof errors.JOSEError) throw refused(`the token is wrong: ${error.message}`);
+        if (error instanceof errors.JOSEError) throw refused(`the token is invalid: ${error.message}`);
         throw error;
       }
     }
@@ -149,7 +149,7 @@ function clientOf(payload: JWTPayload, isShared: boolean, digest: string): Acces
     );
   }
   const grants = (isShared || namesApplication(payload)) && !hasRights(payload) ? [] : grantsOf(payload);
-  if (grants === null) throw refused('the claims "p", "id" and "a" of the token are not as they should be');
+  if (grants === null) throw refused('the token\'s "p", "id" or "a" claim is malformed');
   const { sub, exp } = payload;
   // Without a `sub` claim, two tokens cannot be known to belong to the same client.
   const subject = createHash('sha256').update(JSON.stringify([sub ?? digest, grants]));

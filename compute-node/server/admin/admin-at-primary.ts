@@ -66,11 +66,11 @@ function bytesOf({ method }: IncomingMessage, body: JsonObject | null): Uint8Arr
 }
 
 function wentAway(cause: NodeGone, { method }: IncomingMessage): TidemarkError {
-  const message = 'the compute node that holds the volume went away before it answered';
+  const message = "the volume's primary disconnected before it responded";
   return method === 'GET'
-    ? new TidemarkError('UNAVAILABLE', message, { cause, nextStep: 'Try again.' })
-    : new TidemarkError('OUTCOME_UNKNOWN', `${message}: what it was asked to do may be done, or not`, {
+    ? new TidemarkError('UNAVAILABLE', message, { cause, nextStep: 'Retry the request.' })
+    : new TidemarkError('OUTCOME_UNKNOWN', `${message}: the operation may or may not have been applied`, {
         cause,
-        nextStep: 'Look at the volume before you ask again.',
+        nextStep: 'Check the state of the volume before you retry.',
       });
 }

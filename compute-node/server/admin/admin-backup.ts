@@ -58,7 +58,7 @@ export function verifyBackup(node: ComputeNode, name: string): Promise<Verificat
 
 export function retireBackupKeys(node: ComputeNode, body: JsonObject): Promise<void> {
   const { retire } = body;
-  if (!Array.isArray(retire)) throw bad('"retire" must be a list of ids of master keys');
+  if (!Array.isArray(retire)) throw bad('"retire" must be a list of master key ids');
   return backupOf(node).destination.retireKeys(textField(body, 'newest'), retire.map(String));
 }
 
@@ -103,7 +103,7 @@ export async function restoreBackup(
 
 function backupOf({ backup }: ComputeNode): NonNullable<ComputeNode['backup']> {
   if (backup !== null) return backup;
-  throw new TidemarkError('NO_BACKUP', 'this compute node makes no backups', {
+  throw new TidemarkError('NO_BACKUP', 'backups are not enabled on this compute node', {
     nextStep: 'Start every compute node, or `tidemark up`, with --backup DIRECTORY or --backup s3://BUCKET.',
   });
 }

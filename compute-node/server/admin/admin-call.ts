@@ -28,8 +28,8 @@ export function readCall(request: IncomingMessage): AdminCall {
   const known = adminRoute(`${request.method} ${kinds.filter((word) => word !== '').join('/')}`);
   // An encoded slash or a literal NAME must not pass for a route's own words.
   if (known === null || words.some((word, at) => at % 2 === 0 && /\/|^NAME$/.test(word))) {
-    throw new TidemarkError('BAD_REQUEST', `there is no ${request.method} ${pathname} here`, {
-      nextStep: 'See `tidemark --help` for what can be administered.',
+    throw new TidemarkError('BAD_REQUEST', `there is no endpoint ${request.method} ${pathname}`, {
+      nextStep: 'See `tidemark --help` for the available operations.',
     });
   }
   const { route, entry: need } = known;

@@ -39,7 +39,8 @@ export async function exportDatabase(
       });
     };
     for await (const chunk of engine.exportDatabase()) {
-      if (response.destroyed) throw new TidemarkError('INTERRUPTED', 'the client of the export is gone');
+      if (response.destroyed)
+        throw new TidemarkError('INTERRUPTED', 'the client disconnected during the export');
       if (!response.headersSent) begin(databaseBytes(chunk));
       if (!response.write(chunk)) await drained(response);
     }
@@ -195,8 +196,8 @@ export async function refuseUnlessEmpty(node: ComputeNode, name: string): Promis
   } finally {
     await connection.close();
   }
-  throw new TidemarkError('NOT_EMPTY', `volume '${name}' has tables already`, {
-    nextStep: 'Name a new volume: one that is not there yet.',
+  throw new TidemarkError('NOT_EMPTY', `volume '${name}' already has tables`, {
+    nextStep: 'Specify a volume that does not exist yet.',
   });
 }
 
@@ -205,6 +206,6 @@ function withEmptyVolume(error: unknown, name: string): unknown {
   if (!isTidemarkError(error) || error.code === 'OUTCOME_UNKNOWN') return error;
   return new TidemarkError(error.code, error.message, {
     cause: error,
-    nextStep: `${error.nextStep ?? 'Import it again.'} Volume '${name}' was made for it, and is empty.`,
+    nextStep: `${error.nextStep ?? 'Retry the import.'} Volume '${name}' was created for the import, and is empty.`,
   });
 }

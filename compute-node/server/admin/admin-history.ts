@@ -19,7 +19,7 @@ export function readCommits(
   const at = search.get('at');
   const before = numberIn(search, 'before');
   const limit = numberIn(search, 'limit') ?? DEFAULT_COMMITS;
-  if (limit > MAX_COMMITS) throw bad(`"limit" may be ${MAX_COMMITS} at the most`);
+  if (limit > MAX_COMMITS) throw bad(`"limit" must be at most ${MAX_COMMITS}`);
   return timelines.commits(volume, {
     at: at === null ? null : parseMoment(at),
     before: before === null ? null : toLsn(before),

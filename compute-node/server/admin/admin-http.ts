@@ -29,7 +29,7 @@ export function knownJson(request: IncomingMessage): Promise<JsonObject> | null 
 /** Returns a required text field. */
 export function textField(body: JsonObject, name: string): string {
   const value = body[name];
-  if (value === undefined || value === '') throw bad(`the body must be JSON with a text "${name}"`);
+  if (value === undefined || value === '') throw bad(`the body must be JSON with a string "${name}"`);
   return asText(value, name);
 }
 

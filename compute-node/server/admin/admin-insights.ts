@@ -45,5 +45,5 @@ function timeIn(search: URLSearchParams, name: string): number | null {
   const text = search.get(name);
   if (text === null) return null;
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw bad(`"${name}" must be a time, in milliseconds of the Unix epoch`);
+  throw bad(`"${name}" must be a time in milliseconds since the Unix epoch`);
 }

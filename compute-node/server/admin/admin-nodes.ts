@@ -18,7 +18,7 @@ import type { ScrubProgress } from '../../operations/scrub.ts';
 
 export async function addNode(node: ComputeNode, body: JsonObject): Promise<ClusterNode> {
   const [added, ...more] = parseNodeList(textField(body, 'node'));
-  if (added === undefined || more.length > 0) throw bad('one node is added at a time');
+  if (added === undefined || more.length > 0) throw bad('only one node can be added at a time');
   await node.operations.add(added);
   return added;
 }

@@ -33,7 +33,7 @@ export async function* noted(
     operation.end(
       new TidemarkError(
         'INTERRUPTED',
-        'whoever had asked for it has gone: what was begun goes on, and who asks again finds the rest',
+        'the client disconnected: steps already started will continue, and repeating the request resumes the operation',
       ),
     );
   }

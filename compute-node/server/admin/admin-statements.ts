@@ -36,9 +36,9 @@ export async function killStatement(
   }
   const shown = id.slice(0, 80);
   throw wasRunningHere(id)
-    ? new TidemarkError('STATEMENT_OVER', `the statement ${shown} has ended by itself already`)
-    : new TidemarkError('STATEMENT_NOT_FOUND', `no statement ${shown} runs on this compute node`, {
-        nextStep: 'See `tidemark status` for those that do.',
+    ? new TidemarkError('STATEMENT_OVER', `statement ${shown} has already finished`)
+    : new TidemarkError('STATEMENT_NOT_FOUND', `statement ${shown} is not running on this compute node`, {
+        nextStep: 'List running statements with `tidemark status`.',
       });
 }
 

@@ -129,7 +129,7 @@ async function answer(
       return sendJson(response, 200, { ...identity, ...(await statusOfNode(node)) });
     case 'GET pulse': {
       const volume = search.get('volume') ?? '';
-      if (volume === '') throw bad('name the volume: /-/pulse?volume=NAME');
+      if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
       return sendJson(response, 200, await node.pulse(volume, { own: search.get('own') === 'true' }));
     }
     case 'GET operations': {
@@ -233,8 +233,8 @@ async function answer(
     case 'POST nodes/NAME/replace':
       return replaceNode(node, name, await readJson(request), response);
   }
-  throw new TidemarkError('BAD_REQUEST', `there is no ${request.method} ${path} here`, {
-    nextStep: 'See `tidemark --help` for what can be administered.',
+  throw new TidemarkError('BAD_REQUEST', `there is no endpoint ${request.method} ${path}`, {
+    nextStep: 'See `tidemark --help` for the available operations.',
   });
 }
 

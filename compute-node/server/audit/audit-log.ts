@@ -97,7 +97,9 @@ export class AuditLog {
       } catch (error) {
         this.#waiting = [...lines, ...this.#waiting];
         if (!this.#isTroubled) {
-          this.#options.logger.log('error', 'the audit log cannot be written; acts go on', { error });
+          this.#options.logger.log('error', 'the audit log cannot be written; requests are still served', {
+            error,
+          });
         }
         this.#isTroubled = true;
         if (this.#isClosed) break;

@@ -100,8 +100,8 @@ export class ResultCollector<T extends Part> {
     if (isAutocommit) throw outcomeUnknown(refusal);
     throw new SessionError(
       'RESPONSE_TOO_LARGE',
-      `${refusal.message}; what was written is part of the open transaction`,
-      'do not repeat the statement: go on without its result, or roll back',
+      `${refusal.message}; the write is part of the open transaction`,
+      'do not retry the statement: continue without its result, or roll back',
     );
   }
 
@@ -129,8 +129,8 @@ export class ResultCollector<T extends Part> {
       'RESPONSE_TOO_LARGE',
       bytes > maxBytes
         ? `the result is larger than ${maxBytes} bytes, the limit of one response`
-        : 'the results that this compute node holds for its clients have reached their limit',
-      'read it through a cursor, or in parts with LIMIT; if it writes in a transaction, send ROLLBACK and begin that again',
+        : 'this compute node has reached its memory limit for buffered results',
+      'read the result through a cursor, or in parts with LIMIT; if the statement writes in a transaction, send ROLLBACK and retry the transaction',
     );
     this.#result = null;
     this.#results.length = 0;

@@ -19,10 +19,10 @@ export function decodeSql(object: JsonObject, context: DecodeContext): string {
   const { sql, sql_id: sqlId } = object;
   if (sqlId == null) {
     if (sql != null) return asText(sql, 'sql');
-    throw new MalformedError('neither sql nor sql_id is given', 'give exactly one of them');
+    throw new MalformedError('neither sql nor sql_id is given', 'provide exactly one of them');
   }
   requireVersion(context.version, 2, 'sql_id');
-  if (sql != null) throw new MalformedError('both sql and sql_id are given', 'give exactly one of them');
+  if (sql != null) throw new MalformedError('both sql and sql_id are given', 'provide exactly one of them');
   return context.sqls.get(asInt32(sqlId, 'sql_id'));
 }
 
@@ -89,7 +89,8 @@ function decodeCondition(json: unknown, steps: number, context: DecodeContext, d
     case 'ok':
     case 'error': {
       const step = asUint32(object.step, "a condition's step");
-      if (step >= steps) throw new MalformedError(`a condition names step ${step}, but there are ${steps}`);
+      if (step >= steps)
+        throw new MalformedError(`a condition refers to step ${step}, but the number of steps is ${steps}`);
       return { kind: object.type, step };
     }
     case 'not':
@@ -106,7 +107,7 @@ function decodeCondition(json: unknown, steps: number, context: DecodeContext, d
       requireVersion(context.version, 3, 'the condition is_autocommit');
       return { kind: 'is-autocommit' };
     default:
-      throw new MalformedError(`${JSON.stringify(object.type)} is not a type of condition`);
+      throw new MalformedError(`${JSON.stringify(object.type)} is not a valid condition type`);
   }
 }
 

@@ -30,7 +30,7 @@ export function decodeValue(json: unknown): SqlValue {
       return decodeBlob(object.base64);
     default:
       throw new MalformedError(
-        `${JSON.stringify(object.type)} is not a type of value`,
+        `${JSON.stringify(object.type)} is not a valid value type`,
         'use null, integer, float, text or blob',
       );
   }
@@ -58,7 +58,7 @@ export function int64(digits: string): bigint | null {
 }
 
 export function beyondFloats(): MalformedError {
-  return new MalformedError('a float is beyond the range of 64 bits, or no number');
+  return new MalformedError('a float is outside the 64-bit range, or is not a number');
 }
 
 export function decodeBlob(base64: unknown): Uint8Array {

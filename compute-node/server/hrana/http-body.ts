@@ -38,7 +38,7 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
   if (decompress === undefined) {
     throw new HttpError(
       'UNSUPPORTED',
-      `request bodies in ${encoding.slice(0, 40)} are not read`,
+      `the content encoding ${encoding.slice(0, 40)} is not supported`,
       'send the body uncompressed, or in gzip, deflate or br',
       { status: 415, headers: { 'accept-encoding': 'gzip, deflate, br' } },
     );
@@ -48,7 +48,7 @@ export async function readBody(request: IncomingMessage, maxBytes: number): Prom
     return await decompress(body, { maxOutputLength: maxBytes });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ERR_BUFFER_TOO_LARGE') throw tooLarge(maxBytes);
-    throw new MalformedError(`the request body is not in ${encoding}: ${(error as Error).message}`);
+    throw new MalformedError(`the request body is not valid ${encoding}: ${(error as Error).message}`);
   }
 }
 

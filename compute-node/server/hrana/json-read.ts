@@ -28,7 +28,7 @@ function notUtf8(bytes: Buffer): MalformedError {
   const isUtf16 = bytes.subarray(0, 64).includes(0);
   return new MalformedError(
     `the message is not in UTF-8${isUtf16 ? ', but looks like UTF-16' : ''}`,
-    'encode it as UTF-8, which JSON is always in; bytes that are no text go as a blob, in base64',
+    'encode the JSON as UTF-8, and send binary data as a base64 blob',
   );
 }
 
@@ -55,8 +55,8 @@ export function asText(value: unknown, what: string): string {
   const text = asString(value, what);
   if (text.isWellFormed()) return text;
   throw new MalformedError(
-    `${what} has half of a surrogate pair in it, which is no character`,
-    'it was probably cut in the middle of a character, such as an emoji: cut it before or after that',
+    `${what} contains an unpaired surrogate and is not valid Unicode`,
+    'it was probably truncated in the middle of a character, such as an emoji: truncate it at a character boundary',
   );
 }
 

@@ -54,7 +54,7 @@ function legacyValue(json: unknown, what: string): SqlValue {
       break;
   }
   throw new MalformedError(
-    `a parameter of ${what} is no SQL value`,
+    `a parameter of ${what} is not a valid SQL value`,
     'use null, a boolean, a finite number, a string or {"base64": …}',
   );
 }
@@ -72,7 +72,7 @@ function numberAsWritten({ digits }: JsonNumber, what: string): SqlValue {
   if (String(real) === digits) return real;
   throw new MalformedError(
     `the integer ${digits.slice(0, 40)}, a parameter of ${what}, does not fit in 64 bits`,
-    'send it as a string, to be kept as text',
+    'send it as a string to store it as text',
   );
 }
 
@@ -158,7 +158,7 @@ export class LegacyCollector {
     if (this.#bytes <= maxBytes && account.grow(this.#bytes)) return;
     this.#refusal = new SessionError(
       'RESPONSE_TOO_LARGE',
-      `the results are larger than this compute node can collect (${maxBytes} bytes for one response)`,
+      `the results are larger than this compute node can buffer (${maxBytes} bytes for one response)`,
       'read them in parts with LIMIT, or through /v3/cursor',
     );
     stop();

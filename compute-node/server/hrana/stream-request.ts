@@ -30,13 +30,13 @@ export function decodeStreamRequest(
     case 'batch':
       return { kind: 'batch', steps: decodeBatch(object.batch, context) };
     case 'sequence':
-      requireVersion(context.version, 2, 'the request sequence');
+      requireVersion(context.version, 2, 'the sequence request');
       return { kind: 'sequence', sql: decodeSql(object, context) };
     case 'describe':
-      requireVersion(context.version, 2, 'the request describe');
+      requireVersion(context.version, 2, 'the describe request');
       return { kind: 'describe', sql: decodeSql(object, context) };
     case 'get_autocommit':
-      requireVersion(context.version, 3, 'the request get_autocommit');
+      requireVersion(context.version, 3, 'the get_autocommit request');
       return { kind: 'get_autocommit' };
     default:
       return null;

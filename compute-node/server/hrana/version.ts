@@ -14,7 +14,7 @@ export function speechOf(protocol: string): { readonly version: HranaVersion; re
 export function requireVersion(version: HranaVersion, least: HranaVersion, what: string): void {
   if (version < least) {
     throw new ProtocolError(
-      `${what} needs version ${least} of Hrana; this connection speaks version ${version}`,
+      `${what} requires version ${least} of Hrana; this connection uses version ${version}`,
     );
   }
 }

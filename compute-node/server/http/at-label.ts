@@ -65,7 +65,7 @@ async function atOneOf(
       if (error.mayHaveBegun) throw error.asUnknown();
     }
   }
-  throw new TidemarkError('UNAVAILABLE', `no compute node of the label '${label}' answers`, {
-    nextStep: `Start one with --label ${label}, or use /VOLUME~read/ to read at any.`,
+  throw new TidemarkError('UNAVAILABLE', `no compute node with the label '${label}' responds`, {
+    nextStep: `Start one with --label ${label}, or use /VOLUME~read/ to read from any compute node.`,
   });
 }

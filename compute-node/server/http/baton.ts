@@ -78,7 +78,7 @@ function memberIn(home: string): Pick<ClusterMember, 'life' | 'url'> {
 export function invalidBaton(): SessionError {
   return new SessionError(
     'BATON_INVALID',
-    'the baton names no stream of yours',
-    'open a new stream by sending no baton, and begin the transaction again',
+    'the baton does not identify a stream of this client',
+    'send a request without a baton to open a new stream, and retry the transaction',
   );
 }

@@ -22,7 +22,7 @@ export function parseDefaultConsistencies(text: string): DefaultConsistencies {
     if (!isVolumePattern(volumes)) {
       throw new TidemarkError(
         'BAD_REQUEST',
-        `"${part}" is not VOLUME=LEVEL: write main=session, or with a maximum staleness in milliseconds reports-*=snapshot:500`,
+        `"${part}" is not VOLUME=LEVEL: use main=session, or reports-*=snapshot:500 to add a maximum staleness in milliseconds`,
       );
     }
     return { volumes, consistency: withMaxStaleness(parseConsistency(level, null), milliseconds) };

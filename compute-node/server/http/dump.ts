@@ -109,7 +109,7 @@ async function send(
 ): Promise<void> {
   let pending = '';
   const flush = async (): Promise<void> => {
-    if (response.destroyed) throw new SessionError('STREAM_CLOSED', 'the client is gone');
+    if (response.destroyed) throw new SessionError('STREAM_CLOSED', 'the client disconnected');
     if (!response.headersSent) {
       response.strictContentLength = true;
       response.writeHead(200, {

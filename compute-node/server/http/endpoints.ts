@@ -62,7 +62,7 @@ async function greet(
     throw new SessionError(
       'VOLUME_NOT_FOUND',
       `there is no volume '${name}'`,
-      '`tidemark volumes` lists them',
+      'list the volumes with `tidemark volumes`',
     );
   }
   replyText(response, 200, `This is the Tidemark volume ${volume}. Use a libSQL client with this address.\n`);
@@ -107,13 +107,13 @@ export function noSuchEndpoint(method: string, path: string): HttpError {
   const allowed = [Object.hasOwn(GET, path) ? 'GET, HEAD' : '', Object.hasOwn(POST, path) ? 'POST' : ''];
   const allow = allowed.filter((methods) => methods !== '').join(', ');
   const nextStep =
-    'SQL goes to POST / or POST /v2/pipeline, of another volume to /VOLUME/v2/pipeline; libSQL clients need only the address';
+    'send SQL to POST / or POST /v2/pipeline, or to /VOLUME/v2/pipeline for another volume; libSQL clients need only the address';
   if (allow === '') {
-    return new HttpError('UNSUPPORTED', `there is no ${method} /${path.slice(0, 80)}`, nextStep, {
+    return new HttpError('UNSUPPORTED', `there is no endpoint ${method} /${path.slice(0, 80)}`, nextStep, {
       status: 404,
     });
   }
-  return new HttpError('BAD_REQUEST', `${method} is not a method of /${path}`, nextStep, {
+  return new HttpError('BAD_REQUEST', `method ${method} is not allowed for /${path}`, nextStep, {
     status: 405,
     headers: { allow: `${allow}, OPTIONS` },
   });

@@ -110,7 +110,7 @@ async function performEntry<T>(
     case 'refused':
       throw entry.error;
     case 'perform':
-      if (!taken.stream.isOpen) throw new SessionError('STREAM_CLOSED', 'the client is gone');
+      if (!taken.stream.isOpen) throw new SessionError('STREAM_CLOSED', 'the client disconnected');
       return perform(entry.request);
   }
 }
@@ -143,7 +143,7 @@ function decodeEntry(object: JsonObject, context: DecodeContext): PipelineReques
   switch (object.type) {
     case 'store_sql': {
       const id = asInt32(object.sql_id, 'sql_id');
-      if (context.sqls.has(id)) throw new ProtocolError(`sql_id ${id} is in use already`);
+      if (context.sqls.has(id)) throw new ProtocolError(`sql_id ${id} is already in use`);
       context.sqls.store(id, asText(object.sql, 'sql'));
       return { kind: 'answered', type: 'store_sql' };
     }
@@ -153,7 +153,7 @@ function decodeEntry(object: JsonObject, context: DecodeContext): PipelineReques
     default: {
       const request = decodeStreamRequest(object.type, object, context);
       if (request === null)
-        throw new MalformedError(`${JSON.stringify(object.type)} is not a type of request`);
+        throw new MalformedError(`${JSON.stringify(object.type)} is not a valid request type`);
       return { kind: 'perform', request };
     }
   }

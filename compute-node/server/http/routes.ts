@@ -59,7 +59,7 @@ function volumeAndPlace(segment: string): { readonly volume: string; readonly pl
   if (!LABEL_PATTERN.test(place)) {
     throw new SessionError(
       'BAD_NAME',
-      `${JSON.stringify(place.slice(0, 80))} is no place to read at`,
+      `${JSON.stringify(place.slice(0, 80))} is not a valid read target`,
       'use /VOLUME~read/, or /VOLUME~LABEL/ with the label of a compute node',
     );
   }
@@ -79,7 +79,7 @@ function checkedName(text: string): string {
   if (!VOLUME_NAME_PATTERN.test(name)) {
     throw new SessionError(
       'BAD_NAME',
-      `${JSON.stringify(name.slice(0, 80))} cannot be the name of a volume`,
+      `${JSON.stringify(name.slice(0, 80))} is not a valid volume name`,
       'names have 1 to 63 lower-case letters, digits and hyphens, and do not begin with a hyphen',
     );
   }

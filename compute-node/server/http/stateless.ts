@@ -88,7 +88,7 @@ export async function handleLegacy(
       if (!result.isAutocommit) {
         throw new SessionError(
           'BAD_REQUEST',
-          'the statements begin a transaction and do not end it; nothing of it was kept',
+          'the statements left a transaction open, so it was rolled back',
           'end it with COMMIT in the same request, or use /v2/pipeline for interactive transactions',
         );
       }

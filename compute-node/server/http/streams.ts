@@ -111,8 +111,8 @@ export class HttpStreams {
     if (entry.status === 'taken' || entry.turn !== claim.turn) {
       throw new SessionError(
         'BATON_REUSED',
-        'the baton was used before',
-        'each response brings the baton of the next request; wait for it',
+        'the baton has already been used',
+        'wait for each response, which contains the baton for the next request',
       );
     }
     entry.status = 'taken';
@@ -203,7 +203,7 @@ export class HttpStreams {
   }
 
   get #readyBatons(): Batons {
-    assert(this.#batons !== null, 'batons before there is a key');
+    assert(this.#batons !== null, 'batons cannot be used before the key is set');
     return this.#batons;
   }
 
@@ -214,8 +214,8 @@ export class HttpStreams {
   #streamExpired(): SessionError {
     return new SessionError(
       'STREAM_EXPIRED',
-      `the stream expired: nothing was asked of it for ${this.#sessions.limits.streamIdleMs} ms, or others needed its place`,
-      'open a new stream by sending no baton; a transaction that was open on it was rolled back',
+      `the stream expired: it was idle for ${this.#sessions.limits.streamIdleMs} ms, or was evicted to admit other streams`,
+      'send a request without a baton to open a new stream; any transaction on the old stream was rolled back',
     );
   }
 }

@@ -84,7 +84,7 @@ async function passOn(
     return true;
   } catch (error) {
     if (!(error instanceof NodeGone)) throw error;
-    logger.log('info', 'the compute node that had a stream does not answer', { error });
+    logger.log('info', 'the compute node that owns a stream does not respond', { error });
     if (error.mayHaveBegun) throw error.asUnknown();
     return false;
   }
@@ -105,7 +105,7 @@ function beginsWithRollback(body: JsonObject): boolean {
 function streamLost(): SessionError {
   return new SessionError(
     'STREAM_EXPIRED',
-    'the stream ended with the compute node that had it; a transaction that was open on it was rolled back',
-    'open a new stream by sending no baton, and begin the transaction again',
+    'the stream was lost with the compute node that owned it; any open transaction was rolled back',
+    'send a request without a baton to open a new stream, and retry the transaction',
   );
 }

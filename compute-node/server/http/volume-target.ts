@@ -41,7 +41,7 @@ async function volumeOf(namespace: string, hasVolume: HasVolume): Promise<string
   if (!VOLUME_NAME_PATTERN.test(namespace) || RESERVED_VOLUME_NAMES.has(namespace)) {
     throw new SessionError(
       'BAD_NAME',
-      `x-namespace ${JSON.stringify(namespace.slice(0, 80))} cannot be the name of a volume`,
+      `x-namespace ${JSON.stringify(namespace.slice(0, 80))} is not a valid volume name`,
       'send the header once, with a name of 1 to 63 lower-case letters, digits and hyphens',
     );
   }

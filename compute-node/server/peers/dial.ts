@@ -27,7 +27,7 @@ function connect(
   logger: Logger,
 ): Promise<PeerChannel<ToHolder, FromHolder>> {
   if (!URL.canParse(peer.url) || !/^https?:/.test(peer.url)) {
-    return Promise.reject(new PeerUnreachable(peer, false, new Error('it takes no connections')));
+    return Promise.reject(new PeerUnreachable(peer, false, new Error('it does not accept connections')));
   }
   const url = new URL(PEER_PATH, peer.url);
   url.protocol = url.protocol === 'https:' ? 'wss:' : 'ws:';

@@ -55,7 +55,7 @@ export class NodeGone extends Error {
 
   constructor({ life, url }: PassedOn['to'], mayHaveBegun: boolean, cause: unknown) {
     const why = cause instanceof Error ? ` (${cause.message})` : '';
-    super(`compute node ${nameOfLife(life)} is not at ${url} any more${why}`, { cause });
+    super(`compute node ${nameOfLife(life)} is no longer reachable at ${url}${why}`, { cause });
     this.mayHaveBegun = mayHaveBegun;
   }
 
@@ -63,8 +63,8 @@ export class NodeGone extends Error {
   asUnknown(): TidemarkError {
     return new TidemarkError(
       'OUTCOME_UNKNOWN',
-      'the compute node that had the request went away before it answered: what was to be committed may be there, or not',
-      { cause: this, nextStep: 'Look whether it is there before you send it again.' },
+      'the compute node that handled the request disconnected before it responded: the write may or may not have been committed',
+      { cause: this, nextStep: 'Check whether the write was applied before you retry.' },
     );
   }
 }
@@ -134,18 +134,18 @@ export class PassingOn {
       asked.on('socket', (socket) => {
         if (!socket.connecting) return onConnected();
         const late = setTimeout(
-          () => asked.destroy(new Error('it takes no connections')),
+          () => asked.destroy(new Error('it does not accept connections')),
           CONNECT_TIMEOUT_MS,
         );
         socket.once('connect', onConnected);
         for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
       });
-      const stop = this.#watch(to, () => asked.destroy(new Error('it is silent')));
+      const stop = this.#watch(to, () => asked.destroy(new Error('it stopped responding')));
       asked.once('close', stop);
       asked.on('response', (answer) => {
         if (answer.headers[ANSWERED_BY] === encodeURIComponent(to.life)) return resolve(answer);
         answer.destroy();
-        reject(new NodeGone(to, isAgain, new Error('somebody else answers there')));
+        reject(new NodeGone(to, isAgain, new Error('a different process responds at that address')));
       });
       asked.on('error', (error: NodeJS.ErrnoException) => {
         if (response.closed) return;

@@ -33,7 +33,7 @@ export function passSocket(
       asked.destroy();
       reject(new NodeGone(to, false, cause));
     };
-    asked.on('timeout', () => fail(new Error('it does not answer')));
+    asked.on('timeout', () => fail(new Error('it does not respond')));
     asked.on('error', fail);
     asked.on('response', ({ statusCode }) => fail(new Error(`status ${statusCode}`)));
     asked.on('upgrade', ({ rawHeaders }, behind, first) => {

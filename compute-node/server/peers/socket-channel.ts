@@ -100,7 +100,7 @@ export class SocketChannel<Sent, Received> implements PeerChannel<Sent, Received
     try {
       messages = deserialize(data) as Received[];
     } catch (error) {
-      this.#onClosed(`a message of the other compute node cannot be read: ${(error as Error).message}`);
+      this.#onClosed(`a message from the other compute node cannot be decoded: ${(error as Error).message}`);
       this.#socket.terminate();
       return;
     }

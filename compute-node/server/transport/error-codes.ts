@@ -74,7 +74,8 @@ export const ERRORS: Readonly<Record<ErrorCode | SessionErrorCode | EngineSqlCod
     status: 403,
     meaning:
       'The token lacks the required role, the origin or host name of the request is not allowed, or the server accepts only [TLS](tls.md).',
-    advice: 'See [tokens and roles](access.md), and the [rules for web pages](http.md#who-may-come).',
+    advice:
+      'See [tokens and roles](access.md), and the [rules for web pages](http.md#allowed-origins-and-hosts).',
   },
   VOLUME_NOT_FOUND: {
     status: 404,

@@ -18,14 +18,14 @@ export function transportRefusal({ socket, headers }: IncomingMessage, tls: Tls 
     if (why === null) return null;
     return new SessionError(
       'UNAVAILABLE',
-      `the other compute node refuses: ${why}`,
-      'give every process a certificate of the same CA',
+      `the other compute node rejected the connection: ${why}`,
+      'give every process a certificate from the same CA',
     );
   }
   if (socket instanceof TLSSocket || tls.admitPlain('client')) return null;
   return new SessionError(
     isPeer ? 'UNAVAILABLE' : 'FORBIDDEN',
-    'this compute node takes only TLS',
+    'this compute node accepts only TLS',
     'connect with https:// or wss://, or start it with --allow-plain clients',
   );
 }

@@ -87,7 +87,8 @@ export class WsConnection<T extends Part> {
   /** The authenticated client, or null before its hello. */
   #client: AccessClient | null = null;
   /** All streams share this, so the first one pins the point in time and the client sees a single state. */
-  #connect: () => Promise<EngineConnection> = () => Promise.reject(new ProtocolError('no hello came'));
+  #connect: () => Promise<EngineConnection> = () =>
+    Promise.reject(new ProtocolError('no hello message was received'));
   #expiry: Timer | null = null;
   #stopWatchingKey: (() => void) | null = null;
   /** The messages that arrived while a token is being verified, or null if none is being verified. */
@@ -113,7 +114,7 @@ export class WsConnection<T extends Part> {
     this.#sqls = new StoredSql(context.sessions.limits);
     this.#decode = { version, sqls: this.#sqls, maxConditionDepth: context.limits.maxConditionDepth };
     this.#helloTimer = context.sessions.timers.after(HELLO_TIMEOUT_MS, () => {
-      if (this.#status === 'new') this.#break(new ProtocolError('no hello came'));
+      if (this.#status === 'new') this.#break(new ProtocolError('no hello message was received'));
     });
     webSocket.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary));
     webSocket.on('close', () => this.#onClose());
@@ -138,7 +139,7 @@ export class WsConnection<T extends Part> {
     const closed = new Promise<void>((resolve) => this.#webSocket.once('close', () => resolve()));
     const handshake = this.#context.sessions.timers.after(handshakeMs, () => this.#webSocket.terminate());
     this.#webSocket.resume();
-    this.#webSocket.close(1001, 'the server goes away');
+    this.#webSocket.close(1001, 'the server is shutting down');
     await closed;
     handshake.cancel();
   }
@@ -152,7 +153,9 @@ export class WsConnection<T extends Part> {
     try {
       if (isBinary !== this.#encoding.isBinary) {
         throw new ProtocolError(
-          isBinary ? 'binary frames carry no JSON' : 'text frames carry no Protobuf',
+          isBinary
+            ? 'JSON messages must be sent in text frames'
+            : 'Protobuf messages must be sent in binary frames',
           1003,
         );
       }
@@ -166,7 +169,7 @@ export class WsConnection<T extends Part> {
           break;
         default:
           throw new ProtocolError(
-            `${JSON.stringify(message.type)?.slice(0, 40)} is not a type of message`,
+            `${JSON.stringify(message.type)?.slice(0, 40)} is not a valid message type`,
             1007,
           );
       }
@@ -223,8 +226,8 @@ export class WsConnection<T extends Part> {
     } else if (client.subject !== this.#client.subject) {
       throw new SessionError(
         'FORBIDDEN',
-        'the new token is of another subject, or gives other rights, than the one that this WebSocket began with',
-        'open another WebSocket with it',
+        'the new token has a different subject or different permissions than the token that opened this WebSocket',
+        'open a new WebSocket with that token',
       );
     }
     if (consistency != null || minLsn != null) this.#consistency = parseConsistency(consistency, minLsn);
@@ -260,12 +263,13 @@ export class WsConnection<T extends Part> {
     const leftMs = expiresAtMs - Date.now();
     this.#expiry = this.#context.sessions.timers.after(Math.max(0, Math.min(leftMs, MAX_TIMER_MS)), () => {
       if (leftMs > MAX_TIMER_MS) this.#watchExpiry({ expiresAtMs });
-      else this.#break(new SessionError('UNAUTHORIZED', 'the token has expired', 'connect with a new one'));
+      else
+        this.#break(new SessionError('UNAUTHORIZED', 'the token has expired', 'reconnect with a new token'));
     });
   }
 
   #onRequest(message: JsonObject, bytes: number): void {
-    if (this.#status !== 'greeted') throw new ProtocolError('a request came before hello');
+    if (this.#status !== 'greeted') throw new ProtocolError('a request was received before hello');
     const requestId = message.request_id;
     if (typeof requestId !== 'number' || (requestId | 0) !== requestId) {
       throw new ProtocolError('request_id must be a 32-bit integer', 1007);
@@ -303,32 +307,32 @@ export class WsConnection<T extends Part> {
       case 'close_stream':
         return this.#closeStream(asInt32(request.stream_id, 'stream_id'));
       case 'store_sql':
-        requireVersion(this.#decode.version, 2, 'the request store_sql');
+        requireVersion(this.#decode.version, 2, 'the store_sql request');
         return this.#storeSql(asInt32(request.sql_id, 'sql_id'), asText(request.sql, 'sql'));
       case 'close_sql':
-        requireVersion(this.#decode.version, 2, 'the request close_sql');
+        requireVersion(this.#decode.version, 2, 'the close_sql request');
         this.#sqls.close(asInt32(request.sql_id, 'sql_id'));
         return done('close_sql');
       case 'open_cursor':
-        requireVersion(this.#decode.version, 3, 'the request open_cursor');
+        requireVersion(this.#decode.version, 3, 'the open_cursor request');
         return this.#openCursor(
           asInt32(request.stream_id, 'stream_id'),
           asInt32(request.cursor_id, 'cursor_id'),
           request.batch,
         );
       case 'fetch_cursor':
-        requireVersion(this.#decode.version, 3, 'the request fetch_cursor');
+        requireVersion(this.#decode.version, 3, 'the fetch_cursor request');
         return this.#fetchCursor(
           asInt32(request.cursor_id, 'cursor_id'),
           asUint32(request.max_count, 'max_count'),
         );
       case 'close_cursor':
-        requireVersion(this.#decode.version, 3, 'the request close_cursor');
+        requireVersion(this.#decode.version, 3, 'the close_cursor request');
         return this.#closeCursor(asInt32(request.cursor_id, 'cursor_id'));
     }
     const decoded = decodeStreamRequest(type, request, this.#decode);
     if (decoded === null) {
-      throw new ProtocolError(`${JSON.stringify(type)?.slice(0, 40)} is not a type of request`, 1007);
+      throw new ProtocolError(`${JSON.stringify(type)?.slice(0, 40)} is not a valid request type`, 1007);
     }
     const { stream } = this.#openedStream(asInt32(request.stream_id, 'stream_id'));
     return performStreamRequest(stream, decoded, {
@@ -352,7 +356,7 @@ export class WsConnection<T extends Part> {
   // Streams.
 
   async #openStream(id: number): Promise<Performed<T>> {
-    if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is in use already`);
+    if (this.#streams.has(id)) throw new ProtocolError(`stream_id ${id} is already in use`);
     // The id stays reserved until close_stream, even if opening fails.
     this.#streams.set(id, null);
     const stream = this.#context.sessions.open(this.#connect);
@@ -384,7 +388,7 @@ export class WsConnection<T extends Part> {
   // Stored SQL.
 
   #storeSql(id: number, sql: string): Performed<never> {
-    if (this.#sqls.has(id)) throw new ProtocolError(`sql_id ${id} is in use already`);
+    if (this.#sqls.has(id)) throw new ProtocolError(`sql_id ${id} is already in use`);
     this.#sqls.store(id, sql);
     return done('store_sql');
   }
@@ -392,11 +396,11 @@ export class WsConnection<T extends Part> {
   // Cursors.
 
   async #openCursor(streamId: number, cursorId: number, batch: unknown): Promise<Performed<T>> {
-    if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is in use already`);
+    if (this.#cursors.has(cursorId)) throw new ProtocolError(`cursor_id ${cursorId} is already in use`);
     // The id stays reserved until close_cursor, even if opening fails, because fetches may be in flight.
     this.#cursors.set(cursorId, { cursor: null, streamId });
     const entry = this.#openedStream(streamId);
-    if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} has an open cursor already`);
+    if (entry.cursorId !== null) throw new ProtocolError(`stream ${streamId} already has an open cursor`);
     const steps = decodeBatch(batch, this.#decode);
     const cursor = new WsCursor({
       encoding: this.#encoding,

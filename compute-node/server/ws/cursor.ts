@@ -129,8 +129,8 @@ export class WsCursor<T extends Part> {
     this.#stallTimer = this.#options.timers.after(limitMs, () => {
       this.#stall = new SessionError(
         'TIMEOUT',
-        `the cursor was ended: nothing was fetched from it for ${limitMs} ms`,
-        'fetch sooner, or read in parts with LIMIT',
+        `the cursor expired: nothing was fetched from it for ${limitMs} ms`,
+        'fetch more often, or read in parts with LIMIT',
       );
       this.#stopper.abort();
       this.#wakeProgram?.();
@@ -145,7 +145,7 @@ export class WsCursor<T extends Part> {
       this.#wakeFetch = null;
     }
     if (this.#status === 'closed') {
-      throw new SessionError('STREAM_CLOSED', 'the cursor was closed while it was being fetched from');
+      throw new SessionError('STREAM_CLOSED', 'the cursor was closed during a fetch');
     }
     const entries: T[] = [];
     const before = this.#bufferedBytes;

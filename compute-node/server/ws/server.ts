@@ -40,7 +40,7 @@ export class WsServer {
     /** Adds a reason when the library closes the socket for an oversized message, since it gives none. */
     class TellingWebSocket extends WebSocket {
       override close(code?: number, reason?: string | Buffer): void {
-        const limit = `a message is larger than ${sizeText(maxRequestBytes)}, the limit of one; send the statements in several`;
+        const limit = `a message is larger than the limit of ${sizeText(maxRequestBytes)}; send the statements in several messages`;
         super.close(code, reason ?? (code === TOO_BIG ? limit : undefined));
       }
     }
@@ -157,7 +157,11 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
   const url = request.url ?? '/';
   const route = parseRoute(url);
   if (route.kind !== 'volume' || route.path !== '') {
-    throw new SessionError('BAD_REQUEST', 'there is no WebSocket here', 'connect to /, or to /VOLUME');
+    throw new SessionError(
+      'BAD_REQUEST',
+      'there is no WebSocket endpoint at this path',
+      'connect to /, or to /VOLUME',
+    );
   }
   const query = queryOf(url);
   const { volume, place = null } = route;
@@ -169,7 +173,7 @@ function upgradeTarget(request: IncomingMessage, defaults: DefaultConsistencies)
   if (chosen === null) {
     throw new SessionError(
       'UNSUPPORTED',
-      'none of the offered WebSocket subprotocols is spoken here',
+      'none of the offered WebSocket subprotocols is supported',
       `offer one of ${WEB_SOCKET_PROTOCOLS.join(', ')}`,
     );
   }

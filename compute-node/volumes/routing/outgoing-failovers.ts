@@ -59,12 +59,12 @@ export class HandOvers {
   async #release(name: string, next: Peer): Promise<void> {
     const { volumes, logger } = this.#options;
     const to = nameOfLife(next.computeId);
-    logger.log('info', 'a volume is handed over', { volume: name, to });
+    logger.log('info', 'planned failover of a volume', { volume: name, to });
     const reason = new TidemarkError(
       'DEPOSED',
       `volume '${name}' has moved to compute node ${to} at ${next.url}`,
       {
-        nextStep: 'Send the request again; a transaction that was open has to be begun again.',
+        nextStep: 'Retry the request. If a transaction was open, retry it from the start.',
       },
     );
     await volumes.release(name, reason, DRAIN_MS);

@@ -72,7 +72,7 @@ export class PlannedFailovers {
     const results = await Promise.allSettled(moves);
     for (const result of results) {
       if (result.status === 'rejected') {
-        logger.log('warn', 'a volume is closed without a next holder', {
+        logger.log('warn', 'closing a volume without a new primary', {
           error: result.reason,
         });
       }

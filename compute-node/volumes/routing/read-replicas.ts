@@ -133,14 +133,21 @@ export class FollowedVolumes {
         feed = followed.feed;
         return followed.log;
       });
-      if (feed === null) throw new TidemarkError('UNAVAILABLE', `volume '${name}' is followed already`);
+      if (feed === null)
+        throw new TidemarkError(
+          'UNAVAILABLE',
+          `volume '${name}' already has a read replica on this compute node`,
+        );
       const volume = new FollowedVolume(engine.log, feed, () => engine.connect(), clock);
       this.#entries.set(name, { kind: 'open', volume });
       engine.log.onDeposed((reason) => this.#failed(name, reason));
     } catch (error) {
       this.#failed(name, error);
       if (!isTidemarkError(error)) throw error;
-      logger.log('info', 'a volume cannot be followed now; its holder is asked', { volume: name, error });
+      logger.log('info', 'could not open a read replica; forwarding reads to the primary', {
+        volume: name,
+        error,
+      });
     }
   }
 

@@ -93,7 +93,10 @@ export class Backtracks {
     const { directory, logger } = this.#context;
     await unpin(directory.registers, named, pin).catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
-      logger.log('warn', 'the pin of a backtrack stays until the next one', { name: named.name, error });
+      logger.log('warn', 'could not release the pin of a backtrack; it remains until the next backtrack', {
+        name: named.name,
+        error,
+      });
     });
   }
 
@@ -112,13 +115,13 @@ export class Backtracks {
  */
 function checkRoom(name: string, manifest: ManifestValue): void {
   if (encodeManifest(manifest).length <= MAX_MANIFEST_BYTES) return;
-  throw new TidemarkError('TOO_LARGE', `volume '${name}' keeps as much that was undone as it can`, {
-    nextStep: `Shorten its window (\`tidemark window ${name} 1h\`) and open it again later, or clone the moment.`,
+  throw new TidemarkError('TOO_LARGE', `volume '${name}' has reached its limit of retained backtracks`, {
+    nextStep: `Shorten its history window (\`tidemark window ${name} 1h\`) and reopen it later, or clone the point in time instead.`,
   });
 }
 
 function backtracked(name: string, to: Moment): TidemarkError {
-  return new TidemarkError('BACKTRACKED', `volume '${name}' went back to ${formatMoment(to)}`, {
-    nextStep: 'Send it again: the next statement sees the volume as it was then.',
+  return new TidemarkError('BACKTRACKED', `volume '${name}' was backtracked to ${formatMoment(to)}`, {
+    nextStep: 'Retry; the next statement sees the volume as of that point in time.',
   });
 }

@@ -82,10 +82,14 @@ export class ClockWatch {
         hasJumpedBack,
         isRecorded: false,
       });
-      this.#context.logger.log('warn', 'commit stamps are ahead of the clock: recent times cannot be read', {
-        name: log.name,
-        aheadMs: Math.round((ahead.stampMicros - ahead.at.wallMicros) / 1_000),
-      });
+      this.#context.logger.log(
+        'warn',
+        'commit timestamps are ahead of the clock: recent times cannot be read',
+        {
+          name: log.name,
+          aheadMs: Math.round((ahead.stampMicros - ahead.at.wallMicros) / 1_000),
+        },
+      );
     }
   }
 
@@ -94,7 +98,7 @@ export class ClockWatch {
       await this.#follow(episode).catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
         const { name } = episode.log;
-        this.#context.logger.log('debug', 'could not record a wrong clock; will retry', { name, error });
+        this.#context.logger.log('debug', 'could not record clock skew; will retry', { name, error });
       });
     }
   }

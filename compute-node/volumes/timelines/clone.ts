@@ -49,7 +49,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   checkVolumeName(name);
   if (name === source.name) {
     throw new TidemarkError('CYCLE', `'${name}' cannot be a clone of itself`, {
-      nextStep: 'Choose another name; to go back to a moment in place is a backtrack.',
+      nextStep: 'Choose another name. To rewind a volume in place, use a backtrack.',
     });
   }
   const resolving = resolver.resolve(source.name, source.moment);
@@ -83,7 +83,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
   } catch (error) {
     await options.giveUp(child).catch((cause: unknown) => {
       if (!isTidemarkError(cause)) throw cause;
-      context.logger.log('warn', 'what was made of a clone is cleared away later', { name, error: cause });
+      context.logger.log('warn', 'cleanup of an incomplete clone is deferred', { name, error: cause });
     });
     throw error;
   }

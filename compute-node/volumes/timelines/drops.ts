@@ -98,7 +98,7 @@ export class Drops {
       await this.clearAway(named);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      logger.log('warn', 'clearing away a dropped volume goes on later', { name, error });
+      logger.log('warn', 'cleanup of a dropped volume will continue later', { name, error });
     }
     await backups?.afterDrop(name);
     return { name };
@@ -152,7 +152,7 @@ export class Drops {
     this.#sweeping ??= this.#sweep()
       .catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
-        this.#context.logger.log('warn', 'dropped volumes could not be looked for; tried again later', {
+        this.#context.logger.log('warn', 'could not scan for dropped volumes; will retry', {
           error,
         });
       })
@@ -200,7 +200,7 @@ export class Drops {
       await clear();
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      this.#context.logger.log('warn', 'a dropped volume could not be cleared away; tried again later', {
+      this.#context.logger.log('warn', 'could not clean up a dropped volume; will retry', {
         name,
         error,
       });
@@ -349,6 +349,6 @@ export class Drops {
 
 function inUse(name: string, why: string): TidemarkError {
   return new TidemarkError('IN_USE', `volume '${name}' is in use: ${why}`, {
-    nextStep: 'Close what uses it, or drop it by force: what is open then ends with VOLUME_DROPPED.',
+    nextStep: 'Close its connections, or force the drop; open connections then fail with VOLUME_DROPPED.',
   });
 }

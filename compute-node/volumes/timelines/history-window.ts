@@ -46,8 +46,8 @@ export class HistoryWindows {
 
   async set(name: string, windowMs: number): Promise<HistoryWindow> {
     if (!Number.isSafeInteger(windowMs) || windowMs < 0 || windowMs > MAX_WINDOW_MS) {
-      throw new TidemarkError('BAD_REQUEST', `a window of ${windowMs} ms cannot be kept`, {
-        nextStep: `Give between 0 and ${MAX_WINDOW_MS / MS_PER_HOUR} hours.`,
+      throw new TidemarkError('BAD_REQUEST', `a history window of ${windowMs} ms is out of range`, {
+        nextStep: `Specify between 0 and ${MAX_WINDOW_MS / MS_PER_HOUR} hours.`,
       });
     }
     const named = await this.#context.volumes.lookup(name);

@@ -112,9 +112,9 @@ function notKept(named: NamedVolume, { floor, dropped }: RetentionValue, { lsn }
   if (dropped) return droppedMeanwhile(named);
   return new TidemarkError(
     'GONE',
-    `lsn:${lsn} of ${named.name} went out of its window, which begins at lsn:${floor} now`,
+    `lsn:${lsn} of ${named.name} is outside its history window, which now begins at lsn:${floor}`,
     {
-      nextStep: 'Name a later moment, or a snapshot.',
+      nextStep: 'Specify a later point in time, or a snapshot.',
     },
   );
 }

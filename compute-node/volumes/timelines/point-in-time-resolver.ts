@@ -90,8 +90,8 @@ export class MomentResolver {
   async resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
     const opening = this.#context.volumes.peek(name);
     if (opening === null) {
-      throw new TidemarkError('UNAVAILABLE', `volume '${name}' is not open on this compute node any more`, {
-        nextStep: 'Try again: whoever has it now is asked.',
+      throw new TidemarkError('UNAVAILABLE', `volume '${name}' is no longer open on this compute node`, {
+        nextStep: 'Retry; the request will go to the new primary.',
       });
     }
     const opened = await opening;
@@ -147,8 +147,8 @@ export class MomentResolver {
     reading.catch(() => undefined);
     const [named] = await Promise.all([volumes.lookup(name), log.confirmReadable()]);
     if (named.volume !== log.volume) {
-      throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and made anew`, {
-        nextStep: 'Try again.',
+      throw new TidemarkError('VOLUME_DROPPED', `volume '${name}' was dropped and recreated`, {
+        nextStep: 'Retry the request.',
       });
     }
     const retention = await reading;
@@ -223,9 +223,13 @@ export class MomentResolver {
     const { manifest, retention } = await this.#knownOfRegisters(named, 0);
     const { volume, run, lsn, committedAtMicros, requiredScls } = told;
     if (volume !== named.volume || runById(manifest.runs, run) === null) {
-      throw new TidemarkError('UNAVAILABLE', `volume '${named.name}' changed hands meanwhile`, {
-        nextStep: 'Try again.',
-      });
+      throw new TidemarkError(
+        'UNAVAILABLE',
+        `the primary of volume '${named.name}' changed during the request`,
+        {
+          nextStep: 'Retry the request.',
+        },
+      );
     }
     const point = { volume, run, lsn };
     return { name: named.name, point, committedAtMicros, named, manifest, retention, requiredScls };
@@ -274,7 +278,7 @@ export class MomentResolver {
     let { retention } = known;
     if (plan.kind === 'unknown') {
       throw new TidemarkError('UNAVAILABLE', `volume '${named.name}' is being opened`, {
-        nextStep: 'Try again.',
+        nextStep: 'Retry the request.',
       });
     }
     let point: ReadPoint;
@@ -321,10 +325,14 @@ export class MomentResolver {
  */
 function asUnsettled(name: string, error: unknown): unknown {
   if (!isTidemarkError(error, 'OUTCOME_UNKNOWN')) return error;
-  return new TidemarkError('NO_QUORUM', `commits of that time to ${name} still wait for their write quorum`, {
-    nextStep:
-      'Check with `tidemark status` that four storage nodes of six are up, or name an earlier moment.',
-  });
+  return new TidemarkError(
+    'NO_QUORUM',
+    `commits to ${name} at that time are still waiting for a write quorum`,
+    {
+      nextStep:
+        'Run `tidemark status` to check that four of six storage nodes are up, or specify an earlier point in time.',
+    },
+  );
 }
 
 function requiredScl({ manifest, tailOf }: KnownVolume, { run: id, lsn }: ReadPoint, pg: PgIndex): Lsn {

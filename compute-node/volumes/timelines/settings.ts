@@ -35,7 +35,7 @@ export class SettingsOfVolumes {
           if (!isTidemarkError(error)) throw error;
           logger.log(
             'warn',
-            'a compute node goes on with a volume by its old settings until it opens it anew',
+            'a compute node will use the old settings of a volume until it reopens the volume',
             {
               name,
               computeId: holder.computeId,

@@ -92,14 +92,14 @@ function described(
 /** Throws BAD_NAME for an invalid name, or one that parses as a time and so could never be looked up. */
 export function checkSnapshotName(name: string): void {
   if (VOLUME_NAME_PATTERN.test(name) && parseMoment(name).kind === 'snapshot') return;
-  throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' cannot be a snapshot's name`, {
+  throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' is not a valid snapshot name`, {
     nextStep:
-      'Use 1 to 63 lower-case letters, digits and hyphens, beginning with a letter or digit, that are no date or time.',
+      'Use 1 to 63 lower-case letters, digits and hyphens, beginning with a letter or digit. The name must not look like a date or time.',
   });
 }
 
 function exists(volume: string, snapshot: string): TidemarkError {
-  return new TidemarkError('SNAPSHOT_EXISTS', `${volume} has a snapshot '${snapshot}' already`, {
+  return new TidemarkError('SNAPSHOT_EXISTS', `${volume} already has a snapshot '${snapshot}'`, {
     nextStep: 'Choose another name, or drop that snapshot first.',
   });
 }

@@ -23,6 +23,6 @@ export async function readRetention(registers: Registers, named: NamedVolume): P
 export function written(named: NamedVolume, register: VolumeRegister, value: Uint8Array | null): Uint8Array {
   if (value !== null) return value;
   throw new TidemarkError('CORRUPT', `the ${register} register of volume '${named.name}' is empty`, {
-    nextStep: 'Keep the data directories of the storage nodes as they are and report this.',
+    nextStep: 'Do not modify the data directories of the storage nodes, and report this error.',
   });
 }

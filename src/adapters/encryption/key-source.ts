@@ -29,9 +29,9 @@ export function keySourceOf(settings: EncryptionSettings): KeySource | null {
   if (command !== undefined) sources.push({ kind: 'command', command });
   if (key !== undefined) sources.push({ kind: 'text', text: key });
   if (sources.length <= 1) return sources[0] ?? null;
-  throw new TidemarkError('BAD_REQUEST', `the encryption key is given in ${sources.length} ways`, {
+  throw new TidemarkError('BAD_REQUEST', `the encryption key is specified in ${sources.length} ways`, {
     nextStep:
-      "Give one of --encryption-key-file, --encryption-key-command, --encryption-key, and none of the others' variables.",
+      'Use only one of --encryption-key-file, --encryption-key-command and --encryption-key, and unset the environment variables of the others.',
   });
 }
 
@@ -52,7 +52,7 @@ export async function readMasterKeys(source: KeySource): Promise<MasterKeys> {
     case 'file':
       return parseMasterKeys(await contentOf(source.path), source.path);
     case 'command':
-      return parseMasterKeys(await outputOf(source.command), 'what the encryption key command printed');
+      return parseMasterKeys(await outputOf(source.command), 'the output of the encryption key command');
     default:
       return source satisfies never;
   }
@@ -65,7 +65,7 @@ async function contentOf(path: string): Promise<string> {
     throw new TidemarkError(
       'IO_ERROR',
       `the encryption key file cannot be read: ${(cause as Error).message}`,
-      { cause, nextStep: 'Check its path and permissions. `tidemark keys create FILE` makes a new one.' },
+      { cause, nextStep: 'Check its path and permissions. `tidemark keys create FILE` creates a new one.' },
     );
   }
 }
@@ -77,12 +77,12 @@ async function outputOf(command: string): Promise<string> {
   } catch (error) {
     // Do not attach the error as the cause: it contains the command's output, which may be a key.
     const { code, killed, stderr } = error as { code?: unknown; killed?: boolean; stderr?: string };
-    const how = killed === true ? `took longer than ${COMMAND_TIMEOUT_MS / 1_000} s` : `ended with ${code}`;
+    const how = killed === true ? `timed out after ${COMMAND_TIMEOUT_MS / 1_000} s` : `exited with ${code}`;
     const said = stderr?.trim().split('\n').at(-1) ?? '';
     throw new TidemarkError(
       'IO_ERROR',
       `the encryption key command ${how}${said === '' ? '' : `: ${said}`}`,
-      { nextStep: 'Run it in a shell: it must print the master key, and end with 0.' },
+      { nextStep: 'Run it in a shell: it must print the master key and exit with status 0.' },
     );
   }
 }

@@ -49,10 +49,10 @@ export function parseMasterKeys(text: string, from: string): MasterKeys {
   const lines = text.split(/\r?\n/).map((line) => line.replace(/#.*/, '').trim());
   const [first, ...others] = lines.filter((line) => line !== '').map((line) => parseKey(line, from));
   if (first !== undefined) return new MasterKeys([first, ...others]);
-  throw new TidemarkError('BAD_REQUEST', `${from} holds no key`, { nextStep: MAKE_ONE });
+  throw new TidemarkError('BAD_REQUEST', `${from} contains no key`, { nextStep: MAKE_ONE });
 }
 
-const MAKE_ONE = 'Make one with `tidemark keys create FILE`, or with `openssl rand -base64 32`.';
+const MAKE_ONE = 'Create one with `tidemark keys create FILE`, or with `openssl rand -base64 32`.';
 
 function parseKey(line: string, from: string): MasterKey {
   const isHex = /^[0-9a-f]{64}$/i.test(line);
@@ -60,7 +60,7 @@ function parseKey(line: string, from: string): MasterKey {
   if (isHex || isBase64) return masterKey(Buffer.from(line, isHex ? 'hex' : 'base64'));
   throw new TidemarkError(
     'BAD_REQUEST',
-    `${from} holds something else than keys of ${KEY_BYTES} bytes, in base64 or hexadecimal digits, one a line`,
+    `${from} must contain only keys of ${KEY_BYTES} bytes, in base64 or hexadecimal, one per line`,
     { nextStep: MAKE_ONE },
   );
 }

@@ -74,8 +74,10 @@ export class Vault implements Sealer {
     if (master === undefined) {
       throw new TidemarkError(
         'WRONG_KEY',
-        `it is encrypted under master key ${id}; given: ${keys.ids.join(', ')}`,
-        { nextStep: `Give master key ${id}, as a further line below the newest one if there are others.` },
+        `it is encrypted under master key ${id}; keys provided: ${keys.ids.join(', ')}`,
+        {
+          nextStep: `Provide master key ${id}. If there are other keys, add it on a line below the newest one.`,
+        },
       );
     }
     const nonce = wrapped.subarray(WRAP_NONCE_AT, WRAPPED_AT);
@@ -138,10 +140,10 @@ export class Vault implements Sealer {
 /** Returns the id of the master key that wraps this key. Throws CORRUPT or WRONG_FORMAT. */
 export function wrapperOf(wrapped: Uint8Array): string {
   if (wrapped.length !== WRAPPED_KEY_BYTES) {
-    throw new TidemarkError('CORRUPT', `a wrapped key of ${wrapped.length} bytes`);
+    throw new TidemarkError('CORRUPT', `a wrapped key has an invalid length of ${wrapped.length} bytes`);
   }
   if (wrapped[0] !== VERSION) {
-    throw new TidemarkError('WRONG_FORMAT', `a wrapped key of version ${wrapped[0]} is not known here`, {
+    throw new TidemarkError('WRONG_FORMAT', `a wrapped key has unsupported version ${wrapped[0]}`, {
       nextStep: 'Use the release that wrote it, or a newer one.',
     });
   }

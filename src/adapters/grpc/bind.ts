@@ -17,7 +17,7 @@ export function bind(server: Server, listen: string, tls: Tls | null): Promise<n
 
 function bindError(listen: string, cause: Error): TidemarkError {
   if (/EADDRINUSE/.test(cause.message)) {
-    return new TidemarkError('IN_USE', `another process already listens on ${listen}`, {
+    return new TidemarkError('IN_USE', `another process is already listening on ${listen}`, {
       cause,
       nextStep: 'Stop it, or give this storage node another port (--listen HOST:PORT).',
     });

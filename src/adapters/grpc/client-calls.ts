@@ -75,7 +75,7 @@ export class GrpcClientCalls {
   call(method: UnaryMethod, request: object, timeoutMs: number): Promise<Decoded> {
     const body = serialized(method, request);
     if (body.length > MAX_BODY_BYTES) {
-      const details = `a request of ${body.length} bytes is larger than a message may be`;
+      const details = `a request of ${body.length} bytes exceeds the message size limit`;
       return Promise.reject(errorOfStatus(this.#nodeId, { code: status.RESOURCE_EXHAUSTED, details }));
     }
     this.#lastId += 1;
@@ -119,7 +119,7 @@ export class GrpcClientCalls {
       (why) => this.#giveUpOn(stream, statusOfError(why as TidemarkError)),
     );
     this.#watchdog = setTimeout(
-      () => this.#giveUpOn(stream, { code: status.UNAVAILABLE, details: 'it does not answer' }),
+      () => this.#giveUpOn(stream, { code: status.UNAVAILABLE, details: 'it does not respond' }),
       CONNECT_TIMEOUT_MS,
     );
     // The server sends headers at once.
@@ -127,7 +127,7 @@ export class GrpcClientCalls {
     call.on('data', (reply: Decoded) => gate.take(reply));
     call.on('error', (error: Error) => this.#onLost(stream, error as ServiceError));
     call.on('end', () =>
-      this.#onLost(stream, { code: status.UNAVAILABLE, details: 'it ended the connection' }),
+      this.#onLost(stream, { code: status.UNAVAILABLE, details: 'it closed the connection' }),
     );
     return stream;
   }
@@ -173,7 +173,7 @@ export class GrpcClientCalls {
   }
 
   #giveUp(id: number, timeoutMs: number): void {
-    const details = `no answer within ${timeoutMs} ms`;
+    const details = `no response within ${timeoutMs} ms`;
     this.#take(id)?.reject(errorOfStatus(this.#nodeId, { code: status.DEADLINE_EXCEEDED, details }));
     this.#send({ id, method: '', body: NO_BODY });
   }

@@ -174,7 +174,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
 
   #ended(): TidemarkError {
     return new TidemarkError('UNAVAILABLE', `storage node ${this.#nodeId} ended the ${this.#method} stream`, {
-      nextStep: 'It is stopping or unreachable; the stream is opened again by itself.',
+      nextStep: 'It is stopping or unreachable; the stream reconnects automatically.',
     });
   }
 }

@@ -125,7 +125,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   #malformed(method: UnaryMethod, cause: TidemarkError): TidemarkError {
     return new TidemarkError(
       'CORRUPT',
-      `storage node ${this.nodeId} answered ${method} with a malformed message`,
+      `storage node ${this.nodeId} responded to ${method} with a malformed message`,
       {
         cause,
       },

@@ -232,7 +232,7 @@ export class StorageNodeServer {
       const bytes = responseSerialize(reply);
       // An oversized reply would end the stream and fail every other call on it.
       if (bytes.length > MAX_BODY_BYTES)
-        refuse('TOO_LARGE', `the answer to ${name} has ${bytes.length} bytes`);
+        refuse('TOO_LARGE', `the response to ${name} is too large: ${bytes.length} bytes`);
       else exchange.write({ id: callId, body: bytes, refusal: null });
     };
     this.#waysBack.set(id, { send });

@@ -51,7 +51,7 @@ const MAX_TEXT_LENGTH = 4096;
 const FIELD_RULES: Readonly<Record<string, ValueCheck>> = {
   volume: (value) => (VOLUME_FORM.test(value as string) ? null : 'is not a volume id'),
   page: (value) => (value === 0 ? 'is not a page number' : null),
-  pages: (value) => ((value as readonly unknown[]).includes(0) ? 'holds page number 0' : null),
+  pages: (value) => ((value as readonly unknown[]).includes(0) ? 'contains page number 0' : null),
 };
 
 export function compileShapes(

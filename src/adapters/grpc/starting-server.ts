@@ -62,7 +62,7 @@ export function startProgressOf(error: unknown): StartProgress | null {
 function refusalOf({ doneBytes, totalBytes }: StartProgress): Partial<ServiceError> {
   const metadata = new Metadata();
   metadata.set(PROGRESS_KEY, `${doneBytes}/${totalBytes}`);
-  const share = totalBytes === 0 ? '' : `, ${percentOf(doneBytes, totalBytes)} of its store are read`;
+  const share = totalBytes === 0 ? '' : `, ${percentOf(doneBytes, totalBytes)} of its store has been read`;
   const details = `it is starting${share}`;
   return { code: status.UNAVAILABLE, details, metadata };
 }

@@ -21,10 +21,10 @@ const STATUS_OF_CODE: Readonly<Partial<Record<ErrorCode, status>>> = {
 };
 
 const NEXT_STEP: Readonly<Partial<Record<ErrorCode, string>>> = {
-  UNAVAILABLE: 'Check that the storage node runs and that its address is reachable from here.',
-  TIMEOUT: 'The storage node is reachable but slow, or cut off: check its load and the network.',
+  UNAVAILABLE: 'Check that the storage node is running and that its address is reachable from this machine.',
+  TIMEOUT: 'The storage node is slow or partitioned: check its load and the network.',
   UNSUPPORTED: 'The other process runs an older build: upgrade it.',
-  WRONG_FORMAT: 'Run the same release everywhere, the newest of those that are there.',
+  WRONG_FORMAT: 'Upgrade every process to the newest release in the cluster.',
 };
 
 /** Matches the boilerplate that gRPC puts around the cause of a connection failure. */

@@ -133,7 +133,7 @@ function loadProto(protoPath: string): PackageDefinition {
     throw new TidemarkError('IO_ERROR', `cannot load the message definitions ${protoPath}`, {
       cause,
       nextStep:
-        'The installation is incomplete: install the package again (npm run build copies proto/ into dist/).',
+        'The installation is incomplete: reinstall the package (npm run build copies proto/ into dist/).',
     });
   }
 }
@@ -162,7 +162,7 @@ function total(
     try {
       message = deserialize(bytes);
     } catch (cause) {
-      return new TidemarkError(code, 'the message is not valid protobuf of its type', { cause });
+      return new TidemarkError(code, 'the message is not valid Protobuf for its type', { cause });
     }
     const fault = check(message);
     return fault === null ? message : new TidemarkError(code, `malformed message: ${fault}`);

@@ -80,7 +80,7 @@ export class DirectoryStore implements ObjectStore {
     if (this.#device === null || this.#device === (await deviceOf(this.url))) return;
     // A remounted share may have a new device number, but it still has its files.
     if (((await unlessMissing(readdir(this.url))) ?? []).length === 0)
-      throw new Error('the disk or share that it was on is not there any more');
+      throw new Error('its disk or network share is no longer available');
   }
 
   async #call<T>(how: string, act: () => Promise<T>): Promise<T> {
@@ -91,7 +91,7 @@ export class DirectoryStore implements ObjectStore {
       const why = (cause as Error).message;
       throw new TidemarkError('IO_ERROR', `the backup in ${this.url} cannot be ${how}: ${why}`, {
         cause,
-        nextStep: 'Check that the directory is mounted, has room, and is open to this user.',
+        nextStep: 'Check that the directory is mounted, has free space, and is accessible to this user.',
       });
     }
   }
@@ -101,7 +101,7 @@ export class DirectoryStore implements ObjectStore {
       let wanted: typeof act | null = act;
       const timer = setTimeout(() => {
         wanted = null;
-        reject(new Error(`its file system has not answered for ${TIMEOUT_MS / 1_000} s`));
+        reject(new Error(`its file system has not responded for ${TIMEOUT_MS / 1_000} s`));
       }, TIMEOUT_MS).unref();
       const before = this.#lanes.shift() as Promise<unknown>;
       this.#lanes.push(

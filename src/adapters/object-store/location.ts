@@ -23,13 +23,13 @@ export type StoreLocation = { readonly kind: 'directory'; readonly url: string }
 
 const PARAMETERS = ['endpoint', 'region', 'addressing'];
 const FORMS =
-  'Give a directory, or s3://BUCKET/PREFIX; for other stores than AWS add ?endpoint=https://HOST.';
+  'Specify a directory or s3://BUCKET/PREFIX. For stores other than AWS, add ?endpoint=https://HOST.';
 
 /** Throws BAD_REQUEST with a message that omits any part of the text that could be a secret. */
 export function parseLocation(text: string): StoreLocation {
   if (text.trim() === '') throw refused('is empty');
   const scheme = /^([a-z][a-z0-9+.-]+):\//i.exec(text)?.[1]?.toLowerCase();
-  if (/^s3:(?!\/)/i.test(text)) throw refused('lacks // behind s3:');
+  if (/^s3:(?!\/)/i.test(text)) throw refused('is missing // after s3:');
   if (scheme === undefined) return { kind: 'directory', url: resolve(text) };
   if (scheme !== 'file' && scheme !== 's3') throw refused(`cannot begin with ${scheme}:`);
   try {
@@ -46,13 +46,13 @@ function bucketOf({ host: bucket, username, port, pathname, searchParams }: URL)
   const region = searchParams.get('region');
   const addressing = searchParams.get('addressing');
   if (username !== '' || endpoint?.includes('@'))
-    throw refused('must hold no credentials', 'Put them into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.');
-  if (bucket === '' || port !== '') throw refused('names no bucket');
+    throw refused('must not contain credentials', 'Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.');
+  if (bucket === '' || port !== '') throw refused('has no bucket name');
   const unknown = [...searchParams.keys()].find((name) => !PARAMETERS.includes(name));
-  if (unknown !== undefined) throw refused(`has no parameter '${unknown}'`);
+  if (unknown !== undefined) throw refused(`has an unknown parameter '${unknown}'`);
   if (endpoint !== null && !/^https?:\/\/./.test(endpoint)) throw refused('has an endpoint without https://');
   if (addressing !== null && addressing !== 'path' && addressing !== 'virtual')
-    throw refused('has an unknown addressing style', 'Write addressing=path or addressing=virtual.');
+    throw refused('has an unknown addressing style', 'Use addressing=path or addressing=virtual.');
   const folders = pathname.split('/').filter((folder) => folder !== '');
   const query = [...searchParams].map(([name, value]) => `${name}=${value}`).sort();
   const url = `s3://${[bucket, ...folders].join('/')}${query.length === 0 ? '' : `?${query.join('&')}`}`;
@@ -61,5 +61,5 @@ function bucketOf({ host: bucket, username, port, pathname, searchParams }: URL)
 }
 
 function refused(why: string, nextStep = FORMS): TidemarkError {
-  return new TidemarkError('BAD_REQUEST', `the address of a backup ${why}`, { nextStep });
+  return new TidemarkError('BAD_REQUEST', `the backup location ${why}`, { nextStep });
 }

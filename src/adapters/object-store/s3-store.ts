@@ -31,7 +31,7 @@ const NEXT_STEPS: Readonly<Record<string, string>> = {
   CredentialsProviderError: CREDENTIALS,
   InvalidAccessKeyId: CREDENTIALS,
   SignatureDoesNotMatch: CREDENTIALS,
-  AccessDenied: 'Allow these credentials s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket.',
+  AccessDenied: 'Grant these credentials s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket.',
   NoSuchBucket: 'Create the bucket, or check its name.',
 };
 
@@ -91,9 +91,13 @@ export class S3Store implements ObjectStore {
     // Some stores answer ListObjectsV2 as if it were the first version, which has no continuation tokens.
     const listing = (await this.#listAll(prefix, 2)) ?? (await this.#listAll(prefix, 1));
     if (listing !== null) return listing;
-    throw new TidemarkError('UNAVAILABLE', `the store at ${this.url} lists only a part of ${folder}`, {
-      nextStep: 'Check that the store, and any proxy in front of it, supports paginated listings.',
-    });
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `the store at ${this.url} returned an incomplete listing of ${folder}`,
+      {
+        nextStep: 'Check that the store, and any proxy in front of it, supports paginated listings.',
+      },
+    );
   }
 
   async delete(key: string): Promise<void> {
@@ -154,7 +158,9 @@ export class S3Store implements ObjectStore {
       const why = message.split('\n')[0] || (code ?? name);
       throw new TidemarkError('UNAVAILABLE', `the backup in ${this.url} cannot be ${how}: ${why}`, {
         cause,
-        nextStep: NEXT_STEPS[name] ?? 'Check that the store runs, has room, and is reached from here.',
+        nextStep:
+          NEXT_STEPS[name] ??
+          'Check that the store is running, has free space, and is reachable from this machine.',
       });
     } finally {
       clearTimeout(timer);

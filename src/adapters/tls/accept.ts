@@ -84,8 +84,8 @@ export function whyNoMember(socket: Socket, tls: Tls): string | null {
   const isTls = socket instanceof TLSSocket;
   if (!isTls && tls.admitPlain('process')) return null;
   const why = isTls
-    ? `it takes only certificates of its cluster's CA (${hasCertificate(socket) ? socket.authorizationError : 'none was shown'})`
-    : 'it takes only mutual TLS: connect with --tls-cert, --tls-key and --cluster-ca';
+    ? `it accepts only certificates signed by its cluster CA (${hasCertificate(socket) ? socket.authorizationError : 'none was presented'})`
+    : 'it accepts only mutual TLS: connect with --tls-cert, --tls-key and --cluster-ca';
   tls.logRefusal(socket.remoteAddress, why);
   return why;
 }

@@ -64,8 +64,8 @@ export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise
     const trouble = await tryHandshake(pem.own, pem.clusterCa);
     if (trouble !== null) {
       throw bad(
-        `${paths.own.cert} is not accepted under the CA in ${paths.clusterCa} (${trouble})`,
-        'It must lead to a root CA in that file and allow both serverAuth and clientAuth, as those of `tidemark certs create` do.',
+        `${paths.own.cert} is not trusted by the CA in ${paths.clusterCa} (${trouble})`,
+        'It must chain to a root CA in that file and allow both serverAuth and clientAuth, as certificates from `tidemark certs create` do.',
       );
     }
     needed.push(...authorities.filter((ca) => chain.some((cert) => cert.checkIssued(ca))));
@@ -90,8 +90,8 @@ export function parseCertificates(path: string, pem: string): Chain {
     return [new X509Certificate(first), ...others.map((text) => new X509Certificate(text))];
   } catch (cause) {
     throw bad(
-      `${path} holds ${first === '' ? 'no' : 'a damaged'} certificate`,
-      'Give a PEM file: it has the line -----BEGIN CERTIFICATE-----.',
+      `${path} contains ${first === '' ? 'no' : 'a damaged'} certificate`,
+      'Provide a PEM file, which contains the line -----BEGIN CERTIFICATE-----.',
       cause,
     );
   }
@@ -102,7 +102,10 @@ export function checkPair(paths: KeyPair, pem: KeyPair): Chain {
   const chain = parseCertificates(paths.cert, pem.cert);
   const [cert] = chain;
   if (!cert.checkPrivateKey(parseKey(paths.key, pem.key))) {
-    throw bad(`${paths.key} is not the key of ${paths.cert}`, 'Give the two files that were made together.');
+    throw bad(
+      `${paths.key} is not the private key of ${paths.cert}`,
+      'Provide a certificate and key that were created together.',
+    );
   }
   if (expiryMsOf(cert) < Date.now()) throw bad(`${paths.cert} expired on ${cert.validTo}`, 'Renew it.');
   if (Date.parse(cert.validFrom) > Date.now()) {
@@ -111,7 +114,11 @@ export function checkPair(paths: KeyPair, pem: KeyPair): Chain {
   try {
     createSecureContext({ ...pem });
   } catch (cause) {
-    throw bad(`${paths.cert} is unfit for TLS (${(cause as Error).message})`, 'Make a new one.', cause);
+    throw bad(
+      `${paths.cert} cannot be used for TLS (${(cause as Error).message})`,
+      'Create a new certificate.',
+      cause,
+    );
   }
   return chain;
 }
@@ -121,7 +128,7 @@ function parseKey(path: string, pem: string): KeyObject {
     // Without an explicit passphrase, OpenSSL would prompt for one on the terminal.
     return createPrivateKey({ key: pem, passphrase: '' });
   } catch (cause) {
-    throw bad(`${path} holds no usable private key`, 'Give a PEM key without a passphrase.', cause);
+    throw bad(`${path} contains no usable private key`, 'Provide a PEM key without a passphrase.', cause);
   }
 }
 
@@ -152,10 +159,11 @@ function tryHandshake(pair: KeyPair, ca: string): Promise<string | null> {
 function unreadable(path: string, cause: unknown): TidemarkError {
   const { code, message } = cause as NodeJS.ErrnoException;
   // The user may have passed a key instead of its path, and the key must not reach a log.
-  if (path.includes('-----BEGIN')) return bad('PEM text was given in place of a path', 'Name its file.');
+  if (path.includes('-----BEGIN'))
+    return bad('PEM text was provided instead of a path', 'Specify the path of the PEM file.');
   return bad(
     code === 'ENOENT' ? `there is no file ${path}` : `${path} cannot be read (${message})`,
-    'Check the path and its permissions. `tidemark certs create` makes certificates.',
+    'Check the path and its permissions. `tidemark certs create` creates certificates.',
     cause,
   );
 }

@@ -42,14 +42,17 @@ export async function secure(raw: Socket, tls: Tls, protocol: Protocol, late: Ab
   } catch (error) {
     const cause = error as NodeJS.ErrnoException;
     if (socket.authorizationError) {
-      throw new Error(`its certificate is not accepted under --cluster-ca (${cause.message})`, { cause });
+      throw new Error(`its certificate is not trusted by --cluster-ca (${cause.message})`, { cause });
     }
     const mayBePlain = isAnsweredInPlain(cause) || HUNG_UP.has(cause.code ?? '');
     if (mayBePlain && tls.allowPlain === 'all' && remoteAddress !== undefined && remotePort !== undefined) {
       return connectPlain(remoteAddress, remotePort, late);
     }
     if (!isAnsweredInPlain(cause)) throw cause;
-    throw new Error('it speaks no TLS: give it a certificate, or this process --allow-plain all', { cause });
+    throw new Error(
+      'it does not use TLS: give it a certificate, or start this process with --allow-plain all',
+      { cause },
+    );
   }
 }
 
@@ -65,6 +68,6 @@ async function when(socket: Socket, event: string, late: AbortSignal): Promise<S
     return socket;
   } catch (cause) {
     socket.destroy();
-    throw late.aborted ? new Error('it does not answer in time', { cause }) : cause;
+    throw late.aborted ? new Error('it did not respond in time', { cause }) : cause;
   }
 }

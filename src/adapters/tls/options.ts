@@ -15,7 +15,7 @@ export interface TlsOptions extends TlsFiles {
 /** Parses the option. Throws BAD_REQUEST for an unknown value. */
 export function parseAllowPlain(value: string): AllowPlain {
   if (value === 'no' || value === 'clients' || value === 'all') return value;
-  throw new TidemarkError('BAD_REQUEST', `"${value}" is none of no, clients, all`);
+  throw new TidemarkError('BAD_REQUEST', `"${value}" must be one of no, clients, all`);
 }
 
 export function isLoopback(host: string): boolean {

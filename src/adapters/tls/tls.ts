@@ -85,7 +85,7 @@ export class Tls {
   logRefusal(from: string | undefined, why: string): void {
     if (performance.now() - this.#loggedRefusalMs < REFUSAL_LOG_PAUSE_MS) return;
     this.#loggedRefusalMs = performance.now();
-    this.#logger.log('warn', 'a connection was refused', { from, why });
+    this.#logger.log('warn', 'rejected a connection', { from, why });
   }
 
   /** Activates the files if they have changed and are valid. Never rejects. */
@@ -94,14 +94,14 @@ export class Tls {
       const pem = await readTlsFiles(this.#paths);
       if (!isDeepStrictEqual(pem, this.#certificates.pem)) {
         this.#certificates = await checkCertificates(this.#paths, pem);
-        this.#logger.log('info', 'new certificates are in force', { expires: this.#expiryText });
+        this.#logger.log('info', 'loaded new certificates', { expires: this.#expiryText });
       }
       this.#loggedTrouble = null;
     } catch (error) {
       const { message } = error as Error;
       if (message === this.#loggedTrouble) return;
       this.#loggedTrouble = message;
-      this.#logger.log('warn', 'the new certificates cannot be used: the old ones stay in force', { error });
+      this.#logger.log('warn', 'the new certificates cannot be used: the old ones remain in use', { error });
     }
   }
 
@@ -128,7 +128,7 @@ export class Tls {
     const nowMs = Date.now();
     if (this.expiryMs - nowMs > marginMs || nowMs - this.#loggedExpiryMs < DAY_MS) return;
     this.#loggedExpiryMs = nowMs;
-    this.#logger.log('warn', 'renew this certificate: new connections fail once it has expired', {
+    this.#logger.log('warn', 'renew this certificate: new connections will fail once it expires', {
       subject,
       expires: this.#expiryText,
     });

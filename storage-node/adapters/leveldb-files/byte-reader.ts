@@ -64,7 +64,7 @@ export class ByteReader {
   }
 
   #need(lengthBytes: number): void {
-    if (this.#at + lengthBytes > this.#end) throw formatFault('it ends too early');
+    if (this.#at + lengthBytes > this.#end) throw formatFault('unexpected end of data');
   }
 }
 

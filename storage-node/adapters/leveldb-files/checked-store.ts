@@ -46,7 +46,7 @@ export async function checkedStore(
     },
   });
   const { findings, doubts, checkedBytes, isSalvaged } = mended;
-  logger.log(findings.length === 0 ? 'info' : 'warn', 'the store is checked', {
+  logger.log(findings.length === 0 ? 'info' : 'warn', 'finished checking the store', {
     mib: Math.round(checkedBytes / MIB),
     mibPerSecond: mibPerSecond(checkedBytes),
     findings: findings.length,
@@ -60,7 +60,9 @@ export async function checkedStore(
       // If this fails, the next start merely finds the suspect ranges again.
       StoreDoubts.beside(directory)
         .clear()
-        .catch((error: Error) => logger.log('warn', 'the settled doubts could not be removed', { error }));
+        .catch((error: Error) =>
+          logger.log('warn', 'could not clear the record of repaired suspect ranges', { error }),
+        );
     },
   };
 }

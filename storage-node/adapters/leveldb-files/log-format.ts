@@ -54,7 +54,7 @@ export function readLog(bytes: Uint8Array): LogContent {
     if (next.kind === 'damage') return ended(`${next.why} at byte ${at}`);
     const { type, data, endsAt } = next;
     const isStart = type === FULL || type === FIRST;
-    if (isStart !== (parts === null)) return ended(`a fragment out of place at byte ${at}`);
+    if (isStart !== (parts === null)) return ended(`an unexpected fragment at byte ${at}`);
     const all: Uint8Array[] = [...(parts ?? []), data];
     parts = all;
     at = endsAt;
@@ -82,10 +82,10 @@ function readFragment(bytes: Uint8Array, from: number): Fragment {
   const type = bytes[at + 6] as number;
   const dataAt = at + HEADER_BYTES;
   const endsAt = dataAt + view.getUint16(at + 4, true);
-  if (endsAt > blockEndsAt) return faulty('an impossible length', blockEndsAt);
+  if (endsAt > blockEndsAt) return faulty('an invalid length', blockEndsAt);
   if (endsAt > bytes.length) return { kind: 'end' };
   if (maskedCrc32c(bytes, at + 6, endsAt) !== view.getUint32(at, true)) {
-    return faulty('a checksum that does not match', endsAt);
+    return faulty('a checksum mismatch', endsAt);
   }
   if (type !== FULL && type !== FIRST && type !== MIDDLE && type !== LAST) {
     return { kind: 'damage', why: `a fragment of unknown type ${type}` };

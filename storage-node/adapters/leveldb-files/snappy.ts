@@ -9,7 +9,7 @@ export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
   const header = new ByteReader(bytes);
   const sizeBytes = header.varint();
   // One input byte yields at most 64 output bytes, apart from a few at the start.
-  if (sizeBytes > bytes.length * 64 + 64) throw formatFault('an impossible uncompressed size');
+  if (sizeBytes > bytes.length * 64 + 64) throw formatFault('an invalid uncompressed size');
   const out = new Uint8Array(sizeBytes);
   let from = header.at;
   let to = 0;
@@ -55,7 +55,8 @@ export function uncompressSnappy(bytes: Uint8Array): Uint8Array {
         offset = new DataView(bytes.buffer, bytes.byteOffset).getUint32(from, true);
         from += 4;
     }
-    if (offset === 0 || offset > to) throw formatFault('compressed data refers to before its start');
+    if (offset === 0 || offset > to)
+      throw formatFault('compressed data refers to an offset before its start');
     if (to + length > sizeBytes) throw formatFault('compressed data is too long');
     if (offset >= length) {
       out.copyWithin(to, to - offset, to - offset + length);

@@ -38,7 +38,7 @@ export async function surveyLogs(
   for (const number of live) {
     const name = logs.get(number) as string;
     const { fault, ...log } = await readBatches(join(directory, name), next);
-    if (fault !== null) findings.push(`write-ahead log ${name}: ${fault}; cut there`);
+    if (fault !== null) findings.push(`write-ahead log ${name}: ${fault}; truncated at that point`);
     surveyed.push(log);
     // Without a MANIFEST, the list may include obsolete logs whose sequences are not consecutive.
     if (version !== null) next = sequenceAfter(log.batches) ?? next ?? NO_SEQUENCE;
@@ -62,7 +62,7 @@ async function readBatches(
       if (batch.sequence !== next) {
         // A gap at the start of a log means that the previous log has lost its end.
         const isBeginning = batches.length === 0;
-        return cut(isBeginning ? null : `batch ${batch.sequence} follows where ${next} should`);
+        return cut(isBeginning ? null : `found batch ${batch.sequence} instead of batch ${next}`);
       }
       batches.push(batch);
       wholeBytes = endsAt;

@@ -51,7 +51,7 @@ export async function mendStore(directory: string, options: MendOptions): Promis
     await rm(directory, { recursive: true, force: true });
     if (!options.isExpected) return { findings, doubts: known, checkedBytes, isSalvaged: false };
     await doubts.write([EVERYTHING]);
-    return { findings: ['the store is gone'], doubts: [EVERYTHING], checkedBytes, isSalvaged: false };
+    return { findings: ['the store is missing'], doubts: [EVERYTHING], checkedBytes, isSalvaged: false };
   }
   const isSalvageNeeded =
     survey.isManifestLost || survey.tables.some(({ verdict }) => verdict.kind !== 'intact');

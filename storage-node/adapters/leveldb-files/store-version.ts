@@ -54,7 +54,7 @@ export async function findVersion(
   findings.push(...faults);
   if (current.names !== null && !isSuccessorWhole) return named && { ...named, isCurrentWrong: false };
   findings.push(
-    `CURRENT names ${JSON.stringify(current.text)}, the newest MANIFEST is ${listing.manifests.get(newest) ?? 'missing'}`,
+    `CURRENT refers to ${JSON.stringify(current.text)}, but the newest MANIFEST is ${listing.manifests.get(newest) ?? 'missing'}`,
   );
   return successor && { ...successor, isCurrentWrong: true };
 }

@@ -100,9 +100,9 @@ function whyHelpersDamaged(
     if (filter.offset !== endsAt || !isBlockIntact(bytes, filter)) return 'the filter block';
     endsAt = filter.offset + filter.sizeBytes + TRAILER_BYTES;
   }
-  if (metaindex.offset !== endsAt) return 'the place of the metaindex block';
+  if (metaindex.offset !== endsAt) return 'the location of the metaindex block';
   if (index.offset !== metaindex.offset + metaindex.sizeBytes + TRAILER_BYTES)
-    return 'the place of the index block';
+    return 'the location of the index block';
   return index.offset + index.sizeBytes + TRAILER_BYTES + FOOTER_BYTES === bytes.length
     ? null
     : 'the length of the file';
@@ -169,7 +169,7 @@ function* blockEntries(
     const shared = reader.varint();
     const own = reader.varint();
     const valueBytes = reader.varint();
-    if (shared > before.length) throw formatFault('a key shares more than there is');
+    if (shared > before.length) throw formatFault("a key's shared prefix is longer than the previous key");
     const key = new Uint8Array(shared + own);
     key.set(before.subarray(0, shared));
     key.set(reader.take(own), shared);
@@ -184,7 +184,7 @@ function splitKey(internal: Uint8Array): {
   readonly type: number;
 } {
   const end = internal.length - KEY_TRAILER_BYTES;
-  if (end < 0) throw formatFault('a key without a sequence');
+  if (end < 0) throw formatFault('a key without a sequence number');
   const view = new DataView(internal.buffer, internal.byteOffset, internal.byteLength);
   // The trailer has 56 bits of sequence above 8 bits of type. A sequence will never reach 2^53.
   const sequence = view.getUint32(end + 4, true) * 2 ** 24 + (view.getUint32(end, true) >>> 8);

@@ -74,17 +74,17 @@ export function replayVersionEdits(edits: readonly Uint8Array[]): StoreVersion {
           break;
         }
         default:
-          throw formatFault(`a version edit with the unknown field ${tag}`);
+          throw formatFault(`a version edit with unknown field ${tag}`);
       }
     }
     for (const number of removed) tables.delete(number);
     for (const table of added) tables.set(table.number, table);
   }
-  if (firstLog === null) throw formatFault('no version edit names a log');
+  if (firstLog === null) throw formatFault('no version edit specifies a log');
   return { tables: [...tables.values()], firstLog, previousLog };
 }
 
 function userKey(internal: Uint8Array): Uint8Array {
-  if (internal.length < KEY_TRAILER_BYTES) throw formatFault('a key without a sequence');
+  if (internal.length < KEY_TRAILER_BYTES) throw formatFault('a key without a sequence number');
   return internal.subarray(0, internal.length - KEY_TRAILER_BYTES);
 }

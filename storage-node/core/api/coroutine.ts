@@ -49,9 +49,12 @@ export function* readRanges(
   if (ranges.length === 0) return [];
   const queries = ranges.map((range): StoreQuery => ({ kind: 'range', ...range }));
   const answer = yield { kind: 'query', queries, isOfWritten };
-  assert(answer.kind === 'results' && answer.results.length === ranges.length, 'a query is answered in full');
+  assert(
+    answer.kind === 'results' && answer.results.length === ranges.length,
+    'every query must have a result',
+  );
   return answer.results.map((result) => {
-    assert(result.kind === 'range', 'a range query gives entries');
+    assert(result.kind === 'range', 'a range query must return entries');
     return result.entries;
   });
 }
@@ -67,7 +70,7 @@ export function* together(programs: readonly Program<void>[]): Program<void> {
   for (;;) {
     const waiting = running.flatMap(({ program, step }) => {
       if (step.done) return [];
-      assert(step.value.kind === 'query', 'a program that does more runs by itself');
+      assert(step.value.kind === 'query', 'coroutines that run together may only yield queries');
       return [{ program, queries: step.value.queries, isOfWritten: step.value.isOfWritten }];
     });
     if (waiting.length === 0) return;
@@ -76,7 +79,7 @@ export function* together(programs: readonly Program<void>[]): Program<void> {
       queries: waiting.flatMap(({ queries }) => queries),
       isOfWritten: waiting.every(({ isOfWritten }) => isOfWritten),
     };
-    assert(answer.kind === 'results', 'a query is answered by results');
+    assert(answer.kind === 'results', 'a query must resume with results');
     let from = 0;
     running = waiting.map(({ program, queries }) => {
       const results = answer.results.slice(from, from + queries.length);
@@ -114,19 +117,19 @@ export function* readPortion(
 export function* writeStore(ops: readonly KvOp[]): Program<void> {
   if (ops.length === 0) return;
   const answer = yield { kind: 'write', ops, isLasting: false };
-  assert(answer.kind === 'written', 'a write is answered by its end');
+  assert(answer.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Like `writeStore`, but also flushes: on return, this write and all earlier ones survive a crash. */
 export function* writeStoreDurably(ops: readonly KvOp[]): Program<void> {
   const answer = yield { kind: 'write', ops, isLasting: true };
-  assert(answer.kind === 'written', 'a write is answered by its end');
+  assert(answer.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Yields so that pending events are handled first. */
 export function* pause({ isBehindDisk = false } = {}): Program<void> {
   const answer = yield { kind: 'pause', isBehindDisk };
-  assert(answer.kind === 'resumed', 'a pause is answered by its end');
+  assert(answer.kind === 'resumed', 'a pause must resume with its completion');
 }
 
 /** Waits until everything persisted so far is synced to the journal. */
@@ -142,7 +145,7 @@ export function* callPeer(
 ): Program<PeerReply> {
   const answer = yield { kind: 'call', peer, request, isBehindDisk };
   if (answer.kind === 'failed') throw new TidemarkError('UNAVAILABLE', answer.message);
-  assert(answer.kind === 'reply', 'a call is answered by a reply');
+  assert(answer.kind === 'reply', 'a call must resume with a reply');
   return answer.reply;
 }
 

@@ -310,7 +310,7 @@ function segmentPrefix(kind: number, volume: VolumeId, pg: PgIndex): Uint8Array 
   key[0] = kind;
   for (let i = 0; i < volume.length; i += 1) {
     const code = volume.charCodeAt(i);
-    assert(code > 0x20 && code < 0x7f, 'volume ids are printable ASCII');
+    assert(code > 0x20 && code < 0x7f, 'volume ids must be printable ASCII');
     key[i + 1] = code;
   }
   setUint32(key, volume.length + 2, pg);

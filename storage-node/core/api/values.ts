@@ -366,5 +366,5 @@ function malformed(format: Format): TidemarkError {
 }
 
 function malformedGuard(): TidemarkError {
-  return new TidemarkError('CORRUPT', 'malformed guard value');
+  return new TidemarkError('CORRUPT', 'malformed hard state value');
 }

@@ -107,6 +107,6 @@ function* adoptFrom(
   const ops: DurableOp[] = [];
   const segment = openSegment(ctx, volume, pg, config.configVersion, ops);
   ctx.persist([...ops, ...adoptManifest(ctx, segment, peer, answer.body.manifest)], []);
-  ctx.log('info', 'heard of a segment that is missing here', { segment: segment.name, peer });
+  ctx.log('info', 'discovered a segment that is missing on this node', { segment: segment.name, peer });
   return true;
 }

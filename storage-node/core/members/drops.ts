@@ -42,7 +42,10 @@ export function onTellRetention(ctx: NodeContext, { to, body }: Request<'tellRet
     return;
   }
   if (retention.volume !== body.volume) {
-    const because = refusal('BAD_REQUEST', `a retention value of ${retention.volume} for ${body.volume}`);
+    const because = refusal(
+      'BAD_REQUEST',
+      `received a retention value of ${retention.volume} for volume ${body.volume}`,
+    );
     ctx.reply(to, refuse({ method: 'tellRetention', body }, because, ctx));
     return;
   }

@@ -164,7 +164,7 @@ function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullReco
   hydration?.noteComplete(ctx.rememberedOf(segment) >= WITNESSED_PEERS && areBasesWhole(ctx, segment));
   ops.push(...segment.hearPeer(peer, reply.scl, isIntact, reply.promisedEpoch));
   if (!wasHydrated && segment.isHydrated)
-    ctx.log('info', 'a segment is hydrated', { segment: segment.name, scl: segment.scl });
+    ctx.log('info', 'finished hydrating a segment', { segment: segment.name, scl: segment.scl });
   if (ops.length > 0) ctx.persist(ops, []);
 }
 
@@ -186,8 +186,10 @@ function takeBoxcar(ctx: NodeContext, segment: Segment, peer: NodeId, bytes: Uin
     const admission = segment.sift(unpackBoxcar(bytes, ctx.crc32));
     if (admission.kind === 'admitted') return segment.take(admission, bytes, ctx.now.monotonicMs);
     const why =
-      admission.kind === 'foreign' ? admission.reason : `record ${admission.lsn} contradicts what is held`;
-    ctx.log('error', 'refused records from a peer', { segment: segment.name, peer, why });
+      admission.kind === 'foreign'
+        ? admission.reason
+        : `record ${admission.lsn} conflicts with the stored log`;
+    ctx.log('error', 'rejected records from a peer', { segment: segment.name, peer, why });
     return admission.kind === 'conflict' ? segment.distrust(`${why} (from ${peer})`) : [];
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
@@ -202,7 +204,7 @@ export function onPullRecords(ctx: NodeContext, { to, body }: Request<'pullRecor
     const isDropped = ctx.segments.known(body.volume, body.pg)?.left?.isDropped === true;
     const because = isDropped
       ? droppedRefusal(body.volume)
-      : refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`);
+      : refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`);
     ctx.reply(to, refuse({ method: 'pullRecords', body }, because, ctx));
     return;
   }
@@ -226,7 +228,7 @@ function* answerPull(
     const lastingLsn = isIntact ? segment.lasting : NO_LSN;
     const quarantined = isIntact
       ? null
-      : refusal('QUARANTINED', `${segment.name} is in quarantine: what it lacks proves nothing`);
+      : refusal('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
     ctx.persist(
       [],
       [

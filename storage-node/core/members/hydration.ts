@@ -36,7 +36,7 @@ import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */
 export function beginHydration(ctx: NodeContext, segment: Segment, why: string): void {
-  ctx.log('warn', 'a segment is to be hydrated', { segment: segment.name, why });
+  ctx.log('warn', 'a segment needs hydration', { segment: segment.name, why });
   ctx.cache.dropSegment(segment.name);
   ctx.persist(segment.hydrate(freshHydrationId(ctx)), []);
 }
@@ -69,7 +69,7 @@ export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydrat
     }
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    ctx.log('info', 'another source of pages is tried', {
+    ctx.log('info', 'trying another source of pages', {
       segment: segment.name,
       code: error.code,
       why: error.message,
@@ -173,11 +173,20 @@ export function learnFromSource(
 /** Fixes the LSN of the copy as reported by the first source. The local data must not be newer. */
 function settleThrough(segment: Segment, hydration: Hydration, throughLsn: Lsn): void {
   if (hydration.cursor !== null && hydration.throughLsn !== throughLsn)
-    throw new TidemarkError('CORRUPT', `pages as of ${throughLsn} instead of ${hydration.throughLsn}`);
+    throw new TidemarkError(
+      'CORRUPT',
+      `the source has pages as of ${throughLsn} instead of ${hydration.throughLsn}`,
+    );
   if (throughLsn < segment.coalesced)
-    throw new TidemarkError('BEHIND', `pages through ${throughLsn}, here they reach ${segment.coalesced}`);
+    throw new TidemarkError(
+      'BEHIND',
+      `the source has pages through ${throughLsn}, but the local pages reach ${segment.coalesced}`,
+    );
   if (segment.isInForce && throughLsn < segment.sealedTail)
-    throw new TidemarkError('BEHIND', `pages through ${throughLsn}, not ${segment.sealedTail} yet`);
+    throw new TidemarkError(
+      'BEHIND',
+      `the source has pages through ${throughLsn}, not yet through ${segment.sealedTail}`,
+    );
   hydration.settleThrough(throughLsn);
 }
 
@@ -210,7 +219,7 @@ function* finish(
   ctx.cache.dropSegment(segment.name);
   ctx.persist(segment.rebase(throughLsn, highestPage), []);
   keepBases(ctx);
-  ctx.log('info', 'all pages are copied', {
+  ctx.log('info', 'copied all pages', {
     segment: segment.name,
     throughLsn,
     bytes: hydration.copiedBytes,

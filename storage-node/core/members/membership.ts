@@ -88,7 +88,11 @@ export function whyLeft(
   if (known?.left?.isDropped === true) return droppedRefusal(volume);
   if (known === null || known.left === null || configVersion > known.left.configVersion) return null;
   const { configVersion: leftBy } = known.left;
-  return refusal('STALE_CONFIG', `${known.name} left this node with configuration ${leftBy}`, known.promised);
+  return refusal(
+    'STALE_CONFIG',
+    `${known.name} was removed from this node in configuration ${leftBy}`,
+    known.promised,
+  );
 }
 
 /** Creates a segment. It starts in quarantine if the node may have lost an earlier copy of it. */
@@ -161,7 +165,7 @@ export function adoptManifest(
     if (compareManifests(manifest, known.value) <= 0) return [];
     const fault = whyNotExtends(known.value, manifest, segment);
     if (fault !== null) {
-      ctx.log('error', 'a peer has a manifest that does not extend ours', {
+      ctx.log('error', 'a peer has a manifest that does not extend the local one', {
         segment: segment.name,
         peer,
         fault,
@@ -191,7 +195,9 @@ export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: Mani
   const config = configOf(manifest, segment.pg);
   if (config === null) return false;
   if (isNeededAsBase(ctx, segment)) {
-    ctx.log('info', 'a segment has left and stays as a base of clones', { segment: segment.name });
+    ctx.log('info', 'a segment was moved off this node; keeping it as a base for clones', {
+      segment: segment.name,
+    });
     ctx.persist(segment.leave({ ...LEFT, configVersion: config.configVersion, isBase: true }), []);
   } else {
     bury(ctx, segment, { ...LEFT, configVersion: config.configVersion });
@@ -203,7 +209,7 @@ export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: Mani
 /** Replaces a segment that is no longer needed with a tombstone. Its data is deleted later. */
 export function bury(ctx: NodeContext, segment: Segment, left: Left): void {
   const { configVersion } = left;
-  ctx.log('info', 'a segment has left and is deleted', { segment: segment.name, configVersion });
+  ctx.log('info', 'a segment was moved off this node; deleting it', { segment: segment.name, configVersion });
   const { tombstone, ops } = segment.bury(left);
   ctx.segments.put(tombstone);
   ctx.cache.dropSegment(segment.name);
@@ -232,7 +238,7 @@ export function* removeData(ctx: NodeContext, tombstone: Segment): Program<void>
       unreclaimedBytes = 0;
     }
   }
-  ctx.log('info', 'the data of a segment that has left is deleted', { segment: tombstone.name, bytes });
+  ctx.log('info', 'deleted the data of a moved segment', { segment: tombstone.name, bytes });
 }
 
 /** Creates the bases that local clones lack, and removes those that no clone needs any more. */
@@ -248,7 +254,7 @@ export function keepBases(ctx: NodeContext): void {
     const base = known?.left?.isBase === true ? known : addSegment(ctx, volume, pg);
     const ops = base.leave({ ...LEFT, configVersion: known?.left?.configVersion ?? 0, isBase: true });
     ctx.persist([...ops, ...base.hydrate(freshHydrationId(ctx))], []);
-    ctx.log('info', 'a base of clones is copied', { segment: base.name, throughLsn });
+    ctx.log('info', 'copying a base segment for clones', { segment: base.name, throughLsn });
   }
   for (const segment of [...ctx.segments.all()]) {
     const { left } = segment;

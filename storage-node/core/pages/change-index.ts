@@ -83,7 +83,7 @@ export function* collectChanges(segment: Segment, floor: Lsn, batch: number): Pr
 export function onChangedPages(ctx: NodeContext, { to, body }: Request<'changedPages'>): void {
   const segment = ctx.segments.kept(body.volume, body.pg);
   if (segment === null) {
-    const because = refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`);
+    const because = refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`);
     ctx.reply(to, refuse({ method: 'changedPages', body }, because, ctx));
     return;
   }
@@ -108,10 +108,13 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'chan
 function checkWhole(segment: Segment, { throughLsn, requiredScl }: ChangedPagesRequest): void {
   if (segment.manifest === null) throw new TidemarkError('BEHIND', `${segment.name} has no manifest yet`);
   if (!segment.isHydrated || segment.quarantine?.kind === 'conflict') {
-    throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine: what it lacks proves nothing`);
+    throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
   }
   if (segment.holdsThrough(throughLsn) || (requiredScl > NO_LSN && segment.scl >= requiredScl)) return;
-  throw new TidemarkError('BEHIND', `${segment.name} is complete to ${segment.scl}, not ${throughLsn} yet`);
+  throw new TidemarkError(
+    'BEHIND',
+    `${segment.name} is complete to ${segment.scl}, not yet to ${throughLsn}`,
+  );
 }
 
 /**

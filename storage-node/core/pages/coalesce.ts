@@ -79,7 +79,7 @@ export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number
   const fromLsn = segment.coalesced;
   const endLsn = last.records.lastLsn;
   const run = runOf(manifest.runs, endLsn);
-  if (run === null) throw new TidemarkError('CORRUPT', `record ${endLsn} is coalesced but in no run`);
+  if (run === null) throw new TidemarkError('CORRUPT', `coalesced record ${endLsn} belongs to no run`);
   yield* journaled();
 
   const pages = PageStretch.byPage(pieces);

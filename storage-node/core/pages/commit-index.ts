@@ -56,7 +56,7 @@ export function* collectCommits(segment: Segment, floor: Lsn, batch: number): Pr
 export function onFindCommit(ctx: NodeContext, { to, body }: Request<'findCommit'>): void {
   const segment = ctx.segments.get(body.volume, body.pg);
   if (segment === null) {
-    const because = refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`);
+    const because = refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`);
     ctx.reply(to, refuse({ method: 'findCommit', body }, because, ctx));
     return;
   }
@@ -86,7 +86,7 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
   const run = segment.manifest === null ? null : runById(segment.manifest.value.runs, runId);
   if (run === null) throw new TidemarkError('BEHIND', `${segment.name} does not know run ${runId}`);
   if (segment.isQuarantined) {
-    throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine: what it lacks proves nothing`);
+    throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
   }
   if (segment.doubts.covers(COMMIT_INDEX)) {
     throw new TidemarkError(
@@ -97,7 +97,7 @@ function checkedRun(segment: Segment, { run: runId, requiredScl, throughLsn }: F
   if (segment.scl < requiredScl && !(requiredScl <= throughLsn && segment.holdsThrough(throughLsn))) {
     throw new TidemarkError(
       'BEHIND',
-      `${segment.name} is complete to ${segment.scl}, ${requiredScl} is needed`,
+      `${segment.name} is complete to ${segment.scl}, but ${requiredScl} is required`,
     );
   }
   return run;

@@ -64,12 +64,12 @@ export class PageBatch {
     const { keys } = this.#segment;
     const key = this.#keyOf(entry);
     if (!this.#isOurs(page) || !isBehind(this.#before, entry))
-      throw new TidemarkError('CORRUPT', `page ${page} at ${lsn} is out of place in a copy`);
+      throw new TidemarkError('CORRUPT', `page ${page} at ${lsn} is out of order in a page copy`);
     let lastLsn = lsn;
     if (page === COMMIT_INDEX) {
       const commits = this.#values.decodeCommits(key, value);
       if (commits[commits.length - 1]?.lsn !== lsn)
-        throw new TidemarkError('CORRUPT', `commits under ${lsn}`);
+        throw new TidemarkError('CORRUPT', `the commits under key ${lsn} do not end at that LSN`);
       for (const commit of commits) this.#admit(commit.lsn);
     } else if (image) {
       const { isRecord, isKept } = this.#values.decodeImage(key, value);
@@ -80,7 +80,7 @@ export class PageBatch {
     } else {
       const { records } = this.#values.decodeBundle(key, value);
       if (records[0]?.lsn !== lsn)
-        throw new TidemarkError('CORRUPT', `a bundle of page ${page} under ${lsn}`);
+        throw new TidemarkError('CORRUPT', `invalid bundle of page ${page} under key ${lsn}`);
       for (const record of records) this.#admit(record.lsn);
       lastLsn = records[records.length - 1]?.lsn ?? lsn;
     }
@@ -99,7 +99,7 @@ export class PageBatch {
     const last = this.#before;
     const isOnward = cursor === null || isBehind(this.#cursor, cursor);
     const coversAll = cursor === null || last === null || last === this.#cursor || !isBehind(cursor, last);
-    if (!isOnward || !coversAll) throw new TidemarkError('CORRUPT', 'a copy that does not go on');
+    if (!isOnward || !coversAll) throw new TidemarkError('CORRUPT', 'a page copy makes no progress');
     this.#next = cursor;
   }
 
@@ -151,7 +151,7 @@ export class PageBatch {
   #admit(lsn: Lsn): void {
     const isCopied = lsn <= this.#scope.throughLsn;
     if (!isCopied || runOf(this.#manifest.runs, lsn) === null)
-      throw new TidemarkError('CUT', `record ${lsn} in a copy`);
+      throw new TidemarkError('CUT', `unexpected record ${lsn} in a page copy`);
   }
 
   #keyOf({ page, lsn, image }: PageCursor): Uint8Array {

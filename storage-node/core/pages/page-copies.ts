@@ -46,11 +46,11 @@ export function onPullPages(ctx: NodeContext, { to, body }: Request<'pullPages'>
     ctx.reply(to, refuse({ method: 'pullPages', body }, because, ctx));
   const segment = ctx.segments.kept(body.volume, body.pg);
   if (segment === null) {
-    refuseWith(refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`));
+    refuseWith(refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`));
     return;
   }
   if (ctx.copies.out >= ctx.limits.copiesOut) {
-    refuseWith(refusal('OVERLOADED', 'this node gives others copies of pages already'));
+    refuseWith(refusal('OVERLOADED', 'this node has reached its limit of concurrent page copies'));
     return;
   }
   ctx.run(answer(ctx, segment, { to, body }));
@@ -90,12 +90,16 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'pull
 function checkSource(segment: Segment, throughLsn: Lsn, range: PageRange): Lsn {
   const { name, coalesced, pagesThrough } = segment;
   if (segment.manifest === null) throw new TidemarkError('BEHIND', `${name} has no manifest yet`);
-  if (segment.isQuarantined) throw new TidemarkError('QUARANTINED', `${name} is not whole itself`);
+  if (segment.isQuarantined)
+    throw new TidemarkError('QUARANTINED', `${name} is in quarantine and cannot serve a copy`);
   const { doubts } = segment;
   if (doubts.overlaps(range.first, range.last) || (range.withCommits && doubts.covers(COMMIT_INDEX)))
-    throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired themselves`);
+    throw new TidemarkError('QUARANTINED', `pages of ${name} are being repaired and cannot be copied`);
   if (pagesThrough < throughLsn || coalesced < segment.log.lostThrough) {
-    throw new TidemarkError('BEHIND', `${name} has pages through ${pagesThrough}, not ${throughLsn} yet`);
+    throw new TidemarkError(
+      'BEHIND',
+      `${name} has pages through ${pagesThrough}, not yet through ${throughLsn}`,
+    );
   }
   return throughLsn === NO_LSN ? coalesced : throughLsn;
 }

@@ -59,7 +59,9 @@ export class PageDamage extends TidemarkError {
   readonly page: PageNumber;
 
   constructor(segments: readonly Segment[], page: PageNumber, message: string) {
-    super('CORRUPT', message, { nextStep: 'Another copy of the page is read; this one is repaired.' });
+    super('CORRUPT', message, {
+      nextStep: 'The page will be read from another copy, and this copy will be repaired.',
+    });
     this.segments = segments;
     this.page = page;
   }
@@ -122,7 +124,8 @@ export function levelsOf(
   segmentOf: (volume: VolumeId) => Segment | null,
 ): readonly Level[] {
   const path = visiblePathAcross((volume) => runsOf(segmentOf(volume)), point);
-  if (path === null) throw new TidemarkError('NO_SEGMENT', `a parent of ${point.volume} has no segment here`);
+  if (path === null)
+    throw new TidemarkError('NO_SEGMENT', `a parent of ${point.volume} has no segment on this node`);
   const levels: Level[] = [];
   const own = segmentOf(point.volume);
   // The point's own volume comes first even if none of its records is visible yet, because its pages are
@@ -132,7 +135,8 @@ export function levelsOf(
   for (const { volume, lastLsn } of path) {
     if (levels[levels.length - 1]?.segment.volume === volume) continue;
     const segment = segmentOf(volume);
-    if (segment === null) throw new TidemarkError('NO_SEGMENT', `the parent ${volume} has no segment here`);
+    if (segment === null)
+      throw new TidemarkError('NO_SEGMENT', `the parent ${volume} has no segment on this node`);
     if (volume !== point.volume) checkParent(segment, lastLsn);
     levels.push({ segment, path, upToLsn: lastLsn });
   }
@@ -148,7 +152,7 @@ function checkParent(base: Segment, upToLsn: Lsn): void {
   if (!base.holdsThrough(upToLsn) || base.quarantine?.kind === 'conflict' || !base.isHydrated) {
     throw new TidemarkError(
       'BEHIND',
-      `the parent's ${base.name} is complete to ${base.scl}, ${upToLsn} is needed`,
+      `the parent's ${base.name} is complete to ${base.scl}, but ${upToLsn} is required`,
     );
   }
 }
@@ -397,7 +401,7 @@ function finish(
     throw new PageDamage(
       levels.map(({ segment }) => segment),
       page,
-      `page ${page}: record ${deltas[deltas.length - 1]?.lsn} has no image to stand on`,
+      `page ${page}: record ${deltas[deltas.length - 1]?.lsn} has no base image`,
     );
   }
   if (base === null) return { page, lsn: NO_LSN, data: EMPTY, chainRecords: 0 };
@@ -425,6 +429,6 @@ function checkHead(point: ReadPoint, own: Level, page: PageNumber, lsn: Lsn): vo
   throw new PageDamage(
     [segment],
     page,
-    `page ${page} of ${segment.name} ends at ${lsn}, but its record ${head.newestLsn} was held`,
+    `page ${page} of ${segment.name} ends at ${lsn}, but its record ${head.newestLsn} was stored earlier`,
   );
 }

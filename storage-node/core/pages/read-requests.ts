@@ -27,7 +27,7 @@ export function onReadPages(ctx: NodeContext, request: Request<'readPages'>): vo
   const { to, body } = request;
   const segment = ctx.segments.get(body.volume, body.pg);
   if (segment === null) {
-    const because = refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`);
+    const because = refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`);
     ctx.reply(to, refuse({ method: 'readPages', body }, because, ctx));
     return;
   }
@@ -41,7 +41,8 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'read
     const pages = yield* read(ctx, segment, body);
     // The GC horizon may have risen, and collection begun, during the read.
     checkFloor(segment, body);
-    if (!segment.isInForce) throw new TidemarkError('NO_SEGMENT', `${segment.name} has left this node`);
+    if (!segment.isInForce)
+      throw new TidemarkError('NO_SEGMENT', `${segment.name} was removed from this node`);
     for (const { chainRecords } of pages) {
       ctx.readChains[Math.min(chainRecords, COUNTED_CHAIN_RECORDS)]! += 1;
     }
@@ -87,7 +88,7 @@ function checkSize(ctx: NodeContext, segment: Segment, { pages, pg }: ReadPagesR
   if (pages.length > ctx.limits.maxReadPages) {
     throw new TidemarkError(
       'TOO_LARGE',
-      `${pages.length} pages asked for, at most ${ctx.limits.maxReadPages} fit a reply`,
+      `${pages.length} pages were requested, but at most ${ctx.limits.maxReadPages} fit in a reply`,
     );
   }
   const manifest = segment.manifest?.value;
@@ -95,7 +96,7 @@ function checkSize(ctx: NodeContext, segment: Segment, { pages, pg }: ReadPagesR
   const first = pg * manifest.pgPages + 1;
   const stray = pages.find((page) => page < first || page >= first + manifest.pgPages);
   if (stray !== undefined)
-    throw new TidemarkError('BAD_REQUEST', `page ${stray} is not of protection group ${pg}`);
+    throw new TidemarkError('BAD_REQUEST', `page ${stray} is not in protection group ${pg}`);
 }
 
 export function checkPoint(segment: Segment, body: AskedPoint): void {
@@ -107,16 +108,16 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
     if (head !== undefined && body.run > head.id) {
       throw new TidemarkError('BEHIND', `${segment.name} does not know run ${body.run} yet`);
     }
-    throw new TidemarkError('CUT', `there is no run ${body.run}`);
+    throw new TidemarkError('CUT', `run ${body.run} does not exist`);
   }
   // The requester may already know that this run was merged with earlier ones.
   if (body.lsn < run.firstLsn - 1)
     throw new TidemarkError('BEHIND', `${segment.name} does not know run ${body.run} from ${body.lsn} on`);
   if (run.lastLsn !== null && body.lsn > run.lastLsn && !isSealed(run))
-    throw new TidemarkError('CUT', `LSN ${body.lsn} is not of run ${body.run}`);
+    throw new TidemarkError('CUT', `LSN ${body.lsn} is not in run ${body.run}`);
   checkFloor(segment, body);
   if (segment.quarantine?.kind === 'conflict') {
-    throw new TidemarkError('QUARANTINED', `${segment.name} distrusts itself: ${segment.quarantine.reason}`);
+    throw new TidemarkError('QUARANTINED', `${segment.name} is in quarantine: ${segment.quarantine.reason}`);
   }
   if (!segment.isHydrated) throw new TidemarkError('QUARANTINED', `${segment.name} is being hydrated`);
   // A reader other than the writer can only send its LSN as the tail. The segment may know the real tail.
@@ -125,7 +126,10 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
   const requiredScl = Math.max(asked, body.lsn >= segment.vdl ? segment.tail : 0);
   if (segment.scl < requiredScl) {
     const code = segment.isQuarantined ? 'QUARANTINED' : 'BEHIND';
-    throw new TidemarkError(code, `${segment.name} is complete to ${segment.scl}, ${requiredScl} is needed`);
+    throw new TidemarkError(
+      code,
+      `${segment.name} is complete to ${segment.scl}, but ${requiredScl} is required`,
+    );
   }
 }
 
@@ -133,7 +137,7 @@ function checkFloor(segment: Segment, { volume, run, lsn }: AskedPoint): void {
   const { retention, manifest } = segment;
   if (retention === null || manifest === null) return;
   if (isKept(manifest.value.runs, retention, { volume, run, lsn })) return;
-  throw new TidemarkError('GONE', `history below ${retention.floor} is not kept`);
+  throw new TidemarkError('GONE', `history below ${retention.floor} is no longer retained`);
 }
 
 /**

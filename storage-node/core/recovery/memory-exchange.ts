@@ -103,7 +103,10 @@ export class MemoryExchange {
   onExchange(ctx: NodeContext, { to, body }: Request<'exchangeMemory'>): void {
     const { nodeId, incarnation, asks } = body;
     if (!NODE_FORM.test(nodeId) || nodeId === ctx.options.nodeId) {
-      const because = refusal('BAD_REQUEST', `a storage node called ${JSON.stringify(nodeId.slice(0, 100))}`);
+      const because = refusal(
+        'BAD_REQUEST',
+        `invalid storage node id ${JSON.stringify(nodeId.slice(0, 100))}`,
+      );
       ctx.reply(to, refuse({ method: 'exchangeMemory', body }, because, ctx));
       return;
     }
@@ -212,7 +215,7 @@ export class MemoryExchange {
       { isBehindDisk: isSettled },
     );
     if (answer.method !== 'exchangeMemory' || answer.body.refusal !== null) {
-      throw new TidemarkError('UNAVAILABLE', `${link.nodeId} does not exchange memory`);
+      throw new TidemarkError('UNAVAILABLE', `${link.nodeId} does not support the peer memory exchange`);
     }
     const reply: ExchangeMemoryReply = answer.body;
     const hasMore = isSettled && this.#noteTold(link, base, news, reply);

@@ -77,7 +77,7 @@ export function* start(
   doubt: Doubt,
   recovery: NodeRecovery,
 ): Program<void> {
-  for (const finding of recovery.findings) ctx.log('warn', 'found at the start', { finding });
+  for (const finding of recovery.findings) ctx.log('warn', 'startup recovery found a problem', { finding });
   const isFirstStart = recovery.guard.size === 0 && !recovery.damaged && recovery.entries.length === 0;
   ctx.leases = new Leases(ctx.options.leaseTermMs, ctx.now.monotonicMs, isFirstStart);
   const areRegistersRead = loadRegisters(registers, recovery);
@@ -109,7 +109,7 @@ export function* start(
  */
 function whyInDoubt({ damaged, findings, guard }: JournalRecovery, areRegistersRead: boolean): string | null {
   if (damaged) return `the journal was damaged: ${findings.join('; ').slice(0, 1_000)}`;
-  if (!areRegistersRead) return 'the guard has a register that cannot be read';
+  if (!areRegistersRead) return 'the hard state has an unreadable register';
   const remembered = guard.get(GUARD.doubt);
   return remembered === undefined ? null : decodeText(remembered);
 }
@@ -288,7 +288,7 @@ function loadDoubts(
   if (mayLack('round') && mayLack('progress')) ops.push(...doubts.add(ALL_PAGES.first, ALL_PAGES.last));
   if (ops.length > 0) ctx.persist(ops, []);
   if (!doubts.isEmpty) {
-    ctx.log('warn', 'pages in doubt', { segment: segment.name, intervals: doubts.intervals.length });
+    ctx.log('warn', 'found suspect pages', { segment: segment.name, intervals: doubts.intervals.length });
   }
 }
 
@@ -317,7 +317,7 @@ function* loadProgress(ctx: NodeContext, segment: Segment, isManifestLost: boole
   });
   const throughLsn = Math.max(lastLsn, progress?.roundsThrough ?? NO_LSN) as Lsn;
   if (throughLsn > baseLsn) {
-    ctx.log('error', 'the store has lost a coalescing round: its records are coalesced again', {
+    ctx.log('error', 'the store lost a coalescing round; coalescing its records again', {
       segment: segment.name,
       from: baseLsn,
       through: throughLsn,
@@ -375,7 +375,7 @@ function replayChunks(ctx: NodeContext, segment: Segment, chunks: JournaledSegme
     if (trailingLsn(key) > segment.coalesced) ops.push(...(admit(ctx, segment, value)?.ops ?? []));
   }
   if (ops.length === 0) return;
-  ctx.log('warn', 'the journal supplied records that the store had lost', {
+  ctx.log('warn', 'recovered records from the journal that the store had lost', {
     segment: segment.name,
     changes: ops.length,
   });
@@ -429,13 +429,13 @@ function admit(ctx: NodeContext, segment: Segment, bytes: Uint8Array): Taken | n
     const admission = segment.sift(unpackBoxcar(bytes, ctx.crc32));
     switch (admission.kind) {
       case 'foreign':
-        ctx.log('error', 'a stored chunk belongs elsewhere', {
+        ctx.log('error', 'a stored chunk is under the wrong key', {
           segment: segment.name,
           why: admission.reason,
         });
         return null;
       case 'conflict':
-        ctx.persist(segment.distrust(`stored record ${admission.lsn} contradicts another one`), []);
+        ctx.persist(segment.distrust(`stored record ${admission.lsn} conflicts with another record`), []);
         return null;
       case 'admitted':
         // A chunk is rewritten if it has cut records, but not if it merely has duplicates.

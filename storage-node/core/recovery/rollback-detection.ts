@@ -126,7 +126,7 @@ export class Recall {
     const isOldImage = this.#highestCounter > known;
     if (lapses.length > 0 || isOldImage) {
       const what = lapses.slice(0, 3).map(itemName).join(', ');
-      const why = `the other nodes remember more of this one than it knows${what === '' ? '' : `: ${what}`}`;
+      const why = `peers know of newer state of this node than it has${what === '' ? '' : `: ${what}`}`;
       ops.push(...this.#doubt.begin(ctx, why));
       for (const lapse of lapses) ops.push(...makeGood(ctx, this.#registers, lapse));
     }
@@ -155,7 +155,7 @@ export class Recall {
 }
 
 function unsure(who: string): Refusal {
-  return refusal('UNAVAILABLE', `${who} is asking its peers what it may have forgotten`);
+  return refusal('UNAVAILABLE', `${who} is checking with its peers whether it lost state`);
 }
 
 /** Removes from a claim what a manifest has cut or what has left this node, since that was not lost. */

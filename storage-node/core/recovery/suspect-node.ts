@@ -33,7 +33,7 @@ export class Doubt {
   beginAtStart(ctx: NodeContext, why: string): DurableOp[] {
     this.#isBegun = true;
     this.#registers.isTrusted = false;
-    ctx.log('warn', 'this node may have forgotten what it promised or acknowledged', { why });
+    ctx.log('warn', 'this node may have lost promised or acknowledged state', { why });
     return [{ kind: 'guard', key: GUARD.doubt, value: encodeText(why) }];
   }
 
@@ -71,7 +71,7 @@ export class Doubt {
     if (!this.#isBegun || this.isOpen(ctx)) return;
     this.#isBegun = false;
     ctx.persist([{ kind: 'guard', key: GUARD.doubt, value: null }], []);
-    ctx.log('info', 'what this node had lost is made good');
+    ctx.log('info', 'recovered lost state from peers');
   }
 
   *#repairing(ctx: NodeContext): Program<void> {

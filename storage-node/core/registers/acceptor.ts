@@ -160,7 +160,7 @@ export function onRegisterAccept(
     return;
   }
   if (body.value.length > MAX_REGISTER_BYTES) {
-    refuseWith(refusal('TOO_LARGE', `${body.value.length} bytes`));
+    refuseWith(refusal('TOO_LARGE', `a register value of ${body.value.length} bytes exceeds the limit`));
     return;
   }
   const clusterId = body.key === CLUSTER_KEY ? clusterIdOf(body.value) : null;
@@ -253,7 +253,7 @@ export function isRegisterKey(key: string): boolean {
 
 function whyNot(ctx: NodeContext, registers: Registers, key: string): Refusal | null {
   if (!isRegisterKey(key))
-    return refusal('BAD_REQUEST', `no register is called ${JSON.stringify(key.slice(0, 100))}`);
+    return refusal('BAD_REQUEST', `invalid register key ${JSON.stringify(key.slice(0, 100))}`);
   return whyNoVote(ctx, registers);
 }
 
@@ -264,14 +264,13 @@ function whyNoVote(ctx: NodeContext, registers: Registers): Refusal | null {
     ? null
     : refusal(
         'QUARANTINED',
-        registers.whyUnrepaired ??
-          'something was forgotten here; the registers are being compared with the others',
+        registers.whyUnrepaired ?? 'this node lost state and is repairing its registers from its peers',
       );
 }
 
 /** Builds the refusal for a lost value. It carries the promise, which peers under repair need to learn. */
 function lostValue(registers: Registers, key: string): Refusal {
-  const message = `what was accepted here of register ${key} is lost; a newer value ends that`;
+  const message = `this node lost the accepted value of register ${key}; a newer value will repair it`;
   return refusal('QUARANTINED', message, registers.get(key).promised);
 }
 

@@ -75,7 +75,7 @@ export function decodeItem(
   blank: Pick<SegmentItem, 'kind' | 'volume' | 'pg'> | Pick<RegisterItem, 'kind' | 'key'>,
   bytes: Uint8Array,
 ): MemoryItem {
-  const fields = new FieldReader('remembered item', unpackStrict(bytes));
+  const fields = new FieldReader('peer memory item', unpackStrict(bytes));
   const number = fields.int('number', 0);
   const promised = readEpoch(fields);
   const other = fields.nullable('epoch', (element, what) => readEpoch(new FieldReader(what, element)));

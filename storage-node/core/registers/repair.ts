@@ -58,7 +58,7 @@ export function* repairRegisters(ctx: NodeContext, registers: Registers): Progra
   }
   registers.whyUnrepaired = null;
   registers.isTrusted = true;
-  ctx.log('info', 'the registers agree with the other nodes again', {
+  ctx.log('info', 'repaired the registers from peers', {
     peers: complete.size,
     keys: keys.size,
   });

@@ -68,7 +68,7 @@ export class LogWalk {
     const { prevLsn } = boxcar.records;
     if (before === null || prevLsn <= before) return [];
     const isMended = (yield* this.pull(ctx, before, prevLsn)) !== 'not';
-    return [`the log of ${this.segment.name} lacks records up to ${prevLsn}${afterwards(isMended)}`];
+    return [`the log of ${this.segment.name} is missing records up to ${prevLsn}${afterwards(isMended)}`];
   }
 
   /** Pulls (afterLsn, throughLsn] from the first peer that has it. */
@@ -152,5 +152,5 @@ function decoded(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
 }
 
 function afterwards(isMended: boolean): string {
-  return isMended ? ': pulled again' : ', nor has any peer what is missing';
+  return isMended ? ': fetched again from a peer' : ', and no peer has the missing records';
 }

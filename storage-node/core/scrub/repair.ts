@@ -45,10 +45,10 @@ export function* repairPages(ctx: NodeContext, segment: Segment): Program<void> 
     ctx.cache.clear();
     // Heads that rounds computed while the pages were suspect assumed an empty history.
     segment.chains.heads.dropBetween(copied.first, copied.last);
-    ctx.log('info', 'copied pages in doubt from a peer', { segment: segment.name, peer, ...copied });
+    ctx.log('info', 'repaired suspect pages from a peer', { segment: segment.name, peer, ...copied });
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    ctx.log('warn', 'pages in doubt could not be copied from a peer', {
+    ctx.log('warn', 'could not repair suspect pages from a peer', {
       segment: segment.name,
       peer,
       ...interval,
@@ -82,7 +82,7 @@ function* copyFrom(
       scope.throughLsn === NO_LSN ? NOTHING : yield* pull(ctx, segment, peer, scope, cursor);
     learnFromSource(ctx, segment, peer, reply);
     const manifest = segment.manifest?.value;
-    if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} has no manifest any more`);
+    if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} no longer has a manifest`);
     const batch = new PageBatch(ctx.values, segment, manifest, scope, cursor);
     for (const entry of reply.entries) batch.take(entry);
     batch.end(reply.cursor);
@@ -124,9 +124,11 @@ function* pull(
     maxBytes: ctx.limits.copyReplyBytes,
   };
   const answer = yield* callPeer(peer, { method: 'pullPages', body });
-  if (answer.method !== 'pullPages') throw new TidemarkError('UNAVAILABLE', 'another answer than asked for');
+  if (answer.method !== 'pullPages')
+    throw new TidemarkError('UNAVAILABLE', 'the peer sent a response of the wrong type');
   if (answer.body.refusal !== null)
     throw new TidemarkError(answer.body.refusal.code, answer.body.refusal.message);
-  if (answer.body.throughLsn !== throughLsn) throw new TidemarkError('BEHIND', 'the copy ends elsewhere');
+  if (answer.body.throughLsn !== throughLsn)
+    throw new TidemarkError('BEHIND', 'the copy ends at an unexpected LSN');
   return answer.body;
 }

@@ -43,7 +43,7 @@ export function sift(
   }
   for (let i = 0; i < records.length; i += 1) {
     if (pgOfPage(records.pageAt(i), manifest.pgPages) !== place.pg)
-      return { kind: 'foreign', reason: `page ${records.pageAt(i)} is not of protection group ${place.pg}` };
+      return { kind: 'foreign', reason: `page ${records.pageAt(i)} is not in protection group ${place.pg}` };
   }
 
   const areNew = held.isNext(records);

@@ -32,7 +32,7 @@ export class BackgroundWork {
   }
 
   begin(work: Work): void {
-    assert(!this.#running.has(work), 'a segment has one of each at a time');
+    assert(!this.#running.has(work), 'a segment may run only one task of each kind at a time');
     this.#running.add(work);
   }
 

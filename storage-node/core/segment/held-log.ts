@@ -286,7 +286,10 @@ export class HeldLog {
       let count = 0;
       while (count < records.length && exists(records.lsnAt(count), birthEpoch)) count += 1;
       if (count === records.length) return piece;
-      assert(!exists(records.lastLsn, birthEpoch), 'a manifest cuts the end of a piece, not its middle');
+      assert(
+        !exists(records.lastLsn, birthEpoch),
+        'a manifest may cut only the end of a piece, not its middle',
+      );
       removed.push(piece);
       if (count === 0) return null;
       const rest = { birthEpoch, records: records.slice(0, count) };
@@ -298,7 +301,7 @@ export class HeldLog {
     if (firstTouched >= 0) {
       assert(
         chain.slice(firstTouched + 1).every((piece) => piece === null),
-        'a manifest cuts the end of the chain, not its middle',
+        'a manifest may cut only the end of the chain, not its middle',
       );
       const end = chain[firstTouched] ?? null;
       this.#chain = this.#chain.slice(0, firstTouched);

@@ -30,10 +30,10 @@ export interface Durable {
 
 /** Returns null if `next` extends `known` and cuts nothing durable. Otherwise returns the reason. */
 export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable: Durable): string | null {
-  if (next.volume !== known.volume) return `it is of volume ${next.volume}`;
+  if (next.volume !== known.volume) return `it belongs to volume ${next.volume}`;
   if (next.pgPages !== known.pgPages || next.pageSizeBytes !== known.pageSizeBytes)
     return 'its page layout differs';
-  if (next.inheritedPgs !== known.inheritedPgs) return 'it descends from its parent otherwise';
+  if (next.inheritedPgs !== known.inheritedPgs) return 'its ancestry differs';
   if (next.pgs.length < known.pgs.length) return 'it has fewer protection groups';
   const sealed = lastSealed(next.runs);
   const isSealedBy = ({ id }: Run): boolean => sealed !== null && id <= sealed.id;
@@ -44,9 +44,10 @@ export function whyNotExtends(known: ManifestValue, next: ManifestValue, durable
     const same = open[index];
     if (same === undefined) return `it lacks run ${run.id}`;
     if (same.id !== run.id || same.firstLsn !== run.firstLsn || !sameEpoch(same.epoch, run.epoch)) {
-      return `its run ${run.id} is another one`;
+      return `its run ${run.id} differs`;
     }
-    if (run.lastLsn !== null && same.lastLsn !== run.lastLsn) return `its run ${run.id} was closed elsewhere`;
+    if (run.lastLsn !== null && same.lastLsn !== run.lastLsn)
+      return `its run ${run.id} was closed at a different LSN`;
   }
   return whyCuts(next.runs, durable);
 }

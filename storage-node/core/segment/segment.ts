@@ -249,7 +249,7 @@ export class Segment {
   // Records
 
   sift(boxcar: PackedBoxcar): Admission {
-    assert(this.#manifest !== null, 'records are admitted by an installed manifest');
+    assert(this.#manifest !== null, 'admitting records requires an installed manifest');
     return sift(boxcar, this, this.#manifest.value, this.#held);
   }
 
@@ -282,7 +282,7 @@ export class Segment {
   // Knowledge of the volume
 
   promise(epoch: Epoch): DurableOp[] {
-    assert(compareEpochs(epoch, this.#promised) >= 0, 'a promise is never taken back');
+    assert(compareEpochs(epoch, this.#promised) >= 0, 'a promise must never decrease');
     if (sameEpoch(epoch, this.#promised)) return [];
     this.#promised = epoch;
     return [this.#guards.put('promise', encodeEpoch(epoch))];
@@ -401,7 +401,10 @@ export class Segment {
     const { hydration } = this;
     // The copy began only after all writes for the replaced segment had ended.
     this.#remains = null;
-    assert(hydration !== null && throughLsn >= this.coalesced, 'a copy replaces what is older');
+    assert(
+      hydration !== null && throughLsn >= this.coalesced,
+      'a page copy must not be older than the data that it replaces',
+    );
     this.#trust.catchUp();
     this.log.rebase(throughLsn);
     this.storedPages.load(highestPage, hydration.copiedBytes);
@@ -411,7 +414,7 @@ export class Segment {
     this.learnVdl(Math.max(throughLsn, hydration.provenLsn) as Lsn, throughLsn);
     const contradiction = this.#held.rebase(throughLsn);
     const ops =
-      contradiction === null ? [] : this.distrust(`record ${contradiction} contradicts the copied pages`);
+      contradiction === null ? [] : this.distrust(`record ${contradiction} conflicts with the copied pages`);
     // A base does not follow the log, so it has nothing to catch up with.
     if (this.#left?.isBase === true) ops.push(...this.#endHydration(this.#trust.end()));
     this.check();
@@ -424,7 +427,10 @@ export class Segment {
    */
   fill(lsn: Lsn): DurableOp[] {
     const { hydration, filling } = this;
-    assert(hydration !== null && filling.isLasting, 'only a newcomer is filled, to last');
+    assert(
+      hydration !== null && filling.isLasting,
+      'a bulk load requires a hydrating segment and flushed pages',
+    );
     const { lastPage: highestPage, bytes: copiedBytes } = filling;
     hydration.settleThrough(lsn);
     hydration.moveTo({ cursor: null, highestPage, copiedBytes }, highestPage);
@@ -528,7 +534,7 @@ export class Segment {
     assert(this.#tail <= this.#vdl, `${name}: tail ${this.#tail} above VDL ${this.#vdl}`);
     assert(
       this.#collected === NO_LSN || this.#collected < this.floor,
-      `${name}: collected ${this.#collected} at floor ${this.floor}`,
+      `${name}: collected ${this.#collected} at GC horizon ${this.floor}`,
     );
     const installed = this.installedEpoch;
     assert(

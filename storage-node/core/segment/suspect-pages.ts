@@ -120,5 +120,5 @@ export class PageDoubts {
 }
 
 function malformed(): TidemarkError {
-  return new TidemarkError('CORRUPT', 'malformed guard value of pages in doubt');
+  return new TidemarkError('CORRUPT', 'malformed hard state value for suspect pages');
 }

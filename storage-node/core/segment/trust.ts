@@ -81,7 +81,7 @@ export class Trust {
 
   /** Records that all pages are copied. The end of the log still has to be fetched. */
   catchUp(): void {
-    assert(this.#hydration !== null, 'only a hydration copies pages');
+    assert(this.#hydration !== null, 'pages may be copied only during hydration');
     this.#hydration.endCopy();
     this.#quarantine = damaged();
   }

@@ -23,7 +23,10 @@ export function onAppend(ctx: NodeContext, { to, body }: Request<'append'>): voi
   if (segment === null || segment.isDropped) {
     refuseWith(
       whyDropped(ctx, body.volume) ??
-        refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here; install its manifest first`),
+        refusal(
+          'NO_SEGMENT',
+          `this node has no segment of ${body.volume}/${body.pg}; install its manifest first`,
+        ),
     );
     return;
   }
@@ -99,12 +102,12 @@ export function whyWrongConfig(segment: Segment, configVersion: number): Refusal
 
 function whyUnable(ctx: NodeContext, segment: Segment, body: AppendRequest): Refusal | null {
   if (segment.quarantine?.kind === 'conflict') {
-    return refusal('QUARANTINED', `${segment.name} distrusts itself: ${segment.quarantine.reason}`);
+    return refusal('QUARANTINED', `${segment.name} is in quarantine: ${segment.quarantine.reason}`);
   }
   if (segment.isQuarantined && !body.recovery) {
     return refusal(
       'QUARANTINED',
-      `${segment.name} misses records that it acknowledged; its peers supply them`,
+      `${segment.name} is missing records that it acknowledged, and is recovering them from its peers`,
     );
   }
   if (body.tail > body.vdl) return refusal('BAD_REQUEST', `tail ${body.tail} above VDL ${body.vdl}`);
@@ -112,7 +115,7 @@ function whyUnable(ctx: NodeContext, segment: Segment, body: AppendRequest): Ref
     const { bytes, beyondBytes } = segment.held;
     return refusal(
       'OVERLOADED',
-      `${segment.name} has ${bytes + beyondBytes} bytes that it cannot put away yet`,
+      `${segment.name} has a backlog of ${bytes + beyondBytes} bytes that it cannot coalesce yet`,
     );
   }
   return null;
@@ -148,7 +151,7 @@ function take(ctx: NodeContext, segment: Segment, body: AppendRequest): DurableO
       return { because: refusal('BAD_REQUEST', admission.reason), isOurs: false };
     case 'conflict':
       return {
-        because: refusal('CORRUPT', `record ${admission.lsn} contradicts what ${segment.name} holds`),
+        because: refusal('CORRUPT', `record ${admission.lsn} conflicts with the log of ${segment.name}`),
         isOurs: true,
       };
     case 'admitted':

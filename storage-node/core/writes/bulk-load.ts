@@ -45,7 +45,9 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
     ctx.whyUnsure(known) ??
     whyDropped(ctx, volume) ??
     whyNoRoom(ctx) ??
-    (known === null ? null : refusal('BAD_REQUEST', `${known.name} is here already, and not to be filled`));
+    (known === null
+      ? null
+      : refusal('BAD_REQUEST', `${known.name} already exists on this node and cannot be bulk-loaded`));
   if (because !== null) {
     ctx.reply(to, refuse({ method: 'beginFilling', body }, because, ctx));
     return;
@@ -54,7 +56,7 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
   const segment = openSegment(ctx, volume, pg, FILLED_CONFIG_VERSION, ops);
   ops.push(...segment.promise(epoch));
   segment.filling.begin(epoch);
-  ctx.log('info', 'a segment is being filled', { segment: segment.name });
+  ctx.log('info', 'started bulk-loading a segment', { segment: segment.name });
   ctx.persist(ops, [{ to, reply: { method: 'beginFilling', body: { refusal: null } } }]);
 }
 
@@ -112,7 +114,7 @@ export function endFilling(ctx: NodeContext, segment: Segment, epoch: Epoch): re
     filling.end();
     return [];
   }
-  ctx.log('info', 'a segment is filled', { segment: segment.name, bytes: filling.bytes });
+  ctx.log('info', 'finished bulk-loading a segment', { segment: segment.name, bytes: filling.bytes });
   return segment.fill(FILLED_LSN);
 }
 
@@ -124,10 +126,10 @@ function beingFilled(
   const segment = ctx.segments.get(volume, pg);
   const because = ctx.whyUnsure(segment) ?? whyDropped(ctx, volume);
   if (because !== null) return because;
-  if (segment === null) return refusal('NO_SEGMENT', `no segment of ${volume}/${pg} here`);
+  if (segment === null) return refusal('NO_SEGMENT', `this node has no segment of ${volume}/${pg}`);
   if (!sameEpoch(segment.promised, epoch)) return stale(segment);
   if (segment.isBeingFilled) return segment;
-  return refusal('NO_SEGMENT', `${segment.name} is not being filled here, or not any more`);
+  return refusal('NO_SEGMENT', `${segment.name} has no bulk load in progress on this node`);
 }
 
 function whyNoRoom(ctx: NodeContext): Refusal | null {
@@ -137,11 +139,14 @@ function whyNoRoom(ctx: NodeContext): Refusal | null {
 }
 
 function whyNotTaken({ name, filling }: Segment, { firstPage, data }: FillPagesRequest): Refusal | null {
-  if (filling.isClosed) return refusal('BAD_REQUEST', `${name} has all its pages`);
+  if (filling.isClosed) return refusal('BAD_REQUEST', `${name} already has all its pages`);
   const count = data.length / PAGE_SIZE_BYTES;
   const areWhole = count >= 1 && Number.isInteger(count) && firstPage >= 1;
   if (areWhole && firstPage + count - 1 <= LAST_PAGE) return null;
-  return refusal('BAD_REQUEST', `${data.length} bytes are no pages from ${firstPage} on`);
+  return refusal(
+    'BAD_REQUEST',
+    `${data.length} bytes starting at page ${firstPage} are not a valid range of pages`,
+  );
 }
 
 function imagesOf(
@@ -201,7 +206,7 @@ function* digestOfStored(
     for (const { key, value } of portion.entries) {
       const { page, lsn, kind } = parsePageKey(key);
       if (lsn !== FILLED_LSN || kind !== IMAGE)
-        throw new TidemarkError('CORRUPT', `${name} has a record ${lsn} of page ${page} that nobody sent`);
+        throw new TidemarkError('CORRUPT', `${name} has an unexpected record ${lsn} of page ${page}`);
       digest = digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
     }
     rest = portion.rest;

@@ -46,7 +46,7 @@ function onVolume(
   const dropped = whyDropped(ctx, volume);
   if (dropped !== null) return refused(dropped);
   const segments = ctx.segments.ofVolume(volume);
-  if (segments.length === 0) return refused(refusal('NO_SEGMENT', `no segment of ${volume} here`));
+  if (segments.length === 0) return refused(refusal('NO_SEGMENT', `this node has no segment of ${volume}`));
   const unsure = segments.map((segment) => ctx.whyUnsure(segment)).find((why) => why !== null);
   if (unsure !== undefined) return refused(unsure);
   const newer = segments.find((segment) => compareEpochs(epoch, segment.promised) < 0);
@@ -61,7 +61,7 @@ function onVolume(
     (segment) => sameEpoch(segment.promised, epoch) && isInstalledAt(segment.manifest?.value ?? null, epoch),
   );
   if (inTerm.length === 0)
-    return refused(refusal('BEHIND', `that epoch of ${volume} is not installed here yet`));
+    return refused(refusal('BEHIND', `that epoch of ${volume} is not installed on this node yet`));
 
   learn(ctx, heartbeat, inTerm, ops);
   const pgs = inTerm.map((segment) => ({

@@ -85,7 +85,7 @@ export function onInventory(ctx: NodeContext, { to, body }: Request<'inventory'>
   const refuseWith = (because: Refusal) => ctx.reply(to, refuse({ method: 'inventory', body }, because, ctx));
   const segment = ctx.segments.get(body.volume, body.pg);
   if (segment === null) {
-    refuseWith(refusal('NO_SEGMENT', `no segment of ${body.volume}/${body.pg} here`));
+    refuseWith(refusal('NO_SEGMENT', `this node has no segment of ${body.volume}/${body.pg}`));
     return;
   }
   const unsure = ctx.whyUnsure(segment);
@@ -189,12 +189,15 @@ function whyNotInstall(
 ): Refusal | null {
   const name = `${body.volume}/${body.pg}`;
   if (manifest.volume !== body.volume)
-    return refusal('BAD_REQUEST', `a manifest of ${manifest.volume} for ${name}`);
+    return refusal('BAD_REQUEST', `received a manifest of ${manifest.volume} for ${name}`);
   if (compareEpochs(manifest.epoch, body.epoch) > 0) {
-    return refusal('BAD_REQUEST', `epoch ${formatEpoch(body.epoch)} installs a manifest of a newer one`);
+    return refusal(
+      'BAD_REQUEST',
+      `epoch ${formatEpoch(body.epoch)} cannot install a manifest of a newer epoch`,
+    );
   }
   const config = configOf(manifest, body.pg);
-  if (config === null) return refusal('NO_SEGMENT', `that manifest knows no ${name}`);
+  if (config === null) return refusal('NO_SEGMENT', `the manifest does not contain ${name}`);
   const left = whyLeft(ctx, body.volume, body.pg, config.configVersion);
   if (left !== null) return left;
   const installed = segment?.manifest?.value ?? null;
@@ -202,14 +205,14 @@ function whyNotInstall(
   const fault =
     segment === null || installed === null || !isNewer ? null : whyNotExtends(installed, manifest, segment);
   if (fault !== null)
-    return refusal('CORRUPT', `the manifest does not extend what is installed in ${name}: ${fault}`);
+    return refusal('CORRUPT', `the manifest does not extend the one installed in ${name}: ${fault}`);
   if (hostsOf(manifest, body.pg).includes(ctx.options.nodeId)) return null;
   if (segment !== null && isNewer) leaveIfNoHost(ctx, segment, manifest);
-  return refusal('NO_SEGMENT', `this node is no member of ${name} by that manifest`);
+  return refusal('NO_SEGMENT', `the manifest does not list this node as a member of ${name}`);
 }
 
 function whyOther(body: Request<'install'>['body'], retention: { readonly volume: string }): Refusal | null {
   return retention.volume === body.volume
     ? null
-    : refusal('BAD_REQUEST', `retention value of ${retention.volume}`);
+    : refusal('BAD_REQUEST', `the retention value belongs to another volume, ${retention.volume}`);
 }

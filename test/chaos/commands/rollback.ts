@@ -32,8 +32,8 @@ const ROUNDS_PER_TRIAL = 4;
 const AGE_MS = 2_500;
 
 const HEALING_LIMIT_MS = 30_000;
-const FORGOTTEN = 'may have forgotten';
-const MADE_GOOD = 'is made good';
+const FORGOTTEN = 'may have lost promised or acknowledged state';
+const MADE_GOOD = 'recovered lost state from peers';
 
 type Moment = (trial: Trial, victims: readonly StorageNodeName[]) => Promise<void>;
 

@@ -64,9 +64,9 @@ describe('a directory', () => {
     await store.put('a/1', BYTE);
 
     await rm(mount);
-    await expect(store.put('a/2', BYTE)).rejects.toThrow(/not there any more/);
+    await expect(store.put('a/2', BYTE)).rejects.toThrow(/is no longer available/);
     await mkdir(mount);
-    await expect(store.put('2', BYTE)).rejects.toThrow(/not there any more/);
+    await expect(store.put('2', BYTE)).rejects.toThrow(/is no longer available/);
     expect(await readdir(mount)).toEqual([]);
 
     await rm(mount, { recursive: true });

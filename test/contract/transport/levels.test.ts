@@ -96,7 +96,7 @@ describe('levels between processes', () => {
     await expect(asked).rejects.toSatisfy(
       (error) =>
         isTidemarkError(error, 'WRONG_FORMAT') &&
-        error.message.includes('compute node c knows level 1 only') &&
+        error.message.includes('compute node c supports only level 1') &&
         error.nextStep !== undefined,
     );
     expect(seen).toEqual([]);
@@ -106,7 +106,8 @@ describe('levels between processes', () => {
     const { server, seen } = await startNode(knows(FIRST, FIRST, 'node'));
     const client = connect(server.address, knows(NEXT, NEXT));
     await expect(client.call('registerList', LIST, OPTIONS)).rejects.toSatisfy(
-      (error) => isTidemarkError(error, 'WRONG_FORMAT') && error.message.includes('node knows level 1 only'),
+      (error) =>
+        isTidemarkError(error, 'WRONG_FORMAT') && error.message.includes('node supports only level 1'),
     );
     const log = new StreamLog<'append'>();
     const stream = client.openStream('append', log);

@@ -28,7 +28,7 @@ it('says how far it is, as the reason why it cannot be reached', async () => {
   const error = (await asked) as TidemarkError;
   expect(error).toMatchObject({
     code: 'UNAVAILABLE',
-    message: 'storage node az1-a: it is starting, 40 % of its store are read',
+    message: 'storage node az1-a: it is starting, 40 % of its store has been read',
   });
   expect(startProgressOf(error)).toEqual({ doneBytes: 40, totalBytes: 100 });
   expect(startProgressOf(new TidemarkError('UNAVAILABLE', 'of another kind'))).toBeNull();

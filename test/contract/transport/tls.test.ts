@@ -54,9 +54,9 @@ describe.each([
   ['moving', 'plain', null],
   ['plain', 'strict', /only mutual TLS/],
   ['plain', 'lenientToClients', /only mutual TLS/],
-  ['strict', 'plain', /speaks no TLS|ECONNRESET/],
-  ['foreign', 'moving', /only certificates of its cluster's CA/],
-  ['moving', 'foreign', /certificate is not accepted/],
+  ['strict', 'plain', /does not use TLS|ECONNRESET/],
+  ['foreign', 'moving', /only certificates signed by its cluster CA/],
+  ['moving', 'foreign', /certificate is not trusted/],
 ] as const)('from a %s process to a %s one', (from, to, refusal) => {
   it(`a call ${refusal === null ? 'arrives' : 'is refused, with the reason'}`, async () => {
     const progress = () => ({ doneBytes: 0, totalBytes: 0 });
@@ -115,7 +115,7 @@ const asMember = async (url: string) => ask(url, new PeerAgents(await opened(mem
 it('a client without a certificate is no member, also in a resumed session', async () => {
   const { url } = await serve(await opened(member));
   const agent = new Agent({ ca: ca.cert });
-  const answer = expect.stringContaining('none was shown');
+  const answer = expect.stringContaining('none was presented');
   expect(await ask(url, agent)).toMatchObject({ isResumed: false, answer });
   expect(await ask(url, agent)).toMatchObject({ isResumed: true, answer });
 });
@@ -139,12 +139,12 @@ it('a connection that says nothing does not hold up the end', async () => {
 }, 30_000);
 
 it.each([
-  [{ ...signedBy(ca), cert: '' }, 'holds no certificate'],
-  [{ ...signedBy(ca), cert: signedBy(ca).cert.slice(0, 200) }, 'holds a damaged certificate'],
+  [{ ...signedBy(ca), cert: '' }, 'contains no certificate'],
+  [{ ...signedBy(ca), cert: signedBy(ca).cert.slice(0, 200) }, 'contains a damaged certificate'],
   [{ ...signedBy(ca), key: 'text' }, 'no usable private key'],
-  [{ ...signedBy(ca), key: signedBy(ca).key }, 'is not the key of'],
+  [{ ...signedBy(ca), key: signedBy(ca).key }, 'is not the private key of'],
   [signedBy(ca, 'node', Date.now() - 60_000), 'expired on'],
-  [signedBy(otherCa), 'is not accepted under the CA'],
+  [signedBy(otherCa), 'is not trusted by the CA'],
 ])('bad files stop a start, and leave a running process its old ones (%#)', async (bad, why) => {
   const [directory, lines] = [folder(), [] as string[]];
   const options = writeTlsFiles(directory, signedBy(ca, 'old'), [ca]);

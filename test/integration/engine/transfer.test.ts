@@ -318,11 +318,11 @@ describe.runIf(hasStockSqlite)('import', () => {
       [
         bad('text.sqlite', () => Buffer.from('CREATE TABLE t (x);\n'.repeat(50))),
         'NOT_A_DATABASE',
-        'it is text',
+        'it is a text file',
       ],
-      [bad('head.sqlite', (b) => b.subarray(0, 50)), 'CORRUPT', 'in its header'],
-      [bad('odd.sqlite', (b) => b.subarray(0, b.length - 100)), 'CORRUPT', 'cut off'],
-      [bad('cut.sqlite', (b) => b.subarray(0, 4096 * 5)), 'CORRUPT', 'cut off'],
+      [bad('head.sqlite', (b) => b.subarray(0, 50)), 'CORRUPT', 'inside its header'],
+      [bad('odd.sqlite', (b) => b.subarray(0, b.length - 100)), 'CORRUPT', 'truncated'],
+      [bad('cut.sqlite', (b) => b.subarray(0, 4096 * 5)), 'CORRUPT', 'truncated'],
       [
         bad('pagesize.sqlite', (b) => {
           b.writeUInt16BE(777, 16);
@@ -337,7 +337,7 @@ describe.runIf(hasStockSqlite)('import', () => {
           return b;
         }),
         'CORRUPT',
-        'free pages',
+        'freelist',
       ],
       [
         bad('inside.sqlite', (b) => {

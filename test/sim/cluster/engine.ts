@@ -246,7 +246,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       },
       onDone: () => {},
     });
-    const onAbort = (): void => run.fail(new TidemarkError('INTERRUPTED', 'the program was interrupted'));
+    const onAbort = (): void => run.fail(new TidemarkError('INTERRUPTED', 'the batch was interrupted'));
     this.#runs.add(run);
     const output = new Output(
       (message) => {

@@ -94,7 +94,7 @@ export class ModelConnection implements EngineConnection {
     const { consistency, minLsn = null, signal, onEvent } = options;
     await this.#engine.draining;
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'the connection was closed');
-    if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the program was interrupted');
+    if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the batch was interrupted');
     const transaction = { ...this.#programs.of(steps), isolation: consistency, minLsn };
     const { lsn, operations, volume, isStale, trouble } = await this.#perform(transaction, signal);
     if (trouble === null) {

@@ -73,7 +73,7 @@ export class SimClient implements StorageNodeClient {
         isOver = true;
         cancel?.();
         reject(
-          new TidemarkError('TIMEOUT', `storage node ${this.nodeId} did not answer within ${timeoutMs} ms`),
+          new TidemarkError('TIMEOUT', `storage node ${this.nodeId} did not respond within ${timeoutMs} ms`),
         );
       });
       const answer = (reply: OutgoingReply | null): void => {

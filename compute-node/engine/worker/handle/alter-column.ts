@@ -145,13 +145,14 @@ function tryOut(
     throw error instanceof SqlFailure ? refuse(error.message) : error;
   }
   const present = layoutOf(lib, name, before, index);
-  if (after.columns !== present.columns) throw refuse('it is not one column');
+  if (after.columns !== present.columns) throw refuse('it is not a single column definition');
   if (after.primaryKey !== present.primaryKey) throw refuse('PRIMARY KEY constraint cannot be altered');
   if (after.unique !== present.unique) throw refuse('UNIQUE constraint cannot be altered');
   if (after.generated !== present.generated) throw refuse('GENERATED constraint cannot be altered');
   if (after.counts && !present.counts) throw refuse('AUTOINCREMENT cannot be added');
   const sortsOtherwise = after.comparison !== present.comparison;
-  if (sortsOtherwise && present.sortsRows) throw refuse(`the rows of ${name} lie in the order of ${column}`);
+  if (sortsOtherwise && present.sortsRows)
+    throw refuse(`the rows of ${name} are stored in the order of ${column}`);
   return { before: present, after };
 }
 

@@ -82,7 +82,8 @@ export class ChangesetApplier {
 
   #onConflict(kind: number, change: Pointer): number {
     const applying = this.#applying;
-    if (applying === null) throw new TidemarkError('INTERNAL', 'a conflict without a changeset');
+    if (applying === null)
+      throw new TidemarkError('INTERNAL', 'a conflict was reported while no changeset was being applied');
     if (kind === CONFLICT.foreignKey) {
       this.#tell(applying, {
         kind: 'foreign-key',

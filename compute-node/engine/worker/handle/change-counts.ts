@@ -43,7 +43,7 @@ export class ChangeCounts {
         total: BigInt(FIRST_ROWS + SECOND_ROWS),
       });
       const found = left.filter((offset) => candidates.includes(offset));
-      assert(found.length === 1, 'this SQLite keeps its counts of changes where they are not looked for');
+      assert(found.length === 1, 'could not locate the change counters in this build of SQLite');
       this.#offset = found[0] as number;
     } finally {
       c.sqlite3_close_v2(db);

@@ -92,7 +92,7 @@ export class DumpedTables {
     );
     if (isTaken > 0) throw failure('SQLITE_ERROR', `table ${name} already exists`);
     const trial = PlainDatabase.open(this.#lib, ':memory:');
-    let why = 'it is no virtual table of that name';
+    let why = 'the statement does not create a virtual table of that name';
     try {
       trial.execute(definition);
       const made = trial.query(
@@ -106,9 +106,9 @@ export class DumpedTables {
     } finally {
       trial.close();
     }
-    throw failure('SQLITE_ERROR', `virtual table ${name} cannot be made here: ${why}`, {
+    throw failure('SQLITE_ERROR', `virtual table ${name} cannot be created: ${why}`, {
       nextStep:
-        'Take it out of the dump, with the tables that it keeps, or make it another way; FTS5 and R-trees are here.',
+        'Remove it and its shadow tables from the dump, or create it with another module; FTS5 and R-trees are supported.',
     });
   }
 }

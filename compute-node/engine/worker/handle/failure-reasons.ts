@@ -15,7 +15,7 @@ const CODE_TOO_BIG = 18;
 const CODE_AUTH = 23;
 const SCHEMA_BY_HAND = /^table sqlite_(?:master|schema) may not be modified$/;
 const INSTEAD_OF_BY_HAND =
-  'CREATE, ALTER and DROP change the schema. A database that was made by hand comes in as a file, by `tidemark import`.';
+  'Change the schema with CREATE, ALTER and DROP. To load a database whose schema was edited directly, use `tidemark import`.';
 
 export class FailureReasons {
   readonly #lib: SqliteLibrary;
@@ -74,7 +74,7 @@ export class FailureReasons {
 }
 
 export function tooBig(what: string, limitBytes: number): SqlFailure {
-  return failure('SQLITE_TOOBIG', `${what} is longer than ${sizeText(limitBytes)}, which is the limit`, {
+  return failure('SQLITE_TOOBIG', `${what} exceeds the limit of ${sizeText(limitBytes)}`, {
     nextStep: 'send large values as arguments, and very large ones in parts',
   });
 }

@@ -102,8 +102,8 @@ function refusedTo(role: SqlRole): ReadonlyMap<number, Role> {
 function takesRole(needed: Role, role: SqlRole): Denial {
   return {
     kind: 'denied',
-    reason: `this takes the role '${needed}' on the volume, and the client has '${role}'`,
-    nextStep: 'Use a token that gives it.',
+    reason: `this operation requires the role '${needed}' on the volume, but the client has '${role}'`,
+    nextStep: 'Use a token that grants that role.',
   };
 }
 

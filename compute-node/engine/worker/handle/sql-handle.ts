@@ -293,10 +293,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
         restBytes: prepared.tail < end ? lib.text(prepared.tail, end - prepared.tail) : '',
       };
     });
-    if (statement === null) throw failure('SQL_NO_STATEMENT', 'the SQL text holds no statement');
+    if (statement === null) throw failure('SQL_NO_STATEMENT', 'the SQL text contains no statement');
     if (restBytes !== '' && !isBlank(restBytes)) {
       statement.finalize();
-      throw failure('SQL_MANY_STATEMENTS', 'the SQL text holds more than one statement');
+      throw failure('SQL_MANY_STATEMENTS', 'the SQL text contains more than one statement');
     }
     const answering = statement.kind === 'pragma' ? this.#prepareAnswer(sql) : null;
     if (answering !== null) statement.finalize();
@@ -386,7 +386,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     const { c } = this.#env.lib;
     c.sqlite3_interrupt(this.#db);
     const code = c.sqlite3_step(statement.pointer);
-    assert(code === CODE_INTERRUPT || code === CODE_NO_MEMORY, 'an interrupted statement went on');
+    assert(code === CODE_INTERRUPT || code === CODE_NO_MEMORY, 'an interrupted statement kept running');
   }
 
   /** Applies a changeset in the open transaction. */
@@ -503,7 +503,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (!this.#isStepping) return 0;
     // SQLite is re-preparing the statement during a step, too late to evict other clients' statements.
     this.#reasons.denial = {
-      reason: `the schema has changed, and the statement now reads ${STATEMENTS_TABLE}: send it again`,
+      reason: `the schema has changed, and the statement now reads ${STATEMENTS_TABLE}: retry the statement`,
     };
     return 1;
   }
@@ -619,7 +619,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     const { statement } = lib.withString(UNKNOWN_PRAGMA, (pragma, bytes) =>
       this.#prepareAt(pragma, bytes, 'ALTER'),
     );
-    assert(statement !== null, 'nothing to stand in for a statement');
+    assert(statement !== null, 'could not prepare a placeholder statement');
     this.#columnChanges.set(statement, change);
     // Preparing the placeholder may have overwritten the scratch memory.
     lib.heap.write(text, at, length, 'utf8');

@@ -29,13 +29,13 @@ import { installVfs, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;
 const NO_PATCHES: Patches = { byOffset: new Map() };
-const RECOVER = "Check it with sqlite3's integrity_check; .recover may save what is left.";
+const RECOVER = "Check it with sqlite3's integrity_check; .recover may salvage the remaining data.";
 /** SQLite parses the schema when it opens a database, and this error names the entry that failed. */
 const UNREAD_ENTRY = /^malformed database schema \((.*)\) - (.*(?:syntax error|unrecognized|unknown).*)$/s;
 
 const NOT_READ_WHOLE =
-  'only the header and the schema of this large file were checked; PRAGMA quick_check on the volume checks its rows';
-const NEEDS_ITS_OWN = 'that takes functions or collations of its own, which are not here';
+  'only the header and the schema of this large file were checked; run PRAGMA quick_check on the volume to check its rows';
+const NEEDS_ITS_OWN = 'the conversion requires custom functions or collations that are not available';
 
 type Refusal = Extract<CheckResult, { readonly kind: 'refused' }>;
 
@@ -92,7 +92,7 @@ class Check {
         const notes = [...told, ...this.#leaveOutModules(db), ...tellAbsentParts(db)];
         const unsearched = absentTokenizers(db);
         for (const { table, because } of unsearched)
-          notes.push(`table ${table} can be read, but neither searched nor written to: ${because}`);
+          notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
         const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
         notes.push(...rowWarnings);
@@ -144,8 +144,8 @@ class Check {
       if (reason === 'ok' && standIns.asked === 0) return notes;
       throw new Refused(
         'UNSUPPORTED',
-        `keeps its text as UTF-16, and cannot be brought to UTF-8 here: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
-        'Dump it with the program that made it, and load the dump into a new database, which will be UTF-8.',
+        `is encoded as UTF-16 and cannot be converted to UTF-8: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+        'Dump it with the program that created it, and load the dump into a new UTF-8 database.',
       );
     } finally {
       db.close();
@@ -158,12 +158,13 @@ class Check {
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       const [, name, why] = UNREAD_ENTRY.exec(error.message) ?? [];
-      if (name === undefined) throw new Refused('CORRUPT', `fails SQLite's check: ${error.message}`, RECOVER);
+      if (name === undefined)
+        throw new Refused('CORRUPT', `fails SQLite's integrity check: ${error.message}`, RECOVER);
       const { libVersion } = this.#lib.sqlite3.version;
       throw new Refused(
         'UNSUPPORTED',
-        `has '${name}' in its schema, which SQLite ${libVersion} does not understand: ${why}`,
-        'Drop it in a copy, with the program that made the file, and import that.',
+        `has '${name}' in its schema, which SQLite ${libVersion} cannot parse: ${why}`,
+        'Drop it from a copy, using the program that created the file, and import the copy.',
       );
     }
   }
@@ -175,8 +176,8 @@ class Check {
     const list = absent.map(({ table, because }) => `${table} (${because})`).join(', ');
     throw new Refused(
       'UNSUPPORTED',
-      `has virtual tables that cannot be used here: ${list}`,
-      'Import it with --partial to leave them out, or make others of them in a copy first: FTS5 and R-trees are here.',
+      `has unsupported virtual tables: ${list}`,
+      'Import it with --partial to skip them, or convert them in a copy first; FTS5 and R-trees are supported.',
     );
   }
 
@@ -199,7 +200,7 @@ class Check {
           return report.damage ?? 'ok';
         }),
       );
-      if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's check: ${reason}`, RECOVER);
+      if (reason !== 'ok') throw new Refused('CORRUPT', `fails SQLite's integrity check: ${reason}`, RECOVER);
     }
     return warnings;
   }
@@ -221,8 +222,8 @@ class Check {
       if (reason !== 'ok' || standIns.asked > 0) {
         throw new Refused(
           'UNSUPPORTED',
-          `cannot be brought to pages of ${PAGE_SIZE_BYTES} bytes here: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
-          `Do that in a copy, with the program that made it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,
+          `cannot be converted to ${PAGE_SIZE_BYTES}-byte pages: ${reason === 'ok' ? NEEDS_ITS_OWN : reason}`,
+          `Convert a copy with the program that created it: PRAGMA journal_mode=DELETE; PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM.`,
         );
       }
       return target.sizeBytes / PAGE_SIZE_BYTES;
@@ -240,8 +241,8 @@ function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[
     );
   try {
     return standIns.during(ask).map(([table, parent, count, rowid]) => {
-      const first = rowid === null ? '' : `, the first by rowid ${rowid}`;
-      return `foreign keys of table ${table} lead to no row of ${parent}: ${count} of them${first}`;
+      const first = rowid === null ? '' : `, the first at rowid ${rowid}`;
+      return `foreign keys of table ${table} refer to missing rows of ${parent}: ${count} in total${first}`;
     });
   } catch (error) {
     // A parent key may lack a UNIQUE constraint. SQLite reports that to any client that writes to the table.

@@ -62,14 +62,16 @@ function report(db: PlainDatabase, pragma: string, table: string | null): Integr
     const rows = count === 1 ? '1 row' : `${count} rows`;
     const [, problem, index] = INDEX_FAULT.exec(fault) ?? [];
     if (index === undefined) {
-      warnings.push(`the table's declaration does not hold for ${rows} (${fault}): ${REPAIR}`);
+      warnings.push(`the table's declaration is violated by ${rows} (${fault}): ${REPAIR}`);
       continue;
     }
     const isMissing = problem === 'missing from';
     const explained = isMissing ? unconvertedEntries(db, index) : nullsInIndex(db, index, counts) - 1;
     if (count > explained) return { damage: examples.get(fault) ?? fault, warnings: [] };
     if (isMissing)
-      warnings.push(`index ${index} has the type from before an ALTER COLUMN for ${rows}: run REINDEX`);
+      warnings.push(
+        `index ${index} still uses the type from before an ALTER COLUMN for ${rows}: run REINDEX`,
+      );
   }
   return { damage: null, warnings };
 }

@@ -62,7 +62,7 @@ export function absentTokenizers(db: PlainDatabase): readonly AbsentModule[] {
  * their text remain as ordinary tables.
  */
 export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): readonly string[] {
-  const notes = modules.map(({ table, because }) => `virtual table ${table} is left out: ${because}`);
+  const notes = modules.map(({ table, because }) => `virtual table ${table} was skipped: ${because}`);
   db.execute('PRAGMA writable_schema=ON');
   for (const { table } of modules) {
     db.query("DELETE FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND name = ?1", [table]);
@@ -88,7 +88,7 @@ export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): r
     );
     if (!gone.some((lost) => words.has(lost))) continue;
     db.execute(`DROP TRIGGER ${quoted(String(name))}`);
-    notes.push(`trigger ${name} of table ${table} is left out with it`);
+    notes.push(`trigger ${name} of table ${table} was skipped with it`);
   }
   return notes;
 }
@@ -108,7 +108,7 @@ export function tellAbsentParts(db: PlainDatabase): readonly string[] {
     if (because === null) continue;
     db.execute(`DROP INDEX ${quoted(String(name))}`);
     if (because.includes(VECTOR_INDEX)) dropVectors(db, String(name));
-    notes.push(`index ${name} of table ${table} is left out: ${because}`);
+    notes.push(`index ${name} of table ${table} was skipped: ${because}`);
   }
   const tables = db.query(
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid",
@@ -128,7 +128,7 @@ export function isAbsentPart({ message }: SqlFailure): boolean {
 function tableNote(db: PlainDatabase, table: string): string | null {
   const name = quoted(table);
   const unread = objection(db, `SELECT * FROM ${name}`);
-  if (unread !== null) return `table ${table} cannot be read as a whole, nor written to: ${unread}`;
+  if (unread !== null) return `table ${table} cannot be fully read or written to: ${unread}`;
   const [column] = db.query('SELECT name FROM pragma_table_info(?1) LIMIT 1', [table])[0] ?? [];
   const unwritten =
     objection(db, `INSERT INTO ${name} DEFAULT VALUES`) ??
@@ -141,12 +141,12 @@ function tableNote(db: PlainDatabase, table: string): string | null {
         [table, ABSENT.exec(unwritten)?.[3] ?? ''],
       )[0] ?? [];
     const by = trigger === undefined ? '' : ` (trigger ${trigger})`;
-    return `table ${table} can be read, but not written to in every way: ${unwritten}${by}`;
+    return `table ${table} can be read, but some writes to it will fail: ${unwritten}${by}`;
   }
   const unordered = objection(db, `SELECT DISTINCT * FROM ${name}`);
   return unordered === null
     ? null
-    : `not every column of table ${table} can be compared and sorted: ${unordered}`;
+    : `some columns of table ${table} cannot be compared or sorted: ${unordered}`;
 }
 
 function dropVectors(db: PlainDatabase, index: string): void {

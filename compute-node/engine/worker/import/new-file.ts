@@ -32,7 +32,7 @@ export class NewFile implements PlainFile {
         `a temporary file could not be written: ${(cause as Error).message}`,
         {
           cause,
-          nextStep: 'Make room on the disk of the compute node, or set TMPDIR to another.',
+          nextStep: 'Free up disk space on the compute node, or set TMPDIR to another disk.',
         },
       );
       throw this.failure;

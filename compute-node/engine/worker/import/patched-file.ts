@@ -41,7 +41,10 @@ export class PatchedFile implements PlainFile, Patches {
   /** Stores a patch. SQLite always writes whole pages. */
   write(bytes: Uint8Array, offset: number): void {
     if (this.byOffset.size * bytes.length >= MAX_PATCH_BYTES) {
-      throw new TidemarkError('TOO_LARGE', `more than ${MAX_PATCH_BYTES / MIB} MiB of it have to be changed`);
+      throw new TidemarkError(
+        'TOO_LARGE',
+        `more than ${MAX_PATCH_BYTES / MIB} MiB of the file would have to be modified`,
+      );
     }
     this.byOffset.set(offset, new Uint8Array(bytes));
     this.#sizeBytes = Math.max(this.#sizeBytes, offset + bytes.length);

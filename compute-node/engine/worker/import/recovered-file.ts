@@ -50,7 +50,7 @@ function companion(path: string): PlainFile | null {
   if (sizeBytes <= MAX_COMPANION_BYTES) return new MemoryFile(new Uint8Array(readFileSync(path)));
   throw new TidemarkError(
     'TOO_LARGE',
-    `${path} has ${Math.ceil(sizeBytes / MIB)} MiB; up to ${MAX_COMPANION_BYTES / MIB} are read with the database`,
+    `${path} is ${Math.ceil(sizeBytes / MIB)} MiB; at most ${MAX_COMPANION_BYTES / MIB} MiB can be imported with the database`,
     {
       nextStep: `Close the programs that use it, and run: sqlite3 '${path.replace(/-\w+$/, '')}' 'PRAGMA wal_checkpoint(TRUNCATE)'`,
     },

@@ -104,7 +104,7 @@ export class Utf16Rebuild {
     db.execute('COMMIT; PRAGMA writable_schema=RESET');
     if (this.#brokenTexts > 0) {
       this.#notes.push(
-        `${this.#brokenTexts} texts had halves of characters in them, which are � now: UTF-8 has no form for them`,
+        `${this.#brokenTexts} text values contained unpaired surrogates, which UTF-8 cannot represent; they were replaced with �`,
       );
     }
     return this.#notes;
@@ -125,7 +125,7 @@ export class Utf16Rebuild {
     this.#standIns.asked = before;
     this.#db.execute(`DROP INDEX ${quoted(name)}`);
     this.#notes.push(
-      `index ${name} of table ${table} is left out: it needs a function or collation that is not here`,
+      `index ${name} of table ${table} was skipped: it needs a function or collation that is not available`,
     );
   }
 

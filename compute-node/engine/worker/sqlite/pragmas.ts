@@ -43,7 +43,7 @@ export function answerPragma(
       return argument === null ? asked('UTF-8') : NOTHING;
     case 'page_size':
       if (argument === null || argument.trim() === '4096') return null;
-      return { kind: 'refused', message: 'page_size is always 4096 here' };
+      return { kind: 'refused', message: 'page_size is fixed at 4096' };
     case 'cache_size':
     case 'cache_spill':
     case 'default_cache_size':

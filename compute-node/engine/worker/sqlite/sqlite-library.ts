@@ -155,7 +155,7 @@ export class SqliteLibrary {
     this.sqlite3 = sqlite3;
     this.c = sqlite3.wasm.exports as SqliteExports;
     const stack = this.c.malloc(STACK_BYTES);
-    assert(stack !== 0, 'no memory for the stack of SQLite');
+    assert(stack !== 0, "could not allocate SQLite's stack");
     this.c._emscripten_stack_restore(stack + STACK_BYTES - (stack % STACK_ALIGNMENT));
     this.#memory = (sqlite3.wasm as unknown as { readonly memory: { readonly buffer: ArrayBuffer } }).memory;
     this.#heap = Buffer.from(this.#memory.buffer);

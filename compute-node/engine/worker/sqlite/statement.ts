@@ -90,7 +90,7 @@ export class PreparedStatement {
     if (args.length + namedArgs.length > parameters.length) {
       throw failure(
         'ARGS_INVALID',
-        `the statement has ${parameters.length} parameters, but ${args.length + namedArgs.length} arguments came`,
+        `the statement has ${parameters.length} parameters, but ${args.length + namedArgs.length} arguments were provided`,
       );
     }
     for (let i = 0; i < parameters.length; i += 1) {
@@ -139,7 +139,7 @@ export class PreparedStatement {
     if (rc === 0) return;
     if (rc === CODE_NO_MEMORY) throw noMemory(this.#lib);
     const code = this.#lib.codeName(rc & 0xff);
-    const why = code === 'SQLITE_TOOBIG' ? 'is larger than a row may be' : 'could not be bound';
+    const why = code === 'SQLITE_TOOBIG' ? 'exceeds the maximum row size' : 'could not be bound';
     throw failure(code, `parameter ${name ?? index} ${why}`);
   }
 
@@ -154,7 +154,7 @@ export class PreparedStatement {
         return lib.c.sqlite3_bind_double(this.pointer, index, value);
       case 'bigint':
         if (value < MIN_INTEGER || value > MAX_INTEGER) {
-          throw failure('ARGS_INVALID', `the integer for parameter ${index} does not fit 64 bits`);
+          throw failure('ARGS_INVALID', `the integer for parameter ${index} does not fit in 64 bits`);
         }
         return lib.c.sqlite3_bind_int64(this.pointer, index, value);
       default:
@@ -167,7 +167,7 @@ export class PreparedStatement {
     const text = this.#hasExactText ? decodeExactText(bytes) : textOf(bytes);
     if (text !== null) return text;
     throw failure('NOT_UTF8', `column ${this.columns()[index]?.name ?? index} has text that is not UTF-8`, {
-      nextStep: 'read its bytes with CAST(… AS BLOB); to mend it, write it back as UTF-8',
+      nextStep: 'read its bytes with CAST(… AS BLOB); to repair it, write it back as UTF-8',
     });
   }
 
@@ -179,7 +179,7 @@ export class PreparedStatement {
     if (this.#rowBytes <= limitBytes) return;
     throw failure('SQLITE_TOOBIG', `a row of the result is larger than ${sizeText(limitBytes)}`, {
       nextStep:
-        'Select fewer large values at a time, or raise --sql-memory-bytes: a row may take an eighth of it.',
+        'Select fewer large values at a time, or raise --sql-memory-bytes: a row may use one eighth of it.',
     });
   }
 

@@ -60,10 +60,7 @@ export class MemoryFile implements PlainFile {
 
   #grow(least: number): void {
     if (least > MAX_BYTES) {
-      throw new TidemarkError(
-        'TOO_LARGE',
-        `a temporary file of a statement grew past ${MAX_BYTES / MIB} MiB`,
-      );
+      throw new TidemarkError('TOO_LARGE', `a temporary file of a statement exceeded ${MAX_BYTES / MIB} MiB`);
     }
     const length = Math.min(MAX_BYTES, Math.max(least, FIRST_BYTES, this.#bytes.length * 2));
     const addedBytes = length - this.#bytes.length;

@@ -113,7 +113,7 @@ export class PageSource {
     }
     throw new TidemarkError(
       'INTERNAL',
-      `page ${page} at LSN ${at} was fetched ${MAX_ATTEMPTS} times in vain`,
+      `page ${page} at LSN ${at} is still unavailable after ${MAX_ATTEMPTS} fetches`,
     );
   }
 
@@ -195,7 +195,7 @@ export class PageSource {
       if (!isLate && !reader.isInterrupted()) continue;
       const left = this.#requests.get(request);
       if (left !== undefined) left.isAhead = true;
-      if (isLate) throw new TidemarkError('TIMEOUT', `no page was read within ${ANSWER_TIMEOUT_MS} ms`);
+      if (isLate) throw new TidemarkError('TIMEOUT', `a page read timed out after ${ANSWER_TIMEOUT_MS} ms`);
       throw new TidemarkError('INTERRUPTED', 'interrupted while reading a page');
     }
   }

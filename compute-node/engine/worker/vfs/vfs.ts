@@ -269,7 +269,8 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
   view.setUint32(table + 16, lib.ownedString(VFS_NAME), true); // zName
   for (const at of SYSTEM_METHODS_AT) view.setUint32(table + at, lib.pointer(system + at), true);
   const rc = lib.c.sqlite3_vfs_register(table, 0);
-  if (rc !== OK) throw new TidemarkError('INTERNAL', `SQLite did not take the VFS: ${lib.codeName(rc)}`);
+  if (rc !== OK)
+    throw new TidemarkError('INTERNAL', `SQLite could not register the VFS: ${lib.codeName(rc)}`);
 
   return {
     expect: (client) => {

@@ -182,10 +182,10 @@ export class VolumeFile implements Reader {
 
   /** Writes one page into the overlay. Throws TOO_LARGE at the transaction's size limit. */
   write(bytes: Uint8Array, offset: number): void {
-    assert(this.#lock >= LOCK.reserved, 'a write without the writer lock');
+    assert(this.#lock >= LOCK.reserved, 'a write requires the writer lock');
     assert(
       bytes.length === PAGE_SIZE_BYTES && offset % PAGE_SIZE_BYTES === 0,
-      'a write that is not one page',
+      'a write must be exactly one page',
     );
     const page = offset / PAGE_SIZE_BYTES + 1;
     const ownSize = Math.max(this.#ownSizePages ?? this.sizePages(), page);
@@ -194,7 +194,7 @@ export class VolumeFile implements Reader {
   }
 
   truncate(sizeBytes: number): void {
-    assert(this.#lock >= LOCK.reserved, 'a truncate without the writer lock');
+    assert(this.#lock >= LOCK.reserved, 'a truncate requires the writer lock');
     const pages = Math.ceil(sizeBytes / PAGE_SIZE_BYTES);
     this.#ownSizePages = pages;
     for (const [page, frame] of this.#overlay) {
@@ -219,13 +219,13 @@ export class VolumeFile implements Reader {
   /** Submits the overlay's changes as one MTR. The VFS calls this for FCNTL_COMMIT_PHASETWO. */
   commit(): void {
     if (this.#overlay.size === 0) return;
-    assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit without the writer lock');
-    assert(this.isNewest, 'a commit that is not based on the newest one');
-    assert(!this.#isDoomed, 'a commit of a transaction that was refused');
+    assert(this.#lock >= LOCK.reserved && this.#owner.holdsWriterLock(), 'a commit requires the writer lock');
+    assert(this.isNewest, 'a commit must be based on the latest commit');
+    assert(!this.#isDoomed, 'a rejected transaction must not commit');
 
     const baseSize = this.#baseSizePages ?? 0;
     const first = this.#overlay.get(1) ?? this.#view.cache.peek(1, this.#readPoint);
-    assert(first !== null, 'a commit that does not know page 1');
+    assert(first !== null, 'a commit requires page 1');
     const newSize = databasePages(first);
     this.#header.set(first.subarray(0, HEADER_BYTES));
     const writtenCounter = this.#overlay.has(1) ? changeCounterOf(first) : 0;

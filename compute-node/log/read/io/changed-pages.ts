@@ -44,7 +44,7 @@ async function askPg(
   for (;;) {
     const range = { volume, pg: config.pg, afterLsn, throughLsn, requiredScl, afterPage };
     const request = { clusterId: options.clusterId, ...range };
-    const reply = await askSegment(options, nodes, 'changedPages', request, 'which pages changed');
+    const reply = await askSegment(options, nodes, 'changedPages', request, 'the changed pages');
     for (const page of reply.pages) pages.add(page);
     const last = reply.pages[reply.pages.length - 1];
     if (reply.done || last === undefined) return;

@@ -35,7 +35,7 @@ export async function findCommit(
   tailOf: (pg: PgIndex) => Lsn = () => bounds.throughLsn,
 ): Promise<FoundCommit | null> {
   const run = runById(manifest.runs, bounds.run);
-  if (run === null) throw new TidemarkError('CUT', `there is no run ${bounds.run}`);
+  if (run === null) throw new TidemarkError('CUT', `run ${bounds.run} does not exist`);
   const found = await Promise.all(
     manifest.pgs.map((config): Promise<FoundCommit | null> => {
       const closing = closingTail(run, config.pg);
@@ -81,6 +81,6 @@ async function askPg(
   nodes: readonly NodeId[],
   request: FindCommitRequest,
 ): Promise<FoundCommit | null> {
-  const reply = await askSegment(options, nodes, 'findCommit', request, 'what was committed when');
+  const reply = await askSegment(options, nodes, 'findCommit', request, 'the commit times');
   return reply.lsn === NO_LSN ? null : { lsn: reply.lsn, micros: reply.commitTimeMicros };
 }

@@ -18,7 +18,7 @@ import type { VolumeLog, VolumeLogStatus, SubmittedMtr } from '../../volume-log.
 import { readStatus } from '../read-status.ts';
 import { ServedSegments } from '../served-segments.ts';
 
-export const READONLY_REASON = 'a moment of the past is read-only; clone it to write to it';
+export const READONLY_REASON = 'a past point in time is read-only; clone it to write to it';
 
 /** A read refreshes PG membership that is older than this: nodes can change while the log is open. */
 const MEMBERS_AGE_MS = 10_000;
@@ -119,7 +119,7 @@ export class PastLog implements VolumeLog {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#reader.stop(
-      new TidemarkError('UNAVAILABLE', `${this.name} was closed`, { nextStep: 'Open it again.' }),
+      new TidemarkError('UNAVAILABLE', `${this.name} was closed`, { nextStep: 'Reopen it.' }),
     );
     this.#options.onClosed();
   }

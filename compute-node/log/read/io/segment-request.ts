@@ -47,8 +47,8 @@ export async function askSegment<M extends SegmentQuestion>(
     if (clock.now().monotonicMs >= deadlineMs) {
       throw new TidemarkError(
         'NO_QUORUM',
-        `no storage node of PG ${request.pg} could say ${what}: ${problems.join('; ')}`,
-        { nextStep: 'Check with `tidemark status` which storage nodes are reachable, then try again.' },
+        `no storage node of PG ${request.pg} could report ${what}: ${problems.join('; ')}`,
+        { nextStep: 'Run `tidemark status` to see which storage nodes are reachable, then retry.' },
       );
     }
     await pause(timers, RETRY_PAUSE_MS);

@@ -128,7 +128,10 @@ export class FollowedLog implements VolumeLog, OthersChanges {
   /** Applies an update from the primary and advances the VDL past it. */
   take({ firstLsn, pages }: PagesChanged): void {
     if (this.#ended !== null) return;
-    assert(firstLsn === this.#vdl + 1, `news from LSN ${firstLsn} on, after ${this.#vdl}`);
+    assert(
+      firstLsn === this.#vdl + 1,
+      `the feed update starts at LSN ${firstLsn}, but the replica is at ${this.#vdl}`,
+    );
     for (const listener of this.#changeListeners) listener({ firstLsn, pages });
     for (const [i, page] of pages.entries()) {
       this.#requiredScls[pgOfPage(page, this.#manifest.pgPages)] = toLsn(firstLsn + i);
@@ -222,7 +225,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.end(new TidemarkError('UNAVAILABLE', `volume '${this.name}' is not followed any more`));
+    this.end(new TidemarkError('UNAVAILABLE', `the read replica of volume '${this.name}' is closed`));
     this.#options.onClosed();
   }
 
@@ -235,6 +238,6 @@ export class FollowedLog implements VolumeLog, OthersChanges {
   }
 
   #writtenElsewhere(): TidemarkError {
-    return new TidemarkError('UNSUPPORTED', `volume '${this.name}' is written to at another compute node`);
+    return new TidemarkError('UNSUPPORTED', `the primary of volume '${this.name}' is another compute node`);
   }
 }

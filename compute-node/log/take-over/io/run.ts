@@ -127,7 +127,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
     const end = await runAttempt(options, epoch, deadlineMs);
     if (end.kind === 'done') {
       const tookMs = Math.round(clock.now().monotonicMs - startedMs);
-      logger.log('info', 'volume taken over', { volume: name.name, epoch: formatEpoch(epoch), tookMs });
+      logger.log('info', 'took over the volume', { volume: name.name, epoch: formatEpoch(epoch), tookMs });
       return end.takenOver;
     }
     highest = Math.max(highest, epoch.number, end.promised?.number ?? 0);
@@ -140,7 +140,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
     }
     if (pauseMs === null || lostRaces > MAX_LOST_RACES || clock.now().monotonicMs + pauseMs >= deadlineMs)
       throw end.error;
-    logger.log('info', 'taking over again', {
+    logger.log('info', 'retrying the takeover', {
       volume: name.name,
       epoch: formatEpoch(epoch),
       error: end.error,

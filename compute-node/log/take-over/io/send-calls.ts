@@ -98,7 +98,7 @@ function callUnary(
     case 'registerPrepare':
       return client.call('registerPrepare', call.body, options);
     default:
-      return assertNever(call, 'take-over call');
+      return assertNever(call, 'takeover call');
   }
 }
 
@@ -132,7 +132,7 @@ class AppendLane {
     onBody: (reply: AppendReply) => void,
     onProblem: (problem: unknown) => void,
   ): void {
-    const late = new TidemarkError('TIMEOUT', `no answer within ${TIMEOUT_MS.append} ms`);
+    const late = new TidemarkError('TIMEOUT', `no response within ${TIMEOUT_MS.append} ms`);
     const timer = this.#timers.after(TIMEOUT_MS.append, () => this.#giveUp(late));
     this.#waiting.set(request.pg, { request, isSent: false, timer, onBody, onProblem });
     this.#sendAll();

@@ -85,7 +85,7 @@ export class DurabilityWaiters {
           `no write quorum confirmed LSN ${waiter.lsn} within ${this.#timeoutMs} ms${because}; it may or may not become durable`,
           {
             nextStep:
-              'Read the data to see whether the change is there before repeating it; check `tidemark status` for storage nodes that are down.',
+              'Check whether the change was applied before you retry. Run `tidemark status` to find storage nodes that are down.',
           },
         ),
       );

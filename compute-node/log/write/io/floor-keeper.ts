@@ -148,7 +148,7 @@ export class FloorKeeper {
       if (wanted !== null && wanted > this.#retention.floor) await this.#raise(nowMs);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      this.#logger.log('warn', 'the retention floor could not be raised; tried again later', { error });
+      this.#logger.log('warn', 'could not advance the GC horizon; will retry', { error });
     } finally {
       this.#isRaising = false;
     }
@@ -190,7 +190,7 @@ export class FloorKeeper {
     this.#told = new Set();
     this.#tellingSince = new Map();
     this.#onCommitted(content.value);
-    this.#logger.log('debug', 'raised the retention floor', { name, floor: this.#retention.floor });
+    this.#logger.log('debug', 'advanced the GC horizon', { name, floor: this.#retention.floor });
   }
 
   #pauseMs(): number {

@@ -78,8 +78,10 @@ export class ReadConfirmation {
       waiter.reject(
         new TidemarkError(
           'NO_QUORUM',
-          `fewer than three storage nodes confirmed within ${this.#timeoutMs} ms that this is still the writer`,
-          { nextStep: 'Check with `tidemark status` which storage nodes are reachable, then read again.' },
+          `fewer than three storage nodes confirmed within ${this.#timeoutMs} ms that this compute node is still the primary`,
+          {
+            nextStep: 'Run `tidemark status` to see which storage nodes are reachable, then retry the read.',
+          },
         ),
       );
     }

@@ -73,7 +73,7 @@ export async function finishRegisterMove(
     await directory.moveRegisters(name, await members.moveRegisters(registers.members));
   } catch (error) {
     if (!isTidemarkError(error)) throw error;
-    logger.log('warn', 'a move of registers could not be finished; tried again at the next opening', {
+    logger.log('warn', 'could not finish moving the registers; will retry when the volume is next opened', {
       volume: name.name,
       error,
     });
@@ -95,6 +95,6 @@ function tooLate(members: readonly NodeId[]): TidemarkError {
   return new TidemarkError(
     'NO_QUORUM',
     `the manifest register did not move to ${members.join(', ')} within ${TIMEOUT_MS} ms`,
-    { nextStep: 'Check with `tidemark status` that its storage nodes are up, then ask again.' },
+    { nextStep: 'Run `tidemark status` to check that its storage nodes are up, then retry.' },
   );
 }

@@ -49,11 +49,11 @@ export class WritableWaiters {
       reject(
         new TidemarkError(
           obstacle?.code ?? 'NO_QUORUM',
-          `${name} took no writes for ${timeoutMs} ms: ${hardeningRecords} records wait for a write quorum${because}`,
+          `${name} accepted no writes for ${timeoutMs} ms: ${hardeningRecords} records are waiting for a write quorum${because}`,
           {
             nextStep:
               obstacle?.nextStep ??
-              'Check with `tidemark status` that four storage nodes of six are up, then retry.',
+              'Run `tidemark status` to check that four of six storage nodes are up, then retry.',
           },
         ),
       );

@@ -63,7 +63,7 @@ export class WriterCalls {
         onEvent({ kind: 'manifest-refused', promised: outcome.promised });
         return;
       case 'failed':
-        logger.log('warn', 'too few storage nodes took the next manifest; proposed again', { name, version });
+        logger.log('warn', 'too few storage nodes accepted the new manifest; retrying', { name, version });
         onEvent({ kind: 'manifest-failed', version });
         return;
       default:

@@ -333,7 +333,7 @@ class WrittenLog implements AdministeredLog {
       await this.#durability.wait(this.#writer.headLsn, this.#nowMs());
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      this.#options.logger.log('warn', 'closing a volume whose last commits no quorum confirmed', {
+      this.#options.logger.log('warn', 'closing a volume whose last commits were not confirmed by a quorum', {
         name: this.name,
         error,
       });
@@ -402,7 +402,7 @@ class WrittenLog implements AdministeredLog {
         for (const listener of this.#vdlListeners) listener(effect.vdl);
         return;
       case 'deposed':
-        this.#options.logger.log('warn', 'deposed: a newer epoch is promised', {
+        this.#options.logger.log('warn', 'deposed: a storage node promised a newer epoch', {
           name: this.name,
           epoch: formatEpoch(this.epoch),
           by: formatEpoch(effect.by),

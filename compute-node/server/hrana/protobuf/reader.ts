@@ -66,7 +66,7 @@ export class MessageReader {
     const [start, end] = this.#delimited();
     const text = this.#bytes.toString('utf8', start, end);
     if (text.includes(REPLACEMENT) && !isUtf8(this.#bytes.subarray(start, end))) {
-      throw new MalformedError('a string of the message is not in UTF-8', 'send other bytes as a blob');
+      throw new MalformedError('a string in the message is not in UTF-8', 'send binary data as a blob');
     }
     return text;
   }
@@ -98,7 +98,7 @@ export class MessageReader {
         this.#skip(4);
         break;
       default:
-        throw new MalformedError(`the message has a field of the unknown wire type ${this.#wire}`);
+        throw new MalformedError(`the message has a field with unknown wire type ${this.#wire}`);
     }
   }
 
@@ -133,7 +133,7 @@ export class MessageReader {
       if (i < 5) value |= (byte & 0x7f) << (7 * i);
       if (byte < 0x80) return value >>> 0;
     }
-    throw new MalformedError('a number of the message has more than 64 bits');
+    throw new MalformedError('a number in the message has more than 64 bits');
   }
 
   #varint64(): bigint {

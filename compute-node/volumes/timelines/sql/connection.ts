@@ -247,7 +247,7 @@ export class TimelineConnection implements EngineConnection {
     const parsed = parseTimelineStatement(statement);
     if (!this.isAutocommit) {
       throw sqlFailure('SQLITE_ERROR', `cannot ${wordsOf(parsed)} from within a transaction`, {
-        nextStep: 'COMMIT or ROLLBACK first: it could not be rolled back with the rest.',
+        nextStep: 'COMMIT or ROLLBACK first: this statement cannot be rolled back with the transaction.',
       });
     }
     try {

@@ -35,7 +35,7 @@ export function timelineParameters(sql: string): readonly string[] {
 function parse(sql: string, bind: Bind): TimelineStatement {
   if (sql.length > MAX_STATEMENT_CHARS) {
     throw sqlFailure('TOO_LARGE', `the statement is longer than ${MAX_STATEMENT_CHARS} characters`, {
-      nextStep: 'Names and moments are short: leave out comments and blanks.',
+      nextStep: 'Remove comments and extra whitespace from the statement.',
     });
   }
   const kind = timelineStatementKind(sql)!;
@@ -120,7 +120,7 @@ class Parser {
     }
     this.#next++;
     if (this.#peek().text.startsWith('@')) {
-      throw this.#expected("a moment is named by AT 'moment', not by @");
+      throw this.#expected("AT 'when' instead of @");
     }
     return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
   }
@@ -128,7 +128,7 @@ class Parser {
   #moment(): string {
     const token = this.#peek();
     if (token.kind !== 'word' && token.kind !== 'quoted' && token.kind !== 'parameter') {
-      throw this.#expected("a moment within quotes, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");
+      throw this.#expected("a quoted point in time, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");
     }
     this.#next++;
     return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
@@ -179,7 +179,7 @@ function binderOf({ args, namedArgs }: Pick<Statement, 'args' | 'namedArgs'>): B
     throw sqlFailure(
       'BAD_REQUEST',
       `parameter ${parameter} has ${value === null ? 'no value' : 'a value that is not text'}`,
-      { nextStep: 'Bind a text to it.' },
+      { nextStep: 'Bind a text value to it.' },
     );
   };
 }

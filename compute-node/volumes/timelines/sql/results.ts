@@ -91,8 +91,8 @@ export async function runTimelineStatement(
       if (statement.volume === null && context.moment !== null) {
         throw new TidemarkError(
           'BAD_REQUEST',
-          `${volume}@${formatMoment(context.moment)} is a moment of the past, which cannot go back`,
-          { nextStep: `Say which volume is to go back: BACKTRACK ${volume} TO '…'.` },
+          `${volume}@${formatMoment(context.moment)} is a read-only point in time and cannot be backtracked`,
+          { nextStep: `Specify the volume to backtrack: BACKTRACK ${volume} TO '…'.` },
         );
       }
       const { name, to, undo } = await timelines.backtrack(

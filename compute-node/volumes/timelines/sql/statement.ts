@@ -3,12 +3,12 @@
  * them: each begins with two words that no SQL of its own begins with, so that nothing it understands is ever
  * taken from it.
  *
- *   CREATE CLONE name [FROM volume] [AT 'moment']
- *   CREATE SNAPSHOT name [OF volume] [AT 'moment']
+ *   CREATE CLONE name [FROM volume] [AT 'when']
+ *   CREATE SNAPSHOT name [OF volume] [AT 'when']
  *   ALTER VOLUME [name] SET foreign_keys = {ON | OFF}
  *   DROP VOLUME name
  *   DROP SNAPSHOT name [OF volume]
- *   BACKTRACK [volume] TO 'moment'
+ *   BACKTRACK [volume] TO 'when'
  *   SHOW VOLUMES
  *   SHOW SNAPSHOTS [OF volume]
  *
@@ -36,12 +36,12 @@ export type TimelineStatement =
   | { readonly kind: 'show-snapshots'; readonly of: string | null };
 
 export const STATEMENT_FORMS: Readonly<Record<TimelineStatement['kind'], string>> = {
-  'create-clone': "CREATE CLONE name [FROM volume] [AT 'moment']",
-  'create-snapshot': "CREATE SNAPSHOT name [OF volume] [AT 'moment']",
+  'create-clone': "CREATE CLONE name [FROM volume] [AT 'when']",
+  'create-snapshot': "CREATE SNAPSHOT name [OF volume] [AT 'when']",
   'alter-volume': 'ALTER VOLUME [name] SET foreign_keys = ON',
   'drop-volume': 'DROP VOLUME name',
   'drop-snapshot': 'DROP SNAPSHOT name [OF volume]',
-  backtrack: "BACKTRACK [volume] TO 'moment'",
+  backtrack: "BACKTRACK [volume] TO 'when'",
   'show-volumes': 'SHOW VOLUMES',
   'show-snapshots': 'SHOW SNAPSHOTS [OF volume]',
 };

@@ -43,7 +43,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     edits: [
       {
         file: READ_REQUESTS,
-        find: "throw new TidemarkError('GONE', `history below ${retention.floor} is not kept`);",
+        find: "throw new TidemarkError('GONE', `history below ${retention.floor} is no longer retained`);",
         replace: '',
       },
     ],
@@ -183,7 +183,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
       },
       {
         file: VOLUME_FILE,
-        find: "assert(this.isNewest, 'a commit that is not based on the newest one');",
+        find: "assert(this.isNewest, 'a commit must be based on the latest commit');",
         replace: '',
       },
       {

@@ -433,7 +433,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: MANIFESTS,
-        find: 'if (run.lastLsn !== null && same.lastLsn !== run.lastLsn) return `its run ${run.id} was closed elsewhere`;',
+        find: 'if (run.lastLsn !== null && same.lastLsn !== run.lastLsn)\n      return `its run ${run.id} was closed at a different LSN`;',
         replace: '',
       },
     ],

@@ -12,7 +12,7 @@ it('tells of a full disk once it has lasted, at the start at once, and when it i
   say(shortage);
   say(shortage);
   expect(notices.news()?.text).toMatch(
-    /az1-a has 1.0 MiB left on the disk of \/data\/az1-a, and 384.0 MiB are/,
+    /az1-a has 1.0 MiB left on the disk of \/data\/az1-a, but 384.0 MiB are/,
   );
   say(shortage);
   expect(notices.news()).toBeNull();

@@ -32,7 +32,7 @@ describe('how far the level of a cluster can go', () => {
       level: 1,
       highest: 3,
       possible: 2,
-      hindrances: ['storage node b (version 9.9.9) knows level 2 only'],
+      hindrances: ['storage node b (version 9.9.9) supports only level 2'],
     });
   });
 
@@ -46,8 +46,8 @@ describe('how far the level of a cluster can go', () => {
     expect(report([told(3), told(3, [old, named]), told(3, [old])])).toMatchObject({
       possible: 1,
       hindrances: [
-        'a process on 10.0.0.7 knows level 1 only',
-        'compute node c2 on 10.0.0.8 knows level 2 only',
+        'a process on 10.0.0.7 supports only level 1',
+        'compute node c2 on 10.0.0.8 supports only level 2',
       ],
     });
   });
@@ -55,7 +55,7 @@ describe('how far the level of a cluster can go', () => {
   it('nowhere while a node does not answer, unless that is being emptied', () => {
     expect(report([told(3), null, told(3)])).toMatchObject({
       possible: 1,
-      hindrances: ['storage node b does not answer'],
+      hindrances: ['storage node b does not respond'],
     });
     expect(report([told(3), null, told(3)], { draining: ['b'] })).toMatchObject({
       possible: 3,

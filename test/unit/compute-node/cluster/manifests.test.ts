@@ -74,7 +74,7 @@ describe('the next term', () => {
       [1, 1_039],
       [7, 17],
     ] as const) {
-      expect(() => nextManifest(before, found, to(runId, lsn))).toThrow(/is not of run/);
+      expect(() => nextManifest(before, found, to(runId, lsn))).toThrow(/is not in run/);
     }
   });
 
@@ -90,7 +90,7 @@ describe('the next term', () => {
 
   it('never closes below the head run, nor under an older epoch', () => {
     const found = { vdl: toLsn(1_039), tails: [toLsn(38), toLsn(40)], lastCommitTimeMicros: 0 };
-    expect(() => nextManifest(before, found, term(5))).toThrow(/before the head run/);
+    expect(() => nextManifest(before, found, term(5))).toThrow(/precedes the head run/);
     expect(() => nextManifest(before, { ...found, vdl: toLsn(1_040) }, term(2))).toThrow(
       /cannot be followed/,
     );

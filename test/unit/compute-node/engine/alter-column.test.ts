@@ -136,7 +136,7 @@ describe('ALTER COLUMN', () => {
     ['ALTER TABLE t ALTER COLUMN u TO u', 'UNIQUE constraint cannot be altered'],
     ['ALTER TABLE t ALTER COLUMN b TO b AS (u)', 'GENERATED constraint cannot be altered'],
     ['ALTER TABLE t ALTER COLUMN g TO g', 'GENERATED constraint cannot be altered'],
-    ['ALTER TABLE t ALTER COLUMN b TO b TEXT, d TEXT', 'it is not one column'],
+    ['ALTER TABLE t ALTER COLUMN b TO b TEXT, d TEXT', 'it is not a single column definition'],
     ['ALTER TABLE t ALTER COLUMN b TO b TEXT) --', 'error in adding'],
     ['ALTER TABLE t ALTER COLUMN b TO b TEXT NOT', 'error in adding'],
     ['ALTER TABLE t ALTER COLUMN b TO b CHECK (missing > 1)', 'no such column: missing'],
@@ -144,7 +144,10 @@ describe('ALTER COLUMN', () => {
     ['ALTER TABLE t ALTER COLUMN b TO b COLLATE missing', 'no such collation sequence: missing'],
     ['ALTER TABLE t ALTER COLUMN b TO', 'syntax error'],
     ['ALTER TABLE t ALTER b TO b TEXT', 'syntax error'],
-    ['ALTER TABLE w ALTER COLUMN k TO k PRIMARY KEY COLLATE NOCASE', 'the rows of w lie in the order of k'],
+    [
+      'ALTER TABLE w ALTER COLUMN k TO k PRIMARY KEY COLLATE NOCASE',
+      'the rows of w are stored in the order of k',
+    ],
   ])('refuses %s, and leaves all as it was', async (sql, why) => {
     const { h, c } = await withTable(
       'CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, b, u UNIQUE, g AS (u + 1))',

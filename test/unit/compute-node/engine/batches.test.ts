@@ -578,7 +578,7 @@ describe('policy', () => {
     expect(answer('PRAGMA synchronous = OFF')).toBe(undefined);
     expect(answer('PRAGMA synchronous')).toBe(2n);
     expect(answer('PRAGMA cache_size = 100000')).toBe(undefined);
-    expect(h.errorOf(c, 'PRAGMA page_size = 1024')?.message).toContain('page_size is always 4096');
+    expect(h.errorOf(c, 'PRAGMA page_size = 1024')?.message).toContain('page_size is fixed at 4096');
     expect(answer('PRAGMA page_size')).toBe(4096n);
   });
 

@@ -90,10 +90,10 @@ describe('a dump with a virtual table', () => {
     const fts = 'CREATE VIRTUAL TABLE f USING fts5(body)';
     for (const [sql, why] of [
       [entry('f', 'CREATE VIRTUAL TABLE f USING spellfix1(body)'), 'no such module: spellfix1'],
-      [entry('f', 'CREATE VIRTUAL TABLE f USING fts5(body'), 'f cannot be made here'],
-      [entry('f', 'CREATE TABLE f (x)'), 'no virtual table of that name'],
-      [entry('g', fts), 'no virtual table of that name'],
-      [entry('f', `${fts}; DROP TABLE f`), 'no virtual table of that name'],
+      [entry('f', 'CREATE VIRTUAL TABLE f USING fts5(body'), 'f cannot be created'],
+      [entry('f', 'CREATE TABLE f (x)'), 'does not create a virtual table of that name'],
+      [entry('g', fts), 'does not create a virtual table of that name'],
+      [entry('f', `${fts}; DROP TABLE f`), 'does not create a virtual table of that name'],
       [entry('T', 'CREATE VIRTUAL TABLE T USING fts5(body)'), 'already exists'],
       [entry('f', fts).replace(',0,', ',2,'), 'may not be modified'],
       [`${entry('f', fts).slice(0, -1)}, ('table','g','g',0,'x')`, 'may not be modified'],

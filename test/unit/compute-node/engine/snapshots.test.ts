@@ -255,7 +255,7 @@ describe('a volume that takes no writes', () => {
     h.turn();
     const refusal = {
       code: 'DISK_FULL',
-      message: `no write can begin: ${obstacle.why}; reads go on`,
+      message: `writes are blocked: ${obstacle.why}; reads still work`,
       nextStep: 'Free space.',
     };
     expect(resultsOf(h.output(waiting), 1)[0]?.error).toMatchObject(refusal);
@@ -272,7 +272,7 @@ describe('a volume that takes no writes', () => {
     h.core.accept({ kind: 'obstacle', obstacle: passing });
     expect(h.errorOf(a, 'DELETE FROM t')).toMatchObject({
       code: 'NO_QUORUM',
-      message: expect.stringContaining(`too few storage nodes answer (${obstacle.why})`),
+      message: expect.stringContaining(`too few storage nodes respond (${obstacle.why})`),
     });
   });
 

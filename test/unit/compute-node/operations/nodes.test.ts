@@ -7,8 +7,8 @@ import { TEST_NODES } from '../../../support/storage-cluster.ts';
 const SPARE = 'az1-c' as NodeId;
 
 it.each([
-  [0, 'az1-c can be switched off.'],
-  [1, 'az1-c still holds 1 segment(s): leave it running'],
+  [0, 'az1-c can be shut down.'],
+  [1, 'az1-c still stores 1 segment(s): leave it running'],
 ])('ends a drain that leaves %i segments with "%s"', async (segments, note) => {
   const cluster = { nodes: [...TEST_NODES, { nodeId: SPARE, az: 'az1', address: '' }], draining: [] };
   const view = { value: cluster, refresh: async () => cluster, change: async () => cluster };

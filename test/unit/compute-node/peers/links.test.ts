@@ -77,7 +77,7 @@ class FakeConnection implements EngineConnection {
     const { sql, args } = (step as Step).statement;
     this.begun += 1;
     for (const [i, value] of args.entries()) {
-      if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the program was interrupted');
+      if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the batch was interrupted');
       if (i === args.length - 1 && sql.startsWith('INSERT')) this.committed.push(sql);
       this.given += 1;
       await onEvent({ kind: 'rows', rows: [[value]] });

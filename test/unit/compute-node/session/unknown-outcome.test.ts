@@ -21,7 +21,8 @@ function connectionThat(run: EngineConnection['run'], isAutocommit = true): Engi
 
 function unknownAfter(code: 'DEPOSED' | 'NO_QUORUM'): EngineConnection['run'] {
   const cause = new TidemarkError(code, 'why');
-  return () => Promise.reject(new TidemarkError('OUTCOME_UNKNOWN', 'committed or not', { cause }));
+  return () =>
+    Promise.reject(new TidemarkError('OUTCOME_UNKNOWN', 'may or may not have been committed', { cause }));
 }
 
 const works: EngineConnection['run'] = async () => ({ lsn: 7 as never, isAutocommit: true });
@@ -69,7 +70,7 @@ describe('a stream whose commit has an unknown outcome', () => {
     const stream = sessions.open(async () =>
       connectionThat(async () => {
         void stream.close();
-        throw new TidemarkError('OUTCOME_UNKNOWN', 'committed or not');
+        throw new TidemarkError('OUTCOME_UNKNOWN', 'may or may not have been committed');
       }),
     );
     const asked = stream.run({ steps: [stepOf('COMMIT')], consistency: STRONG, onEvent: () => {} });

@@ -35,7 +35,7 @@ describe('what stands in the way of a directory', () => {
     symlinkSync(join(folder, 'gone', 'far'), link);
     const toNowhere = thrownBy(() => mkdirSync(link, { recursive: true }));
     expect(fileError('no start', link, toNowhere).message).toContain(
-      `${link} leads to a place that is not there`,
+      `${link} refers to a location that does not exist`,
     );
   });
 
@@ -43,12 +43,14 @@ describe('what stands in the way of a directory', () => {
     const place = join(folder, 'theirs');
     mkdirSync(place);
     const own = process.getuid?.();
-    expect(fileError('no start', place, system('EACCES')).message).toContain(`may not write to ${place}`);
+    expect(fileError('no start', place, system('EACCES')).message).toContain(
+      `has no permission to write to ${place}`,
+    );
     // Only root can make something that is another user's; for everybody else the root directory is.
     if (own === 0) chownSync(place, 12_345, 12_345);
     const theirs = own === 0 ? place : '/';
     const error = fileError('no start', join(theirs, 'new'), system('EACCES', join(theirs, 'new')));
-    expect(error.message).toMatch(new RegExp(`${theirs} belongs to .+, and this process runs as`));
+    expect(error.message).toMatch(new RegExp(`${theirs} belongs to .+, but this process runs as`));
     expect(error.nextStep).toContain('chown');
   });
 

@@ -20,7 +20,7 @@ it('reads what was written, and refuses it cut short', () => {
     fc.property(fc.array(anyStep, { minLength: 1 }), (steps) => {
       const { bytes } = steps.reduce((writer, step) => writer.add(step), new StepWriter());
       expect([...readSteps(bytes)]).toEqual(steps);
-      expect(() => [...readSteps(bytes.subarray(0, -1))]).toThrow(/ends inside a commit/);
+      expect(() => [...readSteps(bytes.subarray(0, -1))]).toThrow(/ends in the middle of a commit/);
     }),
   );
 });

@@ -61,14 +61,14 @@ describe('the level of a process', () => {
       why = reason;
     });
     expect(isTidemarkError(why, 'WRONG_FORMAT')).toBe(true);
-    expect(String(why)).toContain('storage node az1-a knows level 2 only');
+    expect(String(why)).toContain('storage node az1-a supports only level 2');
     expect(level.inForce).toBe(1);
   });
 
   it('keeps away from processes that do not know it', () => {
     const level = new ProcessLevel({ who: 'c', highest: 2, inForce: 2 });
     expect(level.whyNotWith({ who: 'old', highest: FIRST_LEVEL })?.message).toContain(
-      'old knows level 1 only',
+      'old supports only level 1',
     );
     expect(level.whyNotWith({ who: 'newer', highest: 3 })).toBe(null);
   });
@@ -129,6 +129,6 @@ describe('levels on a stream', () => {
       (why) => taken.push(why.message),
     );
     gate.take({ text: 'a', level: 3 });
-    expect(taken).toEqual(['this cluster is at level 3, and c knows level 2 only']);
+    expect(taken).toEqual(['this cluster is at level 3, but c supports only level 2']);
   });
 });

@@ -52,7 +52,7 @@ describe('boxcars', () => {
         expect(followsOn(first, { ...second, birthEpoch: other })).toBe(false);
         expect(followsOn(first, { ...second, pg: toPgIndex(boxcar.pg + 1) })).toBe(false);
         expect(followsOn(first, { ...second, volume: 'other' as VolumeId })).toBe(false);
-        expect(() => concatBoxcars(second, first)).toThrow(/do not follow/);
+        expect(() => concatBoxcars(second, first)).toThrow(/are not consecutive/);
       }),
     );
   });

@@ -112,8 +112,8 @@ describe('PgTracker', () => {
   });
 
   it('has six different members', () => {
-    expect(() => new PgTracker(single(NODES.slice(1)))).toThrow(/6 different/);
-    expect(() => new PgTracker(single([...NODES.slice(1), A2]))).toThrow(/6 different/);
+    expect(() => new PgTracker(single(NODES.slice(1)))).toThrow(/6 distinct/);
+    expect(() => new PgTracker(single([...NODES.slice(1), A2]))).toThrow(/6 distinct/);
   });
 
   it('agrees with its dumb twin', () => {

@@ -32,8 +32,8 @@ describe('a quorum set', () => {
   it('has one or two sets of six different nodes', () => {
     expect(() => new QuorumSet([])).toThrow();
     expect(() => new QuorumSet([OLD, NEW, OLD])).toThrow();
-    expect(() => new QuorumSet([OLD.slice(1)])).toThrow(/6 different/);
-    expect(() => new QuorumSet([[...OLD.slice(1), 'a2' as NodeId]])).toThrow(/6 different/);
+    expect(() => new QuorumSet([OLD.slice(1)])).toThrow(/6 distinct/);
+    expect(() => new QuorumSet([[...OLD.slice(1), 'a2' as NodeId]])).toThrow(/6 distinct/);
   });
 
   it('agrees with counting, and any read quorum meets any write quorum in each set', () => {

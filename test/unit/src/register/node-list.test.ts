@@ -29,13 +29,13 @@ describe('node list', () => {
   it('says what is wrong with a bad one', () => {
     expect(refused('')).toMatch(/empty/);
     expect(refused('az1-a@127.0.0.1:7101')).toMatch(/NODE=AZ@HOST:PORT/);
-    expect(refused('a b=az1@h:1')).toMatch(/"a b" cannot be a node id/);
+    expect(refused('a b=az1@h:1')).toMatch(/"a b" is not a valid node id/);
     expect(refused('a=a z@h:1')).toMatch(/availability zone/);
     expect(refused('a=az1@h')).toMatch(/not HOST:PORT/);
     expect(refused('a=az1@h:70000')).toMatch(/not HOST:PORT/);
     expect(refused('a=az1@h:0')).toMatch(/port 0/);
-    expect(refused('a=az1@h:1,a=az1@h:2')).toMatch(/node id "a" stands twice/);
-    expect(refused('a=az1@h:1,b=az1@h:1')).toMatch(/address "h:1" stands twice/);
+    expect(refused('a=az1@h:1,a=az1@h:2')).toMatch(/node id "a" appears twice/);
+    expect(refused('a=az1@h:1,b=az1@h:1')).toMatch(/address "h:1" appears twice/);
   });
 
   it('reads listen addresses with port 0 where that is allowed', () => {

@@ -107,7 +107,7 @@ describe('create', () => {
 
   it('has ballots that nobody else has', () => {
     const own = { kind: 'read', ballot: ballot(0) } as const;
-    expect(() => proposer(own)).toThrow('not a ballot');
+    expect(() => proposer(own)).toThrow('must be above the lowest');
   });
 });
 
@@ -431,8 +431,8 @@ describe('the machine', () => {
   });
 
   it('refuses to be misused', () => {
-    expect(() => proposer({ kind: 'read', ballot: NO_EPOCH })).toThrow(/not a ballot/);
-    expect(() => new Proposer(NODES.slice(1), { kind: 'peek' })).toThrow(/6 different/);
+    expect(() => proposer({ kind: 'read', ballot: NO_EPOCH })).toThrow(/must be above the lowest/);
+    expect(() => new Proposer(NODES.slice(1), { kind: 'peek' })).toThrow(/6 distinct/);
     const machine = proposer({ kind: 'peek' });
     machine.step({ kind: 'start' });
     expect(() => machine.step({ kind: 'start' })).toThrow(/start while/);

@@ -302,7 +302,7 @@ describe('a moment', () => {
   it('on an LSN that does not exist names those near it', () => {
     const life = lived([{ records: 7, after: 5 }, { takeOver: 5 }]);
     expect(codeOf(() => life.resolve({ kind: 'lsn', lsn: toLsn(50) }))).toBe(
-      'CUT: lsn:50 does not exist: no record of main ever had it Near it are lsn:7 and lsn:107.',
+      'CUT: lsn:50 does not exist: main never had a record with that LSN Nearest valid LSNs: lsn:7 and lsn:107.',
     );
   });
 
@@ -323,7 +323,7 @@ describe('a moment', () => {
     expect(life.resolve(parseMoment('before'), pinned)).toEqual(at);
     requireKept(life.known(pinned), at, null);
     expect(codeOf(() => life.resolve(parseMoment('after'), pinned))).toMatch(
-      /^SNAPSHOT_NOT_FOUND: main has no snapshot 'after' It has before\./,
+      /^SNAPSHOT_NOT_FOUND: main has no snapshot 'after' Available snapshots: before\./,
     );
   });
 });

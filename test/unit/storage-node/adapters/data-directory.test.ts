@@ -52,7 +52,7 @@ describe('the data directory of a storage node', () => {
     await expect(openDataDirectory(path, NODE, { highest: FIRST })).rejects.toSatisfy(
       (error) =>
         isTidemarkError(error, 'WRONG_FORMAT') &&
-        error.message.endsWith('has format 2; this build knows formats up to 1') &&
+        error.message.endsWith('has format 2; this build supports formats up to 1') &&
         error.nextStep !== undefined,
     );
     expect((await openDataDirectory(path, NODE, { highest: NEXT })).format).toBe(NEXT);

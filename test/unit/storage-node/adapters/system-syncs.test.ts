@@ -16,7 +16,7 @@ it('says at the start what a system cannot promise', () => {
   checkSystem(logger, 'linux');
   expect(said).toEqual([]);
   checkSystem(logger, 'darwin');
-  expect(said).toEqual([expect.stringMatching(/^warn: on macOS a power cut/)]);
+  expect(said).toEqual([expect.stringMatching(/^warn: on macOS a power failure/)]);
   expect(() => checkSystem(logger, 'win32')).toThrow(
     expect.toSatisfy((error) => isTidemarkError(error, 'UNSUPPORTED')),
   );

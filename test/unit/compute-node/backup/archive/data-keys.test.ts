@@ -43,7 +43,7 @@ it('encrypts nothing with a key that the store does not keep, and brings back on
   const codec = codecOf(store, OLD);
   const { put } = store;
   store.put = async () => {};
-  await expect(codec.encode(CONTENT, '')).rejects.toThrow(/does not have it/);
+  await expect(codec.encode(CONTENT, '')).rejects.toThrow(/did not return it/);
   store.put = put;
   const stored = await codec.encode(CONTENT, '');
   store.objects.clear();

@@ -96,6 +96,6 @@ it('puts no commit on a state of the same LSN and another stamp', async () => {
   await backup?.putLog({ from: { lsn: toLsn(20), micros: 21 }, to: state(30), level: 0 }, steps);
   const { survey, bound } = await choose(archive, null);
   await expect(replay(survey, bound, new MemoryPages(), { onProgress() {}, onDamaged() {} })).rejects.toThrow(
-    /another history/,
+    /a different history/,
   );
 });

@@ -60,7 +60,9 @@ describe('a followed volume', () => {
 
   it('does not go on behind a gap', () => {
     const { log } = follow();
-    expect(() => log.take({ firstLsn: 52 as Lsn, pages: [1 as PageNumber] })).toThrow('news from LSN 52');
+    expect(() => log.take({ firstLsn: 52 as Lsn, pages: [1 as PageNumber] })).toThrow(
+      'update starts at LSN 52',
+    );
   });
 
   it('tells who waits for an LSN that it has come, or has not in time, or never will', async () => {

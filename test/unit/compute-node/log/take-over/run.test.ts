@@ -309,7 +309,7 @@ describe('taking over', () => {
     await expect(take('c2')).rejects.toMatchObject({
       code: 'VOLUME_HELD',
       message: expect.stringContaining('c1 at http://c1:8080'),
-      nextStep: expect.stringContaining('or end that compute node'),
+      nextStep: expect.stringContaining('or stop that compute node'),
     });
     // The holder's own next life, or a failover, may.
     const again = await take('c1');

@@ -363,7 +363,7 @@ describe('nothing is cut before the commit', () => {
         : null;
     const { error } = failed(world.attempt());
     expect(error.code).toBe('DATA_AT_RISK');
-    expect(error.message).toContain('2 of three needed segments are intact');
+    expect(error.message).toContain('2 of the three required segments are intact');
     world.sim.intercept = () => null;
     expect(world.takeOver().manifest.runs.length).toBe(2);
   });

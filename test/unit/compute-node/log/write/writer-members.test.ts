@@ -179,7 +179,7 @@ describe('a change of members', () => {
     const lsn = net.commit(1);
     net.deliverAll([a, b, c, f]);
     expect(net.writer.vdl).toBe(lsn);
-    expect(() => net.writer.revertMembers(PG)).toThrow(/no change/);
+    expect(() => net.writer.revertMembers(PG)).toThrow(/no membership change/);
   });
 
   it('that held up the quorum lets the engine go on when it is taken back', () => {
@@ -224,9 +224,9 @@ describe('a change of members', () => {
       (members: readonly string[], pg = PG) =>
       () =>
         net.writer.proposeMembers(pg, members as NodeId[]);
-    expect(propose([a, b, c, d, e, 'nobody'])).toThrow(/not one of this cluster/);
-    expect(propose([a, b, c, d, e, SPARES[0]!])).toThrow(/two in each/);
-    expect(propose([SPARES[0]!, b, SPARES[1]!, d, SPARES[2]!, f])).toThrow(/would keep 3/);
+    expect(propose([a, b, c, d, e, 'nobody'])).toThrow(/not part of this cluster/);
+    expect(propose([a, b, c, d, e, SPARES[0]!])).toThrow(/two nodes in each/);
+    expect(propose([SPARES[0]!, b, SPARES[1]!, d, SPARES[2]!, f])).toThrow(/would keep only 3/);
     expect(propose(FOLLOWING, 7 as PgIndex)).toThrow(/no PG 7/);
   });
 

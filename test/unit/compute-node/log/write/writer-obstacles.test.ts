@@ -24,8 +24,8 @@ describe('what keeps writes from getting on', () => {
     expect(roomObstacle(shortages, true)).toMatchObject({
       code: 'DISK_FULL',
       why:
-        'az2-a has 20.0 MiB left on the disk of /srv/tidemark, and 384.0 MiB are needed; ' +
-        'az1-a and az1-b have 10.0 MiB left on the disk of /data, and 384.0 MiB are needed',
+        'az2-a has 20.0 MiB left on the disk of /srv/tidemark, but 384.0 MiB are required; ' +
+        'az1-a and az1-b have 10.0 MiB left on the disk of /data, but 384.0 MiB are required',
     });
   });
 
@@ -35,7 +35,7 @@ describe('what keeps writes from getting on', () => {
       Object.fromEntries(six.map((node) => [node, space(`/srv/nodes/${node}`, 9)])),
     );
     expect(roomObstacle(shortages, true).why).toBe(
-      'az1-a, az1-b, az2-a, az2-b, az3-a and az3-b have 9.0 MiB left on the disk of /srv/nodes, and 384.0 MiB are needed',
+      'az1-a, az1-b, az2-a, az2-b, az3-a and az3-b have 9.0 MiB left on the disk of /srv/nodes, but 384.0 MiB are required',
     );
   });
 
@@ -49,8 +49,8 @@ describe('what keeps writes from getting on', () => {
     expect(quorumObstacle(links, shortagesOf({ 'az2-b': space('/data', 1) }))).toMatchObject({
       code: 'NO_QUORUM',
       why:
-        'az1-a cannot be reached; az2-a refuses (QUARANTINED: it waits for its peers); ' +
-        'az2-b has 1.0 MiB left on the disk of /data, and 384.0 MiB are needed',
+        'az1-a cannot be reached; az2-a rejects writes (QUARANTINED: it waits for its peers); ' +
+        'az2-b has 1.0 MiB left on the disk of /data, but 384.0 MiB are required',
     });
   });
 

@@ -94,7 +94,7 @@ describe('without a token', () => {
       const advised = /TIDEMARK_ALLOW_ORIGIN=([^ ,]+)/.exec(advice(headers))?.[1] ?? '';
       expect(verdicts({ allowed: parseOrigins(advised) }, headers)).toMatch(/^yes/);
     }
-    expect(advice({ host: HERE, origin: 'file://' })).toMatch(/^serve the page from an address of its own/);
+    expect(advice({ host: HERE, origin: 'file://' })).toMatch(/^serve the page from a web server/);
   });
 
   it('knows the names it was given', () => {
@@ -116,8 +116,8 @@ it('leaves the volumes to the token where there is one', () => {
   expect(verdicts({ hasToken: true }, { host: 'db.example.com' })).toBe('yes yes');
 });
 
-it('refuses what names no origin', () => {
+it('refuses what is not a valid origin', () => {
   for (const text of ['app.example.com', 'localhost:3000', 'null', 'https://']) {
-    expect(() => parseOrigins(text), text).toThrow('names no origin');
+    expect(() => parseOrigins(text), text).toThrow('is not a valid origin');
   }
 });

@@ -75,17 +75,19 @@ describe('a signed token', () => {
     );
     expect(await refusal(await maker.token(grants, { nbf: inSeconds(60) }))).toMatch(/not valid before 20/);
     expect(await refusal(await sign(ed25519(), claimsOf(grants)))).toBe(
-      'none of the keys here has signed the token',
+      'the token was not signed by any of the configured keys',
     );
-    expect(await refusal('secret')).toBe('the token is wrong');
+    expect(await refusal('secret')).toBe('the token is invalid');
     const [head, , signature] = token.split('.');
     const forged = Buffer.from(JSON.stringify({ a: 'rw' })).toString('base64url');
     expect(await refusal(`${head}.${forged}.${signature}`)).toBe(
-      'none of the keys here has signed the token',
+      'the token was not signed by any of the configured keys',
     );
     const unsigned = Buffer.from('{"alg":"none"}').toString('base64url');
-    expect(await refusal(`${unsigned}.${forged}.`)).toBe('none of the keys here has signed the token');
-    expect(await refusal(await sign(maker.keys, { a: 'everything' }))).toMatch(/claims/);
+    expect(await refusal(`${unsigned}.${forged}.`)).toBe(
+      'the token was not signed by any of the configured keys',
+    );
+    expect(await refusal(await sign(maker.keys, { a: 'everything' }))).toMatch(/claim is malformed/);
   });
 
   it('is refused once it has expired, though it was taken before', async () => {
@@ -160,7 +162,9 @@ describe('keys', () => {
     expect([await isTaken(old), await isTaken()]).toEqual([true, true]);
     // Who shows a token that nobody has signed has the file looked at.
     expect(await isTaken(ed25519())).toBe(false);
-    expect(own.logged).toContain('warn the keys for tokens cannot be read; those from before stay in force');
+    expect(own.logged).toContain(
+      'warn the token verification keys cannot be read; the previous keys remain in use',
+    );
     await writeFile(own.path, pemOf(next));
     await expect.poll(() => isTaken(old), { timeout: 10_000 }).toBe(false);
     expect(await isTaken()).toBe(true);
@@ -190,7 +194,7 @@ describe('keys', () => {
       (await tokens.check(await sign(keys, payload, { kid }))).grants;
     expect(await grantsBy({ sub: 'any user of that provider' })).toEqual([]);
     expect(await grantsBy({ id: 'main', a: 'ro' })).toEqual([{ volumes: 'main', role: 'read' }]);
-    await expect(grantsBy({ id: 'main' }, 'two')).rejects.toThrow('none of the keys');
+    await expect(grantsBy({ id: 'main' }, 'two')).rejects.toThrow('not signed by any of the configured keys');
     source.close();
     server.close();
   });
@@ -250,7 +254,7 @@ it.each(['{"keys": []}', '{"keys": [{"kty": "oct", "k": "x"}]}', '', '# none lef
     const removed = new Promise((resolve) => own.tokens.watchKey(client, resolve));
     await writeFile(own.path, text);
     expect(await removed).toMatchObject({ code: 'UNAUTHORIZED' });
-    await expect(own.tokens.check(token)).rejects.toThrow('none of the keys');
+    await expect(own.tokens.check(token)).rejects.toThrow('not signed by any of the configured keys');
     expect(() => own.tokens.watchKey(client, () => undefined)).toThrow('was removed');
     await own.close();
   },

@@ -18,7 +18,7 @@ it('refuses a path that cannot be decoded', () => {
 
 it('refuses what is in no line of the table of routes', () => {
   for (const url of ['/-/volumes/a/window/b/c', '/-/peer', '/-/constructor'])
-    expect(() => callOf('GET', url), url).toThrow(/^there is no GET /);
+    expect(() => callOf('GET', url), url).toThrow(/^there is no endpoint GET /);
 });
 
 it('reads one value of each parameter, and one spelling of each path', () => {
@@ -26,5 +26,5 @@ it('reads one value of each parameter, and one spelling of each path', () => {
   for (const url of ['//-/status', 'http://[/-/status', '/-/x/../status', '/-/status#x'])
     expect(callOf('GET', url).route, url).toBe('GET status');
   for (const url of ['//-/x/status', '/-/volumes%2FNAME%2Fwindow', '/-/volumes//NAME/'])
-    expect(() => callOf('GET', url), url).toThrow(/^there is no GET /);
+    expect(() => callOf('GET', url), url).toThrow(/^there is no endpoint GET /);
 });

@@ -122,7 +122,7 @@ it('does not answer for another compute node whose address leads here', async ()
   );
   await expect(asked).rejects.toMatchObject({
     code: 'UNAVAILABLE',
-    message: expect.stringContaining('where compute node c2 is said to be, compute node c1 answers'),
+    message: expect.stringMatching(/expected compute node c2 at .+, but reached compute node c1/),
     nextStep: expect.stringContaining('--advertise-url'),
   });
   await server.close();

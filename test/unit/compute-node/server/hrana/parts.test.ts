@@ -262,7 +262,7 @@ describe('ResultCollector', () => {
     const collector = new ResultCollector(JSON_ENCODING, { account, maxBytes: 1000, stop: () => {} });
     collector.onEvent({ kind: 'step-begin', step: 0, columns: [] });
     collector.onEvent(rows(1600));
-    const unknown = new TidemarkError('OUTCOME_UNKNOWN', 'committed or not');
+    const unknown = new TidemarkError('OUTCOME_UNKNOWN', 'may or may not have been committed');
     expect(failureOf(collector.refusal, unknown)).toMatchObject({
       code: 'OUTCOME_UNKNOWN',
       message: expect.stringContaining('larger than 1000 bytes'),

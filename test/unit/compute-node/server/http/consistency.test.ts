@@ -29,7 +29,7 @@ describe('the consistency of a request', () => {
   });
 
   it('is refused where it makes no sense', () => {
-    expect(() => chosen('main', { 'max-staleness-ms': '1s' })).toThrow(/not a maximum staleness/);
+    expect(() => chosen('main', { 'max-staleness-ms': '1s' })).toThrow(/not a valid maximum staleness/);
     expect(() => chosen('main', { consistency: 'strong', 'max-staleness-ms': '5' })).toThrow(/never stale/);
     for (const text of ['snapshot', 'main=eventual', 'Main=session', 'main=snapshot:1s']) {
       expect(() => parseDefaultConsistencies(text)).toThrow(/is not VOLUME=LEVEL/);

@@ -9,7 +9,7 @@ it.each([
     'storage node az1-a: no connection: connect ECONNREFUSED 127.0.0.1:7100',
   ],
   ['No connection established. Last error: null. Resolution note: ', 'storage node az1-a: no connection'],
-  ['it does not answer', 'storage node az1-a: it does not answer'],
+  ['it does not respond', 'storage node az1-a: it does not respond'],
 ])('%s', (details, message) => {
   expect(errorOfStatus('az1-a', { code: status.UNAVAILABLE, details })).toMatchObject({
     code: 'UNAVAILABLE',

@@ -18,12 +18,12 @@ it.each([
 it.each([
   ['', /is empty/],
   ['gs://bucket', /cannot begin with gs:/],
-  ['s3:/bucket', /names no bucket/],
-  ['s3://localhost:9000/bucket', /names no bucket/],
-  ['s3://me:secret@bucket', /must hold no credentials$/],
+  ['s3:/bucket', /has no bucket name/],
+  ['s3://localhost:9000/bucket', /has no bucket name/],
+  ['s3://me:secret@bucket', /must not contain credentials$/],
   ['s3://me:sec/ret@bucket', /is not a valid URL$/],
   ['s3://bucket?addressing=dns', /unknown addressing style/],
-  ['s3://bucket?endpiont=x', /no parameter 'endpiont'/],
+  ['s3://bucket?endpiont=x', /unknown parameter 'endpiont'/],
   ['s3://bucket?endpoint=localhost:9000', /without https/],
 ])('refuses %j', (text, why) => {
   expect(() => parseLocation(text)).toThrow(why);

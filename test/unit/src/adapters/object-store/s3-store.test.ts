@@ -67,7 +67,7 @@ it.each([
 
 it.each([true, false])('refuses a listing that never gets past its first page (token: %s)', async (has) => {
   const store = await storeOf(() => page(null, has));
-  await expect(store.list('a')).rejects.toThrow(/lists only a part of a/);
+  await expect(store.list('a')).rejects.toThrow(/returned an incomplete listing of a/);
 });
 
 it('sends the checksum that buckets with Object Lock require', async () => {

@@ -16,7 +16,9 @@ describe('members that change', () => {
         life.finish();
         answered += life.answered;
         changes += life.changes;
-        hydrated += life.cluster.logs.filter(({ message }) => message === 'a segment is hydrated').length;
+        hydrated += life.cluster.logs.filter(
+          ({ message }) => message === 'finished hydrating a segment',
+        ).length;
       }),
       {
         numRuns: fullRuns(8),

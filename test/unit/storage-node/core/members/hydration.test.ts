@@ -268,7 +268,7 @@ describe('a segment that was left behind', () => {
     cluster.advance(3_000);
     cluster.restart(OLD);
     cluster.advance(8_000);
-    expect(made.logged('a segment is to be hydrated')).toBe(1);
+    expect(made.logged('a segment needs hydration')).toBe(1);
     expect(segment(OLD)).toMatchObject({ isHydrated: true, scl: volume.lastLsn });
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(read(OLD, lsn)).toBe('right');
   });
@@ -283,7 +283,7 @@ describe('a segment that was left behind', () => {
     );
     cluster.restart(OLD);
     cluster.advance(8_000);
-    expect(made.logged('a segment is to be hydrated')).toBe(0);
+    expect(made.logged('a segment needs hydration')).toBe(0);
     expect(segment(OLD)).toMatchObject({ scl: volume.lastLsn });
   });
 });

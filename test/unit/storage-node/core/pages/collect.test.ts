@@ -77,7 +77,7 @@ describe('collection', () => {
     cluster.restart(NODE, { loseWrite: 1 });
     cluster.advance(8_000);
     expect(cluster.logs.some((line) => line.message.includes('lost a coalescing round'))).toBe(true);
-    expect(cluster.logs.some((line) => line.message.includes('is to be hydrated'))).toBe(false);
+    expect(cluster.logs.some((line) => line.message.includes('needs hydration'))).toBe(false);
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
   });
 

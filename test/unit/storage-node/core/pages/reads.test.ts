@@ -411,7 +411,7 @@ describe('damage', () => {
     const { pages } = cluster.ask(NODE, 'readPages', volume.readPages([2], { lsn: volume.lastLsn }));
     const expected = volume.replay({ volume: volume.volume, run: 0 as RunId, lsn: volume.lastLsn }, 2);
     expect(Buffer.compare(pages[0]?.data ?? new Uint8Array(0), expected as Uint8Array)).toBe(0);
-    expect(cluster.logs.filter(({ message }) => message === 'pages in doubt')).toEqual([]);
+    expect(cluster.logs.filter(({ message }) => message === 'found suspect pages')).toEqual([]);
   });
 
   test('damaged chunks are not passed on, and after a restart they count as maybe acknowledged', () => {

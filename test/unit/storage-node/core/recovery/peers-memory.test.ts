@@ -165,7 +165,9 @@ describe('a node put back to an old image of its disk', () => {
     cluster.putBack(A, image);
     cluster.advance(6_000);
     expect(segment(A).installedEpoch?.number).toBe(1);
-    const found = cluster.logs.filter(({ message }) => message.includes('may have forgotten'));
+    const found = cluster.logs.filter(({ message }) =>
+      message.includes('may have lost promised or acknowledged state'),
+    );
     expect(found).toHaveLength(1);
   });
 
@@ -214,7 +216,9 @@ describe('a node put back to an old image of its disk', () => {
     cluster.heal();
     cluster.advance(600);
     expect(
-      cluster.logs.some(({ node, message }) => node === A && message.includes('may have forgotten')),
+      cluster.logs.some(
+        ({ node, message }) => node === A && message.includes('may have lost promised or acknowledged state'),
+      ),
     ).toBe(true);
     expect(segment(A).watermark).toBe(10);
     cluster.advance(6_000);

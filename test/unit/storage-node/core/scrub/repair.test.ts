@@ -67,7 +67,7 @@ function pageEntries({ cluster }: World, page: number): Uint8Array[] {
     .filter((key) => parseKey(key)?.kind === 'page' && parsePageKey(key).page === page);
 }
 
-describe('pages in doubt', () => {
+describe('found suspect pages', () => {
   test('of a damaged table are not read, copied from a peer, and then whole', () => {
     const world = opened();
     const { cluster, volume } = world;
@@ -214,7 +214,7 @@ describe('damage met', () => {
       cluster.advance(550);
       world.append(60);
     }
-    expect(cluster.logs.some(({ node, message }) => node === NODE && message === 'pages in doubt')).toBe(
+    expect(cluster.logs.some(({ node, message }) => node === NODE && message === 'found suspect pages')).toBe(
       true,
     );
     cluster.advance(1_000);
@@ -265,7 +265,7 @@ describe('scrub', () => {
     for (const key of pageEntries(world, 3).slice(-3)) world.cluster.disk(NODE).delete(key);
     world.cluster.restart(NODE);
     const reply = scrub(world);
-    expect(reply.findings[0]).toMatch(/differ from what .* agree on/);
+    expect(reply.findings[0]).toMatch(/differ from the matching copies on .+/);
     expect(reply.pagesInDoubt).toBe(0);
     expect(readAll(world)).toBe(0);
   });
@@ -315,7 +315,7 @@ describe('scrub', () => {
       if (how === 'damaged') disk.put(key, new Uint8Array(90));
       else disk.delete(key);
       expect(scrub(world).findings).toEqual([
-        expect.stringMatching(/^the log of vol00000\/0 .*: pulled again$/),
+        expect.stringMatching(/^the log of vol00000\/0 .*: fetched again from a peer$/),
       ]);
       expect(log()).toEqual(before);
       expect(scrub(world).findings).toEqual([]);

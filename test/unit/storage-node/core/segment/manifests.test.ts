@@ -46,10 +46,12 @@ describe('a manifest extends another', () => {
       runs: second.runs.map((run, index) => (index === 0 ? { ...run, ...change } : run)),
     });
     expect(whyNotExtends(second, second, at(8))).toBeNull();
-    expect(whyNotExtends(second, altered({ lastLsn: 10 as Lsn }), at(8))).toMatch(/closed elsewhere/);
-    expect(whyNotExtends(second, altered({ lastLsn: null }), at(8))).toMatch(/closed elsewhere/);
+    expect(whyNotExtends(second, altered({ lastLsn: 10 as Lsn }), at(8))).toMatch(
+      /closed at a different LSN/,
+    );
+    expect(whyNotExtends(second, altered({ lastLsn: null }), at(8))).toMatch(/closed at a different LSN/);
     expect(whyNotExtends(second, altered({ epoch: { number: 1, writerId: 'other' } }), at(8))).toMatch(
-      /another/,
+      /its run \d+ differs/,
     );
     expect(whyNotExtends(second, { ...second, runs: second.runs.slice(0, 1) }, at(8))).toMatch(/lacks run/);
     expect(whyNotExtends(second, { ...second, pgs: [] }, at(8))).toMatch(/fewer/);

@@ -183,10 +183,10 @@ describe('a database that needs what is not here', () => {
     const result = await check(path);
     if (result.kind !== 'fits') throw new Error(result.why);
     expect(result.notes).toEqual([
-      'index slow of table indexed is left out: no such collation sequence: LOCALIZED',
-      'table checked can be read, but not written to in every way: unknown function: geo',
-      'table ordered can be read, but not written to in every way: no such collation sequence: REVERSE',
-      'table watched can be read, but not written to in every way: no such function: geo (trigger watch)',
+      'index slow of table indexed was skipped: no such collation sequence: LOCALIZED',
+      'table checked can be read, but some writes to it will fail: unknown function: geo',
+      'table ordered can be read, but some writes to it will fail: no such collation sequence: REVERSE',
+      'table watched can be read, but some writes to it will fail: no such function: geo (trigger watch)',
     ]);
     expect(readFileSync(path).equals(before)).toBe(true);
     // For a program that has it all, the database is as whole as before.
@@ -207,7 +207,7 @@ describe('a database that needs what is not here', () => {
       "CREATE TABLE song (name, sound F32_BLOB(2)); INSERT INTO song VALUES ('a', vector32('[1,2]')); CREATE INDEX near ON song(libsql_vector_idx(sound))",
     );
     const { file, notes } = await taken(path);
-    expect(notes).toEqual(['index near of table song is left out: unknown function: libsql_vector_idx']);
+    expect(notes).toEqual(['index near of table song was skipped: unknown function: libsql_vector_idx']);
     expect(readDatabase(file, 'SELECT name FROM sqlite_schema')).toEqual([['song']]);
   });
 
@@ -229,7 +229,7 @@ describe('a database that needs what is not here', () => {
     });
     const { file, notes } = await taken(path, true);
     expect(notes).toContain('the text of own is in table own_content');
-    expect(notes).toContain('trigger filled of table doc is left out with it');
+    expect(notes).toContain('trigger filled of table doc was skipped with it');
     expect(readDatabase(file, 'SELECT name FROM sqlite_schema ORDER BY name')).toEqual([
       ['doc'],
       ['own_content'],
@@ -245,7 +245,7 @@ describe('a database that needs what is not here', () => {
     );
     expect(await check(path)).toMatchObject({
       kind: 'fits',
-      notes: ['table f can be read, but neither searched nor written to: no such tokenizer: better'],
+      notes: ['table f can be read, but not searched or written to: no such tokenizer: better'],
     });
   });
 
@@ -256,7 +256,7 @@ describe('a database that needs what is not here', () => {
        CREATE TABLE boat (id INTEGER PRIMARY KEY, owner REFERENCES owner); INSERT INTO boat VALUES (6, 1), (7, 2), (8, 3)`,
     );
     expect((await taken(path)).notes).toEqual([
-      'foreign keys of table boat lead to no row of owner: 2 of them, the first by rowid 7',
+      'foreign keys of table boat refer to missing rows of owner: 2 in total, the first at rowid 7',
     ]);
   });
 
@@ -303,7 +303,7 @@ describe('rows from before an ALTER COLUMN that did not convert them', () => {
     const rows = `CREATE TABLE t (a ${from}, b); CREATE INDEX i ON t (a); INSERT INTO t VALUES (1, 0), (2, 0)`;
     writeDatabase(at('old'), `${rows}; ${withSchema(from, to)}; ${RELOAD}; UPDATE t SET b = 1`);
     expect(await check(at('old'), false, true)).toMatchObject({
-      rowWarnings: ['index i has the type from before an ALTER COLUMN for 2 rows: run REINDEX'],
+      rowWarnings: ['index i still uses the type from before an ALTER COLUMN for 2 rows: run REINDEX'],
     });
   });
 
@@ -320,7 +320,7 @@ describe('rows from before an ALTER COLUMN that did not convert them', () => {
     );
     expect(await check(at('old'), false, true)).toMatchObject({
       code: 'CORRUPT',
-      why: `fails SQLite's check: ${damage}`,
+      why: `fails SQLite's integrity check: ${damage}`,
     });
   });
 });

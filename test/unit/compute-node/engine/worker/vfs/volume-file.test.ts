@@ -207,7 +207,7 @@ describe('VolumeFile', () => {
     // SQLite restores the old pages, in any order.
     file.write(page(3), 2 * PAGE);
     file.write(page(2), PAGE);
-    expect(() => file.commit()).toThrow('refused');
+    expect(() => file.commit()).toThrow('rejected');
     expect(state.handedOver).toEqual([]);
     file.unlockTo(LOCK.none);
     file.lockTo(LOCK.exclusive);
@@ -236,7 +236,7 @@ describe('VolumeFile', () => {
   it('takes no write without the lock', () => {
     const { file } = bench();
     file.lockTo(LOCK.shared);
-    expect(() => file.write(page(1), 0)).toThrow('without the writer lock');
-    expect(() => file.truncate(PAGE)).toThrow('without the writer lock');
+    expect(() => file.write(page(1), 0)).toThrow('requires the writer lock');
+    expect(() => file.truncate(PAGE)).toThrow('requires the writer lock');
   });
 });
