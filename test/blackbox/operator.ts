@@ -75,7 +75,8 @@ export class Operator {
 
   async createVolume(name: string): Promise<void> {
     await this.#admin.json('POST', '/-/volumes', { body: { name }, accept: ['VOLUME_EXISTS'] });
-    await this.#admin.script(name, SCHEMA);
+    // Applications are already running, and must not find the table `veto` without its trigger.
+    await this.#admin.script(name, ['BEGIN IMMEDIATE', ...SCHEMA, 'COMMIT']);
   }
 
   /** Works until the deadline has passed and every act has been performed at least once. */

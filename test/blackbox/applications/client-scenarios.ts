@@ -60,9 +60,11 @@ export function quickScenarios(clientOf: ClientOf): Scenario[] {
         await transaction.execute(insertSql(id, 0));
         const rest = parts.slice(1).map((part) => insertSql(id, part));
         const statements = [worker.random.pick(ROLLBACK_STATEMENTS), ...rest];
-        await pipeline(worker, statements, (sql) => transaction.execute(sql)).catch(() => undefined);
+        const error = await pipeline(worker, statements, (sql) => transaction.execute(sql)).catch(String);
         await transaction.commit();
-        worker.violation(`transaction ${id} was rolled back, but its COMMIT succeeded`);
+        worker.violation(
+          `transaction ${id} was rolled back (${error ?? 'no error'}), but its COMMIT succeeded`,
+        );
       }),
     );
 
