@@ -11,7 +11,7 @@ import type { EngineStatus } from '../../compute-node/engine/api.ts';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { HistoryWindow } from '../../compute-node/volumes/timelines/api.ts';
-import type { KilledStatement } from '../../compute-node/server/admin/admin-statements.ts';
+import type { KilledStatement } from '../../compute-node/server/admin/statements.ts';
 import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { TopologyNode } from '../../compute-node/monitoring/topology.ts';

@@ -1,5 +1,5 @@
 /** A client for the diff, merge and restore-rows routes of the admin API. */
-import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
+import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/diff.ts';
 import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';

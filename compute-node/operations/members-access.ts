@@ -1,6 +1,6 @@
 /**
  * Gives access to a volume's membership: directly if the volume is open in this process, and otherwise
- * through its primary's admin API (admin.ts). The values are sent unchanged as JSON.
+ * through its primary's admin API (handler.ts). The values are sent unchanged as JSON.
  */
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';

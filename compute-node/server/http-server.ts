@@ -19,7 +19,7 @@ import { type Asked, recordRequest } from './audit/audited-requests.ts';
 import type { FindLabelled } from './http/at-label.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { Console } from './console/console.ts';
-import type { PassOn } from './admin/admin-at-primary.ts';
+import type { PassOn } from './admin/at-primary.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { ServerRequest } from './transport/http-request.ts';

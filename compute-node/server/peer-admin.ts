@@ -9,7 +9,7 @@ import type { ComputeNode } from '../node.ts';
 import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
 import { isExpected } from '../session/errors.ts';
 import { ANYBODY, toldClient } from './access/caller.ts';
-import { adminHandler, type Identity } from './admin/admin.ts';
+import { adminHandler, type Identity } from './admin/handler.ts';
 import { replyError } from './transport/http-reply.ts';
 
 export async function servePeerAdmin(

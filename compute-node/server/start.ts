@@ -14,7 +14,7 @@ import { AuditLog } from './audit/audit-log.ts';
 import { type ExpectedClaims, requireKeysForClaims } from './access/expected-claims.ts';
 import { KeySource } from './access/key-source.ts';
 import { Tokens } from './access/tokens.ts';
-import { adminHandler } from './admin/admin.ts';
+import { adminHandler } from './admin/handler.ts';
 import type { BackupConfig } from '../backup/config.ts';
 import type { EngineLimits } from '../engine/api.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';

@@ -5,8 +5,8 @@ import type { NodeSummary, OperationProgress } from '../../compute-node/operatio
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
 import type { Pulse } from '../../compute-node/monitoring/live-status.ts';
-import type { ToldRights } from '../../compute-node/server/admin/admin-access.ts';
-import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/admin-diff.ts';
+import type { ToldRights } from '../../compute-node/server/admin/access.ts';
+import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/diff.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
 import type { RestOfTable } from '../../compute-node/diff/first-rows.ts';
 import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';

@@ -7,7 +7,7 @@ import { type Client, createClient } from '@libsql/client';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { JWTPayload } from 'jose';
 import { WebSocket } from 'ws';
-import { adminHandler } from '../../compute-node/server/admin/admin.ts';
+import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import { PeerServer } from '../../compute-node/server/peer-server.ts';
 import { readStaticFiles } from '../../compute-node/server/console/static-files.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Engine } from '../../compute-node/engine/api.ts';
 import { openEngine } from '../../compute-node/engine/engine.ts';
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import { adminHandler } from '../../compute-node/server/admin/admin.ts';
+import { adminHandler } from '../../compute-node/server/admin/handler.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { stepOf, testLimits } from '../support/core-harness.ts';
 import { engineWorkerUrl } from '../support/engine-worker.ts';

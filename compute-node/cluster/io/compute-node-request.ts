@@ -1,4 +1,4 @@
-/** Sends JSON requests from one compute node to another's admin API (admin.ts). */
+/** Sends JSON requests from one compute node to another's admin API (handler.ts). */
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../../src/base/errors.ts';

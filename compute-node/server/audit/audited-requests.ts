@@ -6,8 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { Caller } from '../access/caller.ts';
-import { type AdminCall, readCall } from '../admin/admin-call.ts';
-import { knownJson } from '../admin/admin-http.ts';
+import { type AdminCall, readCall } from '../admin/call.ts';
+import { knownJson } from '../admin/http.ts';
 
 /** What is known about a request so far. */
 export interface Asked {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { DiffText, mergeText, restoreText, valueText } from '../../../../cli/reports/differences-report.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
-import type { ToldMerge, ToldRestore } from '../../../../compute-node/server/admin/admin-diff.ts';
+import type { ToldMerge, ToldRestore } from '../../../../compute-node/server/admin/diff.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 
 describe('a diff as text', () => {

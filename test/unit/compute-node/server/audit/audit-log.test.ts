@@ -12,7 +12,7 @@ import {
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { postJson, RawWs, startTestServer, type TestServer } from '../../../../support/hrana-server.ts';
 import { TokenMaker } from '../../../../support/token-maker.ts';
-import { sendJson, sendLines } from '../../../../../compute-node/server/admin/admin-http.ts';
+import { sendJson, sendLines } from '../../../../../compute-node/server/admin/http.ts';
 import { CLIENT_ADDRESS, peerHeaders } from '../../../../../compute-node/peers/peer-key.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 

@@ -2,7 +2,7 @@
  * A compute node's admin API, which the `tidemark` command calls. It is under `/-/`, since no volume can be
  * named `-`. Bodies are JSON. An error is `{code, message, nextStep}` with the status from error-codes.ts.
  * `?own=true` limits a request to the receiving node, which is how compute nodes query each other.
- * admin-timelines.ts lists the routes for timelines.
+ * timelines.ts lists the routes for timelines.
  *
  *   GET  /-/me                          {role, volumes, canWrite, canAdminister, …}: the client's rights;
  *                                       ?volume=NAME for one volume
@@ -54,7 +54,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type AdminExchange, atHolder, type PassOn } from './admin-at-primary.ts';
+import { type AdminExchange, atHolder, type PassOn } from './at-primary.ts';
 import {
   backedUpTimes,
   backupStatus,
@@ -64,22 +64,22 @@ import {
   restoreBackup,
   retireBackupKeys,
   verifyBackup,
-} from './admin-backup.ts';
-import { readCall } from './admin-call.ts';
-import { requireRoles, rightsOf } from './admin-access.ts';
-import { bringRowsBack, mergeVolumes, tellDiff } from './admin-diff.ts';
+} from './backup.ts';
+import { readCall } from './call.ts';
+import { requireRoles, rightsOf } from './access.ts';
+import { bringRowsBack, mergeVolumes, tellDiff } from './diff.ts';
 import { type AccessClient, ANYBODY } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { exportDatabase, importDatabase } from './admin-files.ts';
-import { readCommits, readMoment } from './admin-history.ts';
-import { bad, flagField, readJson, sendJson, textField } from './admin-http.ts';
-import { readInsights } from './admin-insights.ts';
-import { addNode, changeMembers, drainNode, readMembers, replaceNode, scrub } from './admin-nodes.ts';
-import { operationsEverywhere } from './admin-operations.ts';
+import { exportDatabase, importDatabase } from './files.ts';
+import { readCommits, readMoment } from './history.ts';
+import { bad, flagField, readJson, sendJson, textField } from './http.ts';
+import { readInsights } from './insights.ts';
+import { addNode, changeMembers, drainNode, readMembers, replaceNode, scrub } from './nodes.ts';
+import { operationsEverywhere } from './operations.ts';
 import { refuseUnlessMeant } from '../../cluster/io/compute-node-request.ts';
-import { killAnywhere, killStatement, runningStatements } from './admin-statements.ts';
-import { answerTimelines, windowsOf } from './admin-timelines.ts';
+import { killAnywhere, killStatement, runningStatements } from './statements.ts';
+import { answerTimelines, windowsOf } from './timelines.ts';
 import type { ComputeNode } from '../../node.ts';
 
 /** `passOn` proxies the request to another compute node. It is null if there are none. */

@@ -3,8 +3,8 @@ import type { IncomingMessage } from 'node:http';
 import { covers, EVERY_VOLUME, type Grant, type Role, ROLES, roleAt } from '../../../src/access/roles.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
-import type { AdminCall } from './admin-call.ts';
-import { readJson } from './admin-http.ts';
+import type { AdminCall } from './call.ts';
+import { readJson } from './http.ts';
 
 /** Throws FORBIDDEN unless the client has the roles that the route requires. */
 export async function requireRoles(

@@ -9,7 +9,7 @@ import {
   toldInsights,
 } from '../../insights/report.ts';
 import type { ComputeNode } from '../../node.ts';
-import { bad } from './admin-http.ts';
+import { bad } from './http.ts';
 
 const ASK_TIMEOUT_MS = 1_000;
 const DEFAULT_MS = 15 * MINUTE_MS;

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { expect, it } from 'vitest';
-import { readCall } from '../../../../../compute-node/server/admin/admin-call.ts';
+import { readCall } from '../../../../../compute-node/server/admin/call.ts';
 
 const callOf = (method: string, url: string) => readCall({ method, url } as IncomingMessage);
 

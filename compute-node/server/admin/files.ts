@@ -17,7 +17,7 @@ import type { ComputeNode } from '../../node.ts';
 import { runQueries } from '../../diff/engine-side.ts';
 import { fillWithDatabase } from '../../bulk-load/load-database.ts';
 import type { OperationUnderWay } from '../../operations/running-operations.ts';
-import { drained, errorBody, flagParameter } from './admin-http.ts';
+import { drained, errorBody, flagParameter } from './http.ts';
 
 /** An upload may take as long as its bytes keep coming. */
 const MAX_SILENCE_MS = 60_000;

@@ -7,7 +7,7 @@ import type { ServerResponse } from 'node:http';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { bad, countField, isFlagSet, sendLines, textField } from './admin-http.ts';
+import { bad, countField, isFlagSet, sendLines, textField } from './http.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { DiffWish } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { describe, expect, it, vi } from 'vitest';
 import { VolumeHeld } from '../../../../../compute-node/cluster/io/primary-survey.ts';
-import { atHolder } from '../../../../../compute-node/server/admin/admin-at-primary.ts';
+import { atHolder } from '../../../../../compute-node/server/admin/at-primary.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 
 const moved = new TidemarkError('DEPOSED', 'the volume has moved');

@@ -12,8 +12,8 @@ import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
-import { closingOf, loadDatabase, refuseUnlessEmpty, tellProgress } from './admin-files.ts';
-import { bad, flagField, textField } from './admin-http.ts';
+import { closingOf, loadDatabase, refuseUnlessEmpty, tellProgress } from './files.ts';
+import { bad, flagField, textField } from './http.ts';
 
 const ASK_TIMEOUT_MS = 1_500;
 

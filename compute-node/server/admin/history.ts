@@ -6,7 +6,7 @@ import { MEANT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits } from '../../volumes/timelines/history.ts';
 import type { ToldMoment } from '../../volumes/timelines/primary-access.ts';
-import { bad } from './admin-http.ts';
+import { bad } from './http.ts';
 
 const DEFAULT_COMMITS = 50;
 const MAX_COMMITS = 500;
