@@ -15,6 +15,7 @@ export const CONSOLE_SOURCES = [
   'cli/text',
   'compute-node/dump',
   'compute-node/engine/api.ts',
+  'compute-node/server/admin/api.ts',
   'compute-node/server/hrana/exact-json.ts',
   'compute-node/server/hrana/protocol-error.ts',
   'compute-node/session/errors.ts',

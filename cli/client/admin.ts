@@ -4,74 +4,21 @@
  */
 import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import type { BackupStatus } from '../../compute-node/backup/status.ts';
-import type { LevelReport } from '../../compute-node/cluster/level-report.ts';
 import { Readable } from 'node:stream';
-import type { EngineStatus } from '../../compute-node/engine/api.ts';
-import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
-import type { HistoryWindow } from '../../compute-node/volumes/timelines/api.ts';
-import type { KilledStatement } from '../../compute-node/server/admin/statements.ts';
-import type { VolumeLogStatus } from '../../compute-node/log/volume-log.ts';
-import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
-import type { TopologyNode } from '../../compute-node/monitoring/topology.ts';
+import {
+  type AdminRequest,
+  type AdminRoute,
+  type BodyOf,
+  type ClusterReport,
+  encodeRequest,
+  type KilledStatement,
+  type LineOf,
+  type ResponseOf,
+} from '../../compute-node/server/admin/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
-import type { StatusReply } from '../../src/messages/status.ts';
 import { refusalFromHttp } from './hrana-socket.ts';
 import { agentOf, type Target } from './target.ts';
 import { unreachable } from './unreachable.ts';
-
-export interface NodeReport {
-  readonly nodeId: string;
-  readonly az: string;
-  readonly address: string;
-  readonly reachable: boolean;
-  readonly error?: string | null;
-  /** The node's startup progress. A compute node of an older release omits this field. */
-  readonly starting?: StartProgress | null;
-  readonly status: StatusReply | null;
-}
-
-export interface VolumeReport {
-  readonly name: string;
-  readonly open: boolean;
-  readonly status: VolumeLogStatus | null;
-  readonly engine: EngineStatus | null;
-}
-
-export interface ClusterReport {
-  readonly computeId: string;
-  readonly version: string;
-  readonly url: string;
-  readonly uptimeMs: number;
-  readonly authWarnings?: readonly string[];
-  readonly clusterId: string;
-  /** The cluster's compatibility level. Releases without levels omit this field. */
-  readonly level?: LevelReport;
-  readonly nodes: readonly NodeReport[];
-  readonly volumes: readonly VolumeReport[];
-  /** The history window of each volume that is open on the compute node, where it could be read. */
-  readonly windows: Readonly<Record<string, HistoryWindow>>;
-  /** The cluster's compute nodes. Releases that support only one omit this field. */
-  readonly computeNodes?: readonly TopologyNode[];
-  /** The backup status, or null or absent if backups are off. */
-  readonly backup?: BackupStatus | null;
-  /** The running statements, oldest first. A compute node of an older release omits this field. */
-  readonly statements?: readonly RunningStatement[];
-}
-
-export interface MovedVolume {
-  readonly name: string;
-  /** The compute node that is now the volume's primary. */
-  readonly to: string;
-  readonly url: string;
-}
-
-export interface VolumeEntry {
-  readonly name: string;
-  readonly volume: string | null;
-}
 
 /** A database to upload to a compute node. */
 export interface SentDatabase {
@@ -81,14 +28,9 @@ export interface SentDatabase {
   chunks(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 }
 
-export interface ImportOutcome {
-  readonly pages: number;
-  readonly lsn: number;
-  /** Sentences that describe what will not work in the imported volume. */
-  readonly notes: readonly string[];
-}
-
-export type OperationEnd = Extract<OperationProgress, { kind: 'end' }>;
+type NodeChange = `POST /-/nodes/NAME/${'drain' | 'replace'}`;
+type ImportOutcome = Omit<Extract<LineOf<'PUT /-/volumes/NAME/database'>, { done: true }>, 'done'>;
+export type OperationEnd = Extract<LineOf<NodeChange>, { kind: 'end' }>;
 
 const ANSWER_TIMEOUT_MS = 15_000;
 
@@ -99,60 +41,88 @@ export class AdminClient {
     this.#target = target;
   }
 
-  async status(): Promise<ClusterReport> {
-    return (await this.json('GET', '/-/status')) as ClusterReport;
+  /** Calls a route and returns its JSON response. A `timeoutMs` of 0 disables the timeout. */
+  async call<R extends AdminRoute>(
+    route: R,
+    request: AdminRequest<R> = {},
+    timeoutMs = ANSWER_TIMEOUT_MS,
+  ): Promise<ResponseOf<R>> {
+    const text = await readText(await this.#request(route, request, timeoutMs));
+    try {
+      return JSON.parse(text) as ResponseOf<R>;
+    } catch (cause) {
+      throw new TidemarkError('UNAVAILABLE', `${this.#target.httpOrigin} did not respond with JSON`, {
+        cause,
+        nextStep: 'Check that the URL points to a Tidemark compute node.',
+      });
+    }
   }
 
-  async killStatement(id: string): Promise<KilledStatement> {
-    const path = `/-/statements/${encodeURIComponent(id)}/kill`;
-    return (await this.json('POST', path, '{}')) as KilledStatement;
+  /** Calls a route that streams one JSON object per line, and yields those. */
+  async *lines<R extends AdminRoute>(route: R, request: AdminRequest<R> = {}): AsyncGenerator<LineOf<R>> {
+    yield* this.#messagesOf(await this.#request(route, request, null)) as AsyncGenerator<LineOf<R>>;
+  }
+
+  /** Calls a route and returns its binary response with the headers. */
+  async bytes<R extends AdminRoute>(
+    route: R,
+    request: AdminRequest<R>,
+  ): Promise<{ readonly bytes: Buffer; readonly headers: IncomingMessage['headers'] }> {
+    const response = await this.#request(route, request, null);
+    const parts: Buffer[] = [];
+    for await (const part of response as AsyncIterable<Buffer>) parts.push(part);
+    return { bytes: Buffer.concat(parts), headers: response.headers };
+  }
+
+  status(): Promise<ClusterReport> {
+    return this.call('GET /-/status');
+  }
+
+  killStatement(id: string): Promise<KilledStatement> {
+    return this.call('POST /-/statements/NAME/kill', { names: [id] });
   }
 
   /** Moves `volume` to the compute node with id `to`, or to any responding one if `to` is omitted. */
-  async failOver(volume: string, to?: string): Promise<MovedVolume> {
-    const path = `/-/volumes/${encodeURIComponent(volume)}/failover`;
-    return (await this.json('POST', path, JSON.stringify({ to }))) as MovedVolume;
+  failOver(volume: string, to?: string): Promise<ResponseOf<'POST /-/volumes/NAME/failover'>> {
+    return this.call('POST /-/volumes/NAME/failover', { names: [volume], body: { to } });
   }
 
-  async volumes(): Promise<readonly VolumeEntry[]> {
-    return ((await this.json('GET', '/-/volumes')) as { volumes: readonly VolumeEntry[] }).volumes;
+  async volumes(): Promise<ResponseOf<'GET /-/volumes'>['volumes']> {
+    return (await this.call('GET /-/volumes')).volumes;
   }
 
   /** Creates a volume. It enforces foreign keys unless `foreignKeys` is false. */
-  async createVolume(name: string, foreignKeys?: boolean): Promise<VolumeEntry> {
-    return (await this.json('POST', '/-/volumes', JSON.stringify({ name, foreignKeys }))) as VolumeEntry;
+  createVolume(name: string, foreignKeys?: boolean): Promise<ResponseOf<'POST /-/volumes'>> {
+    return this.call('POST /-/volumes', { body: { name, foreignKeys } });
   }
 
-  async nodes(): Promise<readonly NodeSummary[]> {
-    return ((await this.json('GET', '/-/nodes')) as { nodes: readonly NodeSummary[] }).nodes;
+  async nodes(): Promise<ResponseOf<'GET /-/nodes'>['nodes']> {
+    return (await this.call('GET /-/nodes')).nodes;
   }
 
   /** Returns the cluster's compatibility level, which all of its processes support. */
-  async level(): Promise<LevelReport> {
-    return (await this.json('GET', '/-/level')) as LevelReport;
+  level(): Promise<ResponseOf<'GET /-/level'>> {
+    return this.call('GET /-/level');
   }
 
-  async raiseLevel(): Promise<LevelReport> {
-    return (await this.json('POST', '/-/level', '{}')) as LevelReport;
+  raiseLevel(): Promise<ResponseOf<'POST /-/level'>> {
+    return this.call('POST /-/level');
   }
 
   /** Adds a storage node, given as NODE=AZ@HOST:PORT. */
   async addNode(node: string): Promise<void> {
-    await this.json('POST', '/-/nodes', JSON.stringify({ node }));
+    await this.call('POST /-/nodes', { body: { node } });
   }
 
   /** Drains or replaces a storage node, or cancels that operation. Resolves with the outcome. */
   async changeNode(
     nodeId: string,
     how: 'drain' | 'replace',
-    body: object,
-    onProgress: (progress: OperationProgress) => void,
+    body: BodyOf<NodeChange>,
+    onProgress: (progress: LineOf<NodeChange>) => void,
   ): Promise<OperationEnd> {
-    const path = `/-/nodes/${encodeURIComponent(nodeId)}/${how}`;
-    const response = await this.#send('POST', path, null, JSON.stringify(body));
-    await this.#refuseUnlessOk(response);
-    for await (const message of this.#messagesOf(response)) {
-      const progress = message as unknown as OperationProgress;
+    const route: NodeChange = `POST /-/nodes/NAME/${how}`;
+    for await (const progress of this.lines(route, { names: [nodeId], body })) {
       if (progress.kind === 'end') return progress;
       onProgress(progress);
     }
@@ -167,13 +137,10 @@ export class AdminClient {
 
   /** Runs a full scrub and resolves with the final report of every node. */
   async scrub(
-    wishes: { readonly volume?: string; readonly node?: string },
-    onProgress: (progress: ScrubProgress) => void,
-  ): Promise<ScrubProgress> {
-    const response = await this.#send('POST', '/-/scrub', null, JSON.stringify(wishes));
-    await this.#refuseUnlessOk(response);
-    for await (const message of this.#messagesOf(response)) {
-      const progress = message as unknown as ScrubProgress;
+    body: BodyOf<'POST /-/scrub'>,
+    onProgress: (progress: LineOf<'POST /-/scrub'>) => void,
+  ): Promise<LineOf<'POST /-/scrub'>> {
+    for await (const progress of this.lines('POST /-/scrub', { body })) {
       if (progress.done) return progress;
       onProgress(progress);
     }
@@ -203,10 +170,12 @@ export class AdminClient {
     onProgress: (doneBytes: number, totalBytes: number | null) => void,
     onSent: (doneBytes: number) => void = () => undefined,
   ): Promise<ImportOutcome> {
-    const query = new URLSearchParams({ file: file.path, ...(isPartial ? { partial: 'true' } : {}) });
-    if (foreignKeys !== undefined) query.set('foreign-keys', String(foreignKeys));
+    const { method, path } = encodeRequest('PUT /-/volumes/NAME/database', {
+      names: [volume],
+      query: { file: file.path, partial: isPartial || undefined, 'foreign-keys': foreignKeys },
+    });
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const request = this.#open('PUT', `/-/volumes/${encodeURIComponent(volume)}/database?${query}`, {
+      const request = this.#open(method, path, {
         'content-type': 'application/vnd.sqlite3',
         'content-length': String(file.sizeBytes),
       });
@@ -254,9 +223,7 @@ export class AdminClient {
     readonly sizeBytes: number | null;
     readonly lsn: number | null;
   }> {
-    const path = `/-/volumes/${encodeURIComponent(volume)}/database`;
-    const response = await this.#send('GET', path, null);
-    await this.#refuseUnlessOk(response);
+    const response = await this.#request('GET /-/volumes/NAME/database', { names: [volume] }, null);
     const { 'content-length': length, 'tidemark-lsn': lsn } = response.headers;
     return {
       body: response as AsyncIterable<Buffer>,
@@ -276,38 +243,21 @@ export class AdminClient {
     }
   }
 
-  /** Posts `body` and yields the response, which has one JSON object per line. */
-  async *lines(path: string, body: object): AsyncGenerator<Record<string, unknown>> {
-    const response = await this.#send('POST', path, null, JSON.stringify(body));
+  /** Sends a request, and rejects unless the response has a 2xx status. */
+  async #request<R extends AdminRoute>(
+    route: R,
+    request: AdminRequest<R>,
+    timeoutMs: number | null,
+  ): Promise<IncomingMessage> {
+    const { method, path, body } = encodeRequest(route, request);
+    const response = await this.#send(
+      method,
+      path,
+      timeoutMs,
+      body === undefined ? undefined : JSON.stringify(body),
+    );
     await this.#refuseUnlessOk(response);
-    yield* this.#messagesOf(response);
-  }
-
-  /** Posts `body` and returns the binary response with its headers. */
-  async bytes(
-    path: string,
-    body: object,
-  ): Promise<{ readonly bytes: Buffer; readonly headers: IncomingMessage['headers'] }> {
-    const response = await this.#send('POST', path, null, JSON.stringify(body));
-    await this.#refuseUnlessOk(response);
-    const parts: Buffer[] = [];
-    for await (const part of response as AsyncIterable<Buffer>) parts.push(part);
-    return { bytes: Buffer.concat(parts), headers: response.headers };
-  }
-
-  /** Sends one admin request and returns the parsed JSON response. */
-  async json(method: string, path: string, body?: string, timeoutMs = ANSWER_TIMEOUT_MS): Promise<unknown> {
-    const response = await this.#send(method, path, timeoutMs, body);
-    await this.#refuseUnlessOk(response);
-    const text = await readText(response);
-    try {
-      return JSON.parse(text);
-    } catch (cause) {
-      throw new TidemarkError('UNAVAILABLE', `${this.#target.httpOrigin} did not respond with JSON`, {
-        cause,
-        nextStep: 'Check that the URL points to a Tidemark compute node.',
-      });
-    }
+    return response;
   }
 
   #send(method: string, path: string, timeoutMs: number | null, body?: string): Promise<IncomingMessage> {

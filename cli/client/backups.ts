@@ -19,27 +19,25 @@ export class BackupClient {
   }
 
   async status(): Promise<BackupStatus> {
-    return (await this.#admin.json('GET', '/-/backup')) as BackupStatus;
+    // The route has a shorter response only for `?own=true`.
+    return (await this.#admin.call('GET /-/backup')) as BackupStatus;
   }
 
   async list(): Promise<readonly BackupSummary[]> {
-    const answer = await this.#admin.json('GET', '/-/backups', undefined, NO_TIMEOUT);
-    return (answer as { readonly backups: readonly BackupSummary[] }).backups;
+    return (await this.#admin.call('GET /-/backups', {}, NO_TIMEOUT)).backups;
   }
 
   /** Brings the volume's backup up to date. Returns false if it still lacks some durable commits. */
   async flush(volume: string): Promise<boolean> {
-    const answer = await this.#admin.json('POST', `/-/volumes/${encodeURIComponent(volume)}/backup`, '{}');
-    return (answer as { readonly isCurrent: boolean }).isCurrent;
+    return (await this.#admin.call('POST /-/volumes/NAME/backup', { names: [volume] })).isCurrent;
   }
 
-  async verify(volume: string): Promise<Verification> {
-    const path = `/-/volumes/${encodeURIComponent(volume)}/verify-backup`;
-    return (await this.#admin.json('POST', path, '{}', NO_TIMEOUT)) as Verification;
+  verify(volume: string): Promise<Verification> {
+    return this.#admin.call('POST /-/volumes/NAME/verify-backup', { names: [volume] }, NO_TIMEOUT);
   }
 
   async retireKeys(newest: string, retire: readonly string[]): Promise<void> {
-    await this.#admin.json('POST', '/-/backup-keys', JSON.stringify({ newest, retire }), NO_TIMEOUT);
+    await this.#admin.call('POST /-/backup-keys', { body: { newest, retire: [...retire] } }, NO_TIMEOUT);
   }
 
   async restore(
@@ -51,9 +49,11 @@ export class BackupClient {
     const at = moment === null ? null : formatMoment(moment);
     let cause: unknown;
     try {
-      for await (const line of this.#admin.lines('/-/restores', { volume, at, id, name, check })) {
-        if (line.done === true) return line.restored as RebuiltState;
-        onProgress(line as unknown as RestoreProgress);
+      for await (const line of this.#admin.lines('POST /-/restores', {
+        body: { volume, at, id, name, check },
+      })) {
+        if (line.done === true) return line.restored;
+        onProgress(line);
       }
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ECONNRESET') throw error;

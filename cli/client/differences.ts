@@ -1,7 +1,6 @@
 /** A client for the diff, merge and restore-rows routes of the admin API. */
-import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/diff.ts';
+import type { BodyOf, ToldMerge, ToldRestore } from '../../compute-node/server/admin/api.ts';
 import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
-import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
@@ -10,11 +9,7 @@ import type { Target } from './target.ts';
 const ANSWER_TIMEOUT_MS = 600_000;
 
 /** The two sides of a diff. Each is VOLUME or VOLUME@WHEN. */
-export interface Compared {
-  readonly from: string;
-  readonly to: string;
-  readonly table?: string;
-}
+export type Compared = Pick<BodyOf<'POST /-/diff'>, 'from' | 'to' | 'table'>;
 
 export interface Changeset {
   readonly bytes: Buffer;
@@ -32,8 +27,9 @@ export class DifferencesClient {
   }
 
   async *diff(compared: Compared): AsyncGenerator<ToldDiffEvent> {
-    for await (const line of this.#admin.lines('/-/diff', compared)) {
-      const event = line as unknown as ToldDiffEvent;
+    for await (const line of this.#admin.lines('POST /-/diff', { body: compared })) {
+      // Only a request with `rowsPerTable` gets other lines.
+      const event = line as ToldDiffEvent;
       yield event;
       if (event.kind === 'end') return;
     }
@@ -47,7 +43,9 @@ export class DifferencesClient {
   }
 
   async changeset(compared: Compared): Promise<Changeset> {
-    const { bytes, headers } = await this.#admin.bytes('/-/diff', { ...compared, format: 'changeset' });
+    const { bytes, headers } = await this.#admin.bytes('POST /-/diff', {
+      body: { ...compared, format: 'changeset' },
+    });
     const number = (name: string): number => Number(headers[name] ?? 0);
     return {
       bytes,
@@ -57,27 +55,11 @@ export class DifferencesClient {
     };
   }
 
-  async merge(request: {
-    readonly from: string;
-    readonly into: string;
-    /** The merge base. It defaults to the point where the two volumes diverged. */
-    readonly base?: string;
-    readonly policy: ConflictPolicy;
-    readonly dryRun: boolean;
-  }): Promise<ToldMerge> {
-    return (await this.#post('/-/merge', request)) as ToldMerge;
+  merge(body: BodyOf<'POST /-/merge'>): Promise<ToldMerge> {
+    return this.#admin.call('POST /-/merge', { body }, ANSWER_TIMEOUT_MS);
   }
 
-  async restoreRows(request: {
-    readonly from: string;
-    readonly select: string;
-    readonly overwrite: boolean;
-    readonly dryRun: boolean;
-  }): Promise<ToldRestore> {
-    return (await this.#post('/-/restore-rows', request)) as ToldRestore;
-  }
-
-  #post(path: string, body: object): Promise<unknown> {
-    return this.#admin.json('POST', path, JSON.stringify(body), ANSWER_TIMEOUT_MS);
+  restoreRows(body: BodyOf<'POST /-/restore-rows'>): Promise<ToldRestore> {
+    return this.#admin.call('POST /-/restore-rows', { body }, ANSWER_TIMEOUT_MS);
   }
 }

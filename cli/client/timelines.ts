@@ -1,4 +1,5 @@
 /** A client for the timeline routes of the admin API: clones, snapshots, backtracks and history windows. */
+import type { AdminRequest, AdminRoute, BodyOf, ResponseOf } from '../../compute-node/server/admin/api.ts';
 import type {
   Backtracked,
   Clone,
@@ -21,61 +22,51 @@ export class TimelinesClient {
   }
 
   async volumes(): Promise<readonly VolumeNode[]> {
-    return ((await this.#admin.json('GET', '/-/tree')) as { volumes: readonly VolumeNode[] }).volumes;
+    return (await this.#admin.call('GET /-/tree')).volumes;
   }
 
   /** Creates the clone `name` from `source`, which is VOLUME or VOLUME@WHEN. */
-  async clone(source: string, name: string): Promise<Clone> {
-    return (await this.#change('POST', '/-/clones', { source, name })) as Clone;
+  clone(source: string, name: string): Promise<Clone> {
+    return this.#change('POST /-/clones', { body: { source, name } });
   }
 
-  async drop(volume: string, force: boolean): Promise<{ readonly name: string }> {
-    const path = `${pathOf(volume)}${force ? '?force=true' : ''}`;
-    return (await this.#change('DELETE', path)) as { name: string };
+  drop(volume: string, force: boolean): Promise<ResponseOf<'DELETE /-/volumes/NAME'>> {
+    return this.#change('DELETE /-/volumes/NAME', { names: [volume], query: force ? { force } : {} });
   }
 
-  async backtrack(volume: string, to: string): Promise<Backtracked> {
-    return (await this.#change('POST', `${pathOf(volume)}/backtrack`, { to })) as Backtracked;
+  backtrack(volume: string, to: string): Promise<Backtracked> {
+    return this.#change('POST /-/volumes/NAME/backtrack', { names: [volume], body: { to } });
   }
 
   /** Creates a snapshot at the point in time `at`, or of the current state if `at` is null. */
-  async createSnapshot(volume: string, name: string, at: string | null): Promise<Snapshot> {
-    const body = { name, ...(at === null ? {} : { at }) };
-    return (await this.#change('POST', `${pathOf(volume)}/snapshots`, body)) as Snapshot;
+  createSnapshot(volume: string, name: string, at: string | null): Promise<Snapshot> {
+    return this.#change('POST /-/volumes/NAME/snapshots', {
+      names: [volume],
+      body: { name, at: at ?? undefined },
+    });
   }
 
   async snapshots(volume: string): Promise<readonly Snapshot[]> {
-    const reply = await this.#admin.json('GET', `${pathOf(volume)}/snapshots`);
-    return (reply as { snapshots: readonly Snapshot[] }).snapshots;
+    return (await this.#admin.call('GET /-/volumes/NAME/snapshots', { names: [volume] })).snapshots;
   }
 
-  async dropSnapshot(volume: string, name: string): Promise<Snapshot> {
-    const path = `${pathOf(volume)}/snapshots/${encodeURIComponent(name)}`;
-    return (await this.#change('DELETE', path)) as Snapshot;
+  dropSnapshot(volume: string, name: string): Promise<Snapshot> {
+    return this.#change('DELETE /-/volumes/NAME/snapshots/NAME', { names: [volume, name] });
   }
 
-  async changeSettings(volume: string, change: { readonly foreignKeys?: boolean }): Promise<VolumeSettings> {
-    return (await this.#change('PUT', `${pathOf(volume)}/settings`, change)) as VolumeSettings;
+  changeSettings(volume: string, body: BodyOf<'PUT /-/volumes/NAME/settings'>): Promise<VolumeSettings> {
+    return this.#change('PUT /-/volumes/NAME/settings', { names: [volume], body });
   }
 
-  async window(volume: string): Promise<HistoryWindow> {
-    return (await this.#admin.json('GET', `${pathOf(volume)}/window`)) as HistoryWindow;
+  window(volume: string): Promise<HistoryWindow> {
+    return this.#admin.call('GET /-/volumes/NAME/window', { names: [volume] });
   }
 
-  async setWindow(volume: string, windowMs: number): Promise<HistoryWindow> {
-    return (await this.#change('PUT', `${pathOf(volume)}/window`, { windowMs })) as HistoryWindow;
+  setWindow(volume: string, windowMs: number): Promise<HistoryWindow> {
+    return this.#change('PUT /-/volumes/NAME/window', { names: [volume], body: { windowMs } });
   }
 
-  #change(method: string, path: string, body?: object): Promise<unknown> {
-    return this.#admin.json(
-      method,
-      path,
-      body === undefined ? undefined : JSON.stringify(body),
-      CHANGE_TIMEOUT_MS,
-    );
+  #change<R extends AdminRoute>(route: R, request: AdminRequest<R>): Promise<ResponseOf<R>> {
+    return this.#admin.call(route, request, CHANGE_TIMEOUT_MS);
   }
-}
-
-function pathOf(volume: string): string {
-  return `/-/volumes/${encodeURIComponent(volume)}`;
 }

@@ -32,12 +32,9 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
       if (volume !== undefined) checkVolume(volume);
       const limit = Number(flags.limit);
       if (!Number.isSafeInteger(limit) || limit < 1) throw bad(`--limit ${flags.limit}`, 'a whole number');
-      const query = new URLSearchParams({
-        from: String(Date.now() - lengthMs(flags.last)),
-        ...(volume === undefined ? {} : { volume }),
-      });
+      const query = { from: Date.now() - lengthMs(flags.last), volume };
       const client = new AdminClient(targetOf(flags, context));
-      const report = (await client.json('GET', `/-/insights?${query}`)) as InsightsReport;
+      const report = (await client.call('GET /-/insights', { query })) as InsightsReport;
       context.stdout.write(
         flags.json === true ? `${printableJson(report)}\n` : insightsText(report, limit, context.style),
       );

@@ -2,7 +2,8 @@
 import type { Command } from 'commander';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
-import { AdminClient, type ClusterReport } from '../client/admin.ts';
+import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
+import { AdminClient } from '../client/admin.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
 import { backupStatusText } from '../reports/backup-report.ts';
 import { statementsText } from '../reports/statements-report.ts';

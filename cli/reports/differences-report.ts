@@ -1,5 +1,5 @@
 /** Formats the results of diff, merge and restore-rows for display. */
-import type { ToldConflict, ToldMerge, ToldRestore } from '../../compute-node/server/admin/diff.ts';
+import type { ToldConflict, ToldMerge, ToldRestore } from '../../compute-node/server/admin/api.ts';
 import type { ToldDiffEvent, ToldNumber, ToldRow, ToldValue } from '../../compute-node/diff/json.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';

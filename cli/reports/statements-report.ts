@@ -1,6 +1,6 @@
 /** Formats running statements for display. */
 import type { RunningStatement } from '../../compute-node/engine/running-batches.ts';
-import type { KilledStatement } from '../../compute-node/server/admin/statements.ts';
+import type { KilledStatement } from '../../compute-node/server/admin/api.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { displayWidth, printable } from '../terminal/width.ts';

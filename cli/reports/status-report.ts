@@ -1,5 +1,5 @@
 /** Formats the cluster status for display. */
-import type { ClusterReport, NodeReport, VolumeReport } from '../client/admin.ts';
+import type { ClusterReport, NodeReport, VolumeReport } from '../../compute-node/server/admin/api.ts';
 import { formatWindow, momentText } from '../terminal/points-in-time.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
 import type { NodeId } from '../../src/log/lsn.ts';

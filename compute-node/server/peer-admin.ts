@@ -9,7 +9,8 @@ import type { ComputeNode } from '../node.ts';
 import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
 import { isExpected } from '../session/errors.ts';
 import { ANYBODY, toldClient } from './access/caller.ts';
-import { adminHandler, type Identity } from './admin/handler.ts';
+import { adminHandler } from './admin/handler.ts';
+import type { Identity } from './admin/route.ts';
 import { replyError } from './transport/http-reply.ts';
 
 export async function servePeerAdmin(

@@ -1,14 +1,22 @@
-/** The client for the compute node's admin API. */
-import type { RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
+/** The administration of the compute node. */
+import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import type { InsightsReport, StatementReport } from '../../compute-node/insights/report.ts';
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
 import type { Pulse } from '../../compute-node/monitoring/live-status.ts';
-import type { ToldRights } from '../../compute-node/server/admin/access.ts';
-import type { ToldMerge, ToldRestore } from '../../compute-node/server/admin/diff.ts';
+import {
+  type AdminRequest,
+  type AdminRoute,
+  type BodyOf,
+  type ClusterReport,
+  encodeRequest,
+  type LineOf,
+  type ResponseOf,
+  type ToldMerge,
+  type ToldRestore,
+} from '../../compute-node/server/admin/api.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
-import type { RestOfTable } from '../../compute-node/diff/first-rows.ts';
 import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
 import type {
   Backtracked,
@@ -17,7 +25,6 @@ import type {
   VolumeNode,
 } from '../../compute-node/volumes/timelines/api.ts';
 import type { Commits, Timeline } from '../../compute-node/volumes/timelines/history.ts';
-import type { ClusterReport } from '../../cli/client/admin.ts';
 import { askJson, askLines } from './request.ts';
 
 export type {
@@ -44,56 +51,64 @@ export type PulseNode = Pulse['nodes'][number];
 
 export type Commit = Commits['commits'][number];
 
-export interface SettledMoment {
-  readonly lsn: number;
-  readonly committedAtMicros: number | null;
-}
+export type SettledMoment = Pick<ResponseOf<'GET /-/volumes/NAME/moment'>, 'lsn' | 'committedAtMicros'>;
 
 export type LoadPoint = InsightsReport['load'][number];
 
 const SOON_MS = 15_000;
 
-const volumePath = (name: string): string => `-/volumes/${encodeURIComponent(name)}`;
+/** Calls a route and returns its JSON response. Paths are relative, because a proxy may add a prefix. */
+function call<R extends AdminRoute>(
+  route: R,
+  request: AdminRequest<R> = {},
+  timeoutMs?: number,
+): Promise<ResponseOf<R>> {
+  const { method, path, body } = encodeRequest(route, request);
+  return askJson(path.slice(1), { method, body, timeoutMs });
+}
+
+/** Calls a route that streams one JSON object per line. */
+function lines<R extends AdminRoute>(
+  route: R,
+  request: AdminRequest<R>,
+  signal?: AbortSignal,
+): AsyncGenerator<LineOf<R>> {
+  const { method, path, body } = encodeRequest(route, request);
+  return askLines(path.slice(1), { method, body, signal });
+}
 
 export const admin = {
-  me: () => askJson<ToldRights>('-/me', { timeoutMs: SOON_MS }),
-  status: () => askJson<ClusterReport>('-/status', { timeoutMs: 30_000 }),
-  pulse: (volume: string) =>
-    askJson<Pulse>(`-/pulse?volume=${encodeURIComponent(volume)}`, { timeoutMs: SOON_MS }),
-  tree: async () =>
-    (await askJson<{ volumes: readonly VolumeNode[] }>('-/tree', { timeoutMs: SOON_MS })).volumes,
-  topology: async () => (await askJson<Topology>('-/topology', { timeoutMs: SOON_MS })).nodes,
-  statements: async () =>
-    (await askJson<Pick<ClusterReport, 'statements'>>('-/statements', { timeoutMs: SOON_MS })).statements,
-  nodes: async () => (await askJson<{ nodes: readonly NodeSummary[] }>('-/nodes')).nodes,
-  operations: async () =>
-    (await askJson<{ operations: readonly OperationStatus[] }>('-/operations', { timeoutMs: SOON_MS }))
-      .operations,
+  me: () => call('GET /-/me', {}, SOON_MS),
+  status: () => call('GET /-/status', {}, 30_000),
+  pulse: (volume: string) => call('GET /-/pulse', { query: { volume } }, SOON_MS),
+  tree: async () => (await call('GET /-/tree', {}, SOON_MS)).volumes,
+  topology: async () => ((await call('GET /-/topology', {}, SOON_MS)) as Topology).nodes,
+  statements: async () => (await call('GET /-/statements', {}, SOON_MS)).statements,
+  nodes: async () => (await call('GET /-/nodes')).nodes,
+  operations: async () => (await call('GET /-/operations', {}, SOON_MS)).operations,
 
-  createVolume: (name: string) => askJson('-/volumes', { method: 'POST', body: { name } }),
-  dropVolume: (name: string) => askJson(`${volumePath(name)}?force=true`, { method: 'DELETE' }),
-  clone: (source: string, name: string) => askJson('-/clones', { method: 'POST', body: { source, name } }),
+  createVolume: (name: string) => call('POST /-/volumes', { body: { name } }),
+  dropVolume: (name: string) => call('DELETE /-/volumes/NAME', { names: [name], query: { force: true } }),
+  clone: (source: string, name: string) => call('POST /-/clones', { body: { source, name } }),
   backtrack: (name: string, to: string) =>
-    askJson<Backtracked>(`${volumePath(name)}/backtrack`, { method: 'POST', body: { to } }),
+    call('POST /-/volumes/NAME/backtrack', { names: [name], body: { to } }),
   snapshots: async (name: string) =>
-    (await askJson<{ snapshots: readonly Snapshot[] }>(`${volumePath(name)}/snapshots`)).snapshots,
+    (await call('GET /-/volumes/NAME/snapshots', { names: [name] })).snapshots,
   createSnapshot: (volume: string, name: string, at: string | null) =>
-    askJson<Snapshot>(`${volumePath(volume)}/snapshots`, {
-      method: 'POST',
-      body: at === null ? { name } : { name, at },
-    }),
+    call('POST /-/volumes/NAME/snapshots', { names: [volume], body: { name, at: at ?? undefined } }),
   dropSnapshot: (volume: string, name: string) =>
-    askJson(`${volumePath(volume)}/snapshots/${encodeURIComponent(name)}`, { method: 'DELETE' }),
-  window: (name: string) => askJson<HistoryWindow>(`${volumePath(name)}/window`, { timeoutMs: SOON_MS }),
+    call('DELETE /-/volumes/NAME/snapshots/NAME', { names: [volume, name] }),
+  window: (name: string) => call('GET /-/volumes/NAME/window', { names: [name] }, SOON_MS),
   setWindow: (name: string, windowMs: number) =>
-    askJson<HistoryWindow>(`${volumePath(name)}/window`, { method: 'PUT', body: { windowMs } }),
+    call('PUT /-/volumes/NAME/window', { names: [name], body: { windowMs } }),
   moment: (name: string, at: string) =>
-    askJson<SettledMoment>(`${volumePath(name)}/moment?at=${encodeURIComponent(at)}`, { timeoutMs: SOON_MS }),
-  timeline: (name: string) => askJson<Timeline>(`${volumePath(name)}/timeline`, { timeoutMs: SOON_MS }),
+    call('GET /-/volumes/NAME/moment', { names: [name], query: { at } }, SOON_MS),
+  timeline: (name: string) => call('GET /-/volumes/NAME/timeline', { names: [name] }, SOON_MS),
   commits: (name: string, before: number | null, limit: number) =>
-    askJson<Commits>(
-      `${volumePath(name)}/commits?limit=${limit}${before === null ? '' : `&before=${before}`}`,
-      { timeoutMs: SOON_MS },
+    call(
+      'GET /-/volumes/NAME/commits',
+      { names: [name], query: { limit, before: before ?? undefined } },
+      SOON_MS,
     ),
 
   /** Rows beyond `rowsPerTable` are only counted. */
@@ -102,49 +117,27 @@ export const admin = {
     to: string,
     options: { rowsPerTable?: number; table?: string },
     signal?: AbortSignal,
-  ) =>
-    askLines<ToldDiffEvent | RestOfTable>('-/diff', {
-      method: 'POST',
-      body: { from, to, ...options },
-      signal,
-    }),
-  merge: (wish: {
-    readonly from: string;
-    readonly into: string;
-    readonly base?: string;
-    readonly policy?: string;
-    readonly dryRun?: boolean;
-  }) => askJson<ToldMerge>('-/merge', { method: 'POST', body: wish }),
+  ) => lines('POST /-/diff', { body: { from, to, ...options } }, signal),
+  merge: (body: BodyOf<'POST /-/merge'>) => call('POST /-/merge', { body }),
   restoreRows: (from: string, select: string, dryRun: boolean) =>
-    askJson<ToldRestore>('-/restore-rows', { method: 'POST', body: { from, select, dryRun } }),
-  backup: () => askJson<{ readonly url: string }>('-/backup', { timeoutMs: SOON_MS }),
+    call('POST /-/restore-rows', { body: { from, select, dryRun } }),
+  backup: () => call('GET /-/backup', {}, SOON_MS) as Promise<BackupStatus>,
   restoreBackup: (volume: string, at: string, name: string) =>
-    askLines<RestoreProgress | { readonly done: true }>('-/restores', {
-      method: 'POST',
-      body: { volume, at, name },
-    }),
+    lines('POST /-/restores', { body: { volume, at, name } }),
 
   insights: (volume: string, fromMs: number, toMs: number) =>
-    askJson<InsightsReport>(
-      `-/insights?volume=${encodeURIComponent(volume)}&from=${Math.round(fromMs)}&to=${Math.round(toMs)}`,
-      { timeoutMs: SOON_MS },
-    ),
+    call(
+      'GET /-/insights',
+      { query: { volume, from: Math.round(fromMs), to: Math.round(toMs) } },
+      SOON_MS,
+    ) as Promise<InsightsReport>,
 
   failOver: (volume: string, to: string) =>
-    askJson(`${volumePath(volume)}/failover`, { method: 'POST', body: { to } }),
-  addNode: (node: string) => askJson('-/nodes', { method: 'POST', body: { node } }),
+    call('POST /-/volumes/NAME/failover', { names: [volume], body: { to } }),
+  addNode: (node: string) => call('POST /-/nodes', { body: { node } }),
   drain: (node: string, cancel = false) =>
-    askLines<OperationProgress>(`-/nodes/${encodeURIComponent(node)}/drain`, {
-      method: 'POST',
-      body: cancel ? { cancel } : {},
-    }),
-  replace: (node: string, by: string) =>
-    askLines<OperationProgress>(`-/nodes/${encodeURIComponent(node)}/replace`, {
-      method: 'POST',
-      body: { by },
-    }),
-  scrub: (wish: { readonly volume?: string; readonly node?: string }) =>
-    askLines<ScrubProgress>('-/scrub', { method: 'POST', body: wish }),
-  killStatement: (id: string) =>
-    askJson(`-/statements/${encodeURIComponent(id)}/kill`, { method: 'POST', body: {} }),
+    lines('POST /-/nodes/NAME/drain', { names: [node], body: cancel ? { cancel } : {} }),
+  replace: (node: string, by: string) => lines('POST /-/nodes/NAME/replace', { names: [node], body: { by } }),
+  scrub: (body: BodyOf<'POST /-/scrub'>) => lines('POST /-/scrub', { body }),
+  killStatement: (id: string) => call('POST /-/statements/NAME/kill', { names: [id] }),
 } as const;

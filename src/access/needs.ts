@@ -1,8 +1,7 @@
 /**
- * Lists every operation of a compute node with the role that it requires: each route, each kind of SQL
- * statement and each timeline statement. Authorization checks look roles up here. docs/access.md and the test
- * that tries every operation with every role are both derived from these tables. A route that is not listed
- * here is not served.
+ * Lists the roles that SQL statements, timeline statements and the routes outside the admin API require. Admin
+ * routes declare theirs in compute-node/server/admin/routes.ts. Authorization checks look roles up here, and
+ * docs/access.md and the test that tries every operation with every role are derived from these tables.
  */
 import type { Role } from './roles.ts';
 
@@ -56,81 +55,13 @@ export const ROUTES = {
 
   'WebSocket /-/peer': { computeNodes: true, what: 'carries traffic between compute nodes' },
   'GET /-/': { anybody: true, what: 'serves the [console](console.md) and its files' },
-  'GET /-/me': { anyToken: true, what: 'returns the permissions of the token' },
-  'GET /-/volumes': { anyToken: true, what: 'lists the volumes that the token may read' },
-  'GET /-/tree': { anyToken: true, what: 'lists those volumes with their parents' },
-
-  'POST /-/volumes': { body: { name: 'admin' }, what: 'creates a volume' },
-  'DELETE /-/volumes/NAME': { volume: 'admin', what: 'drops the volume' },
-  'GET /-/volumes/NAME/database': { volume: 'read', what: 'exports the volume as a SQLite file' },
-  'PUT /-/volumes/NAME/database': {
-    volume: 'admin',
-    what: 'imports a SQLite file, and creates the volume if needed',
-  },
-  'GET /-/volumes/NAME/settings': { volume: 'read', what: 'returns the volume settings' },
-  'PUT /-/volumes/NAME/settings': { volume: 'schema', what: 'changes the volume settings' },
-  'POST /-/volumes/NAME/settings': { volume: 'schema', what: 'reloads the volume settings' },
-  'GET /-/volumes/NAME/window': { volume: 'read', what: 'returns the history window' },
-  'PUT /-/volumes/NAME/window': { volume: 'admin', what: 'sets the history window' },
-  'GET /-/volumes/NAME/moment': { volume: 'read', what: 'resolves a point in time to a read point' },
-  'GET /-/volumes/NAME/timeline': {
-    volume: 'read',
-    what: 'returns the write history and the clones of the volume',
-  },
-  'GET /-/volumes/NAME/commits': { volume: 'read', what: 'lists commits' },
-  'GET /-/pulse': { query: { volume: 'read' }, what: 'returns live status, including the durable LSN' },
-  'GET /-/insights': { query: { volume: 'read' }, what: 'returns statement metrics, without values' },
-  'GET /-/volumes/NAME/snapshots': { volume: 'read', what: 'lists snapshots' },
-  'POST /-/volumes/NAME/snapshots': { volume: 'branch', what: 'creates a snapshot' },
-  'DELETE /-/volumes/NAME/snapshots/NAME': { volume: 'branch', what: 'drops a snapshot' },
-  'POST /-/volumes/NAME/backtrack': { volume: 'branch', what: 'backtracks the volume' },
-  'POST /-/volumes/NAME/failover': { volume: 'admin', what: 'makes another compute node the primary' },
-  'GET /-/volumes/NAME/members': { cluster: 'read', what: 'lists the storage nodes that store the volume' },
-  'POST /-/volumes/NAME/members': { cluster: 'admin', what: 'changes which storage nodes store the volume' },
-  'POST /-/clones': { body: { source: 'read', name: 'branch' }, what: 'creates a clone' },
-  'POST /-/diff': { body: { from: 'read', to: 'read' }, what: 'compares two points in time' },
-  'POST /-/merge': {
-    body: { from: 'read', into: 'branch' },
-    optional: { base: 'read' },
-    what: 'merges changes into a volume',
-  },
-  'POST /-/restore-rows': { body: { from: 'write' }, what: 'restores rows from a point in time' },
-
-  'GET /-/status': { cluster: 'read', what: 'returns the cluster status and running statements' },
-  'GET /-/topology': { cluster: 'read', what: 'lists the compute nodes and their volumes' },
-  'GET /-/statements': { cluster: 'read', what: 'lists running statements with their SQL' },
-  'POST /-/statements/NAME/kill': { cluster: 'admin', what: 'cancels a statement' },
-  'GET /-/operations': { cluster: 'read', what: 'lists long-running operations and their progress' },
-  'GET /-/level': { cluster: 'read', what: 'returns the compatibility level of the cluster' },
-  'POST /-/level': { cluster: 'admin', what: 'raises the compatibility level' },
-  'GET /-/nodes': { cluster: 'read', what: 'lists the storage nodes' },
-  'POST /-/nodes': { cluster: 'admin', what: 'adds a storage node' },
-  'POST /-/nodes/NAME/drain': { cluster: 'admin', what: 'drains a storage node' },
-  'POST /-/nodes/NAME/replace': { cluster: 'admin', what: 'replaces a storage node' },
-  'GET /-/backup': { cluster: 'read', what: 'returns the backup status' },
-  'GET /-/backups': { cluster: 'read', what: 'lists restorable backups' },
-  'POST /-/volumes/NAME/backup': { volume: 'admin', what: 'brings the backup of the volume up to date' },
-  'POST /-/volumes/NAME/verify-backup': { volume: 'admin', what: 'runs a trial restore of the volume' },
-  'POST /-/restores': { cluster: 'admin', what: 'restores a backup as a new volume' },
-  'POST /-/backup-keys': { cluster: 'admin', what: 'removes old master keys from the backup' },
-  'POST /-/scrub': { cluster: 'admin', what: 'verifies all stored data' },
 } as const satisfies Readonly<Record<string, RouteEntry>>;
 
 type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
-type RouteOf<K> = K extends `${infer M extends Method} /-/${infer Path}` ? `${M} ${Path}` : never;
 type PathOf<M extends Method, K> = K extends `${M} /VOLUME/${infer Path}` ? Path : never;
 
-/** A route below `/-/`, for example `DELETE volumes/NAME`. */
-export type AdminRoute = RouteOf<keyof typeof ROUTES>;
 /** A path below a volume, for example `v2/pipeline`. */
 export type VolumePath<M extends Method> = PathOf<M, keyof typeof ROUTES>;
-
-/** Looks up an admin route. Returns null if it does not exist. */
-export function adminRoute(route: string): { readonly route: AdminRoute; readonly entry: RouteEntry } | null {
-  const key = route.replace(' ', ' /-/');
-  if (!Object.hasOwn(ROUTES, key)) return null;
-  return { route: route as AdminRoute, entry: ROUTES[key as keyof typeof ROUTES] };
-}
 
 /** Returns the role that a path below a volume requires, or null if it requires none or does not exist. */
 export function roleForPath(method: string, path: string): Role | null {

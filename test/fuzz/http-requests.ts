@@ -1,6 +1,7 @@
-/** Makes HTTP requests for every route of src/access/needs.ts, from well-formed to broken in several ways at once. */
+/** Makes HTTP requests for every route of a compute node, from well-formed to broken in several ways at once. */
 import { gzipSync } from 'node:zlib';
-import { ROUTES, type RouteEntry } from '../../src/access/needs.ts';
+import type { RouteEntry } from '../../src/access/needs.ts';
+import { ALL_ROUTES } from '../support/routes.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 /** What a client may put into its requests. */
@@ -20,11 +21,10 @@ export interface FuzzedRequest {
   readonly isFramed: boolean;
 }
 
-const ROUTE_LIST = Object.entries(ROUTES) as [string, RouteEntry][];
 /** They have the most code behind them. */
-const SQL_ROUTES = ROUTE_LIST.filter(([route, need]) => route.includes('/VOLUME/') && 'volume' in need);
+const SQL_ROUTES = ALL_ROUTES.filter(([route, need]) => route.includes('/VOLUME/') && 'volume' in need);
 /** The role check and the route both read the volume from the query or the body. */
-const NAMING_ROUTES = ROUTE_LIST.filter(([, need]) => 'query' in need || 'body' in need);
+const NAMING_ROUTES = ALL_ROUTES.filter(([, need]) => 'query' in need || 'body' in need);
 /** Fields without which a route would refuse nearly every request. */
 const REQUIRED_FIELDS: Readonly<Record<string, Readonly<Record<string, readonly unknown[]>>>> = {
   'POST /-/restore-rows': { select: ['SELECT * FROM items'] },
@@ -97,7 +97,7 @@ const HEADERS: Readonly<Record<string, readonly string[]>> = {
 
 export function fuzzedRequest(random: SeededRandom, words: Vocabulary): FuzzedRequest {
   const [route, need] = random.pick(
-    random.pick([SQL_ROUTES, SQL_ROUTES, NAMING_ROUTES, ROUTE_LIST, ROUTE_LIST]),
+    random.pick([SQL_ROUTES, SQL_ROUTES, NAMING_ROUTES, ALL_ROUTES, ALL_ROUTES]),
   );
   const [kind = '', pattern = ''] = route.split(' ');
   const isSocket = kind === 'WebSocket' || random.chance(0.02);

@@ -1,5 +1,5 @@
 /**
- * Who may do what: everything that the table in src/access/needs.ts names, asked for with every role, with none,
+ * Who may do what: everything that the route table and src/access/needs.ts name, asked for with every role, with none,
  * and with tokens that are no good. What is not allowed is refused, and what is allowed is not.
  */
 import { appendFile, rename, writeFile } from 'node:fs/promises';
@@ -13,8 +13,6 @@ import { readStaticFiles } from '../../compute-node/server/console/static-files.
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { sessionsOf } from '../../compute-node/volumes/timelines/sql/sessions.ts';
 import {
-  ROUTES,
-  type RouteEntry,
   STATEMENTS,
   type StatementEntry,
   TIMELINE_STATEMENTS,
@@ -23,6 +21,7 @@ import {
 import { covers, type Grant, type Role, ROLES } from '../../src/access/roles.ts';
 import { postJson, RawWs, startTestServer, type TestServer } from '../support/hrana-server.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { ALL_ROUTES } from '../support/routes.ts';
 import { ed25519, inSeconds, pemOf, sign, TokenMaker } from '../support/token-maker.ts';
 
 const ADMINISTRATOR = 'administrators-own';
@@ -115,7 +114,7 @@ function bearer(token: string | null): Record<string, string> {
   return token === null ? {} : { authorization: `Bearer ${token}` };
 }
 
-describe.each(Object.entries(ROUTES) as [string, RouteEntry][])('%s', (route, need) => {
+describe.each(ALL_ROUTES)('%s', (route, need) => {
   const isMissing = route === 'GET /-/' && readStaticFiles().size === 0;
   it.skipIf(isMissing)(`takes what the table says`, async () => {
     const everything: readonly Grant[] = [{ volumes: '*', role: 'admin' }];

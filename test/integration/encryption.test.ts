@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
 import { afterEach, expect, it } from 'vitest';
-import type { ClusterReport } from '../../cli/client/admin.ts';
+import type { ClusterReport } from '../../compute-node/server/admin/api.ts';
 import { writeDatabase } from '../support/database-files.ts';
 import { MAIN, RealCluster, STORAGE_NODES } from '../support/real-cluster.ts';
 

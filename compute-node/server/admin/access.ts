@@ -1,16 +1,24 @@
-/** Authorizes admin requests. Each route declares the roles that it requires in src/access/needs.ts. */
-import type { IncomingMessage } from 'node:http';
+/** Authorizes admin requests, and reports a client's rights. */
+import type { Need } from '../../../src/access/needs.ts';
 import { covers, EVERY_VOLUME, type Grant, type Role, ROLES, roleAt } from '../../../src/access/roles.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireCluster, requireVolume } from '../access/require.ts';
-import type { AdminCall } from './call.ts';
 import { readJson } from './http.ts';
+import { route, type RouteContext } from './route.ts';
+
+export const ACCESS_ROUTES = {
+  'GET /-/me': route({
+    what: 'returns the permissions of the token',
+    need: { anyToken: true },
+    handle: ({ client, search }) => rightsOf(client, search.get('volume')),
+  }),
+};
 
 /** Throws FORBIDDEN unless the client has the roles that the route requires. */
 export async function requireRoles(
   client: AccessClient,
-  { need, name, search }: AdminCall,
-  request: IncomingMessage,
+  need: Need,
+  { name, search, request }: Pick<RouteContext, 'name' | 'search' | 'request'>,
 ): Promise<void> {
   if ('cluster' in need) requireCluster(client, need.cluster);
   if ('volume' in need) requireVolume(client, need.volume, name);
@@ -50,7 +58,7 @@ export interface ToldRights {
 }
 
 /** Returns the client's rights on `volume`, or on any volume if that is null. */
-export function rightsOf({ name, grants, expiresAtMs }: AccessClient, volume: string | null): ToldRights {
+function rightsOf({ name, grants, expiresAtMs }: AccessClient, volume: string | null): ToldRights {
   const role =
     volume === null
       ? (ROLES.findLast((known) => grants.some((grant) => grant.role === known)) ?? null)

@@ -1,9 +1,9 @@
 /** The admin routes for backups: status, trial restores, restores and keys. */
 import type { ServerResponse } from 'node:http';
+import * as v from 'valibot';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { parseMoment } from '../../../src/timeline/point-in-time.ts';
-import type { Verification } from '../../backup/archive/label.ts';
-import { type BackupSummary, summaryOf } from '../../backup/archive/summary.ts';
+import { summaryOf } from '../../backup/archive/summary.ts';
 import type { RestoreWish } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
@@ -11,14 +11,70 @@ import { type BackupStatus, statusOfHeld, type VolumeBackupStatus } from '../../
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
-import type { JsonObject } from '../hrana/json-read.ts';
+import { flag, text } from './body.ts';
 import { closingOf, loadDatabase, refuseUnlessEmpty, tellProgress } from './files.ts';
-import { bad, flagField, textField } from './http.ts';
+import { route, Streamed } from './route.ts';
 
 const ASK_TIMEOUT_MS = 1_500;
 
+const RESTORE = v.object({
+  volume: text,
+  at: v.nullish(text, null),
+  id: v.nullish(text, null),
+  name: text,
+  check: v.optional(flag),
+});
+
+export const BACKUP_ROUTES = {
+  'GET /-/backup': route({
+    what: 'returns the backup status',
+    need: { cluster: 'read' },
+    handle: async ({ node, isOwn }) => (isOwn ? ownBackups(node) : await backupStatus(node)),
+  }),
+  // The list includes the backups of dropped volumes and of other clusters.
+  'GET /-/backups': route({
+    what: 'lists restorable backups',
+    need: { cluster: 'read' },
+    handle: async ({ node }) => ({
+      backups: (await backupOf(node).destination.archive.survey(null)).map(summaryOf),
+    }),
+  }),
+  'POST /-/volumes/NAME/backup': route({
+    what: 'brings the backup of the volume up to date',
+    need: { volume: 'admin' },
+    forward: 'primary',
+    handle: async ({ node, name }) => ({ isCurrent: await backupOf(node).volumes.catchUp(name) }),
+  }),
+  'POST /-/volumes/NAME/verify-backup': route({
+    what: 'runs a trial restore of the volume',
+    need: { volume: 'admin' },
+    forward: 'primary',
+    handle: ({ node, name }) => backupOf(node).volumes.verify(name),
+  }),
+  'POST /-/restores': route({
+    what: 'restores a backup as a new volume',
+    need: { cluster: 'admin' },
+    body: RESTORE,
+    forward: 'primary',
+    precondition: ({ node }) => backupOf(node),
+    handle: ({ node, body }) =>
+      new Streamed<RestoreProgress | { readonly done: true; readonly restored: RebuiltState }>((response) =>
+        restoreBackup(node, body, response),
+      ),
+  }),
+  'POST /-/backup-keys': route({
+    what: 'removes old master keys from the backup',
+    need: { cluster: 'admin' },
+    body: v.object({ newest: text, retire: v.array(v.unknown(), 'must be a list of master key ids') }),
+    handle: async ({ node, body }) => {
+      await backupOf(node).destination.retireKeys(body.newest, body.retire.map(String));
+      return {};
+    },
+  }),
+};
+
 /** Returns the backup status of this node's own volumes, which other compute nodes request. */
-export function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly VolumeBackupStatus[] } {
+function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly VolumeBackupStatus[] } {
   return { volumes: backup?.volumes.held.map(statusOfHeld) ?? [] };
 }
 
@@ -46,40 +102,14 @@ export async function backedUpTimes(node: ComputeNode, name: string): Promise<Ti
   );
 }
 
-/** Lists the backups in the store, including those of dropped volumes and of other clusters. */
-export async function listBackups(node: ComputeNode): Promise<readonly BackupSummary[]> {
-  return (await backupOf(node).destination.archive.survey(null)).map(summaryOf);
-}
-
-/** Runs a trial restore. Rejects with VOLUME_HELD if another node is the primary. */
-export function verifyBackup(node: ComputeNode, name: string): Promise<Verification> {
-  return backupOf(node).volumes.verify(name);
-}
-
-export function retireBackupKeys(node: ComputeNode, body: JsonObject): Promise<void> {
-  const { retire } = body;
-  if (!Array.isArray(retire)) throw bad('"retire" must be a list of master key ids');
-  return backupOf(node).destination.retireKeys(textField(body, 'newest'), retire.map(String));
-}
-
-/** Uploads everything that is durable now. Rejects with VOLUME_HELD if another node is the primary. */
-export async function flushBackup(node: ComputeNode, name: string): Promise<{ readonly isCurrent: boolean }> {
-  return { isCurrent: await backupOf(node).volumes.catchUp(name) };
-}
-
 /** Restores from this node's store. Rejects with VOLUME_HELD if the target's primary is another node. */
-export async function restoreBackup(
+async function restoreBackup(
   node: ComputeNode,
-  body: JsonObject,
+  { volume, at, id, name, check }: v.InferOutput<typeof RESTORE>,
   response: ServerResponse,
 ): Promise<void> {
   const { destination, volumes } = backupOf(node);
-  const name = textField(body, 'name');
-  const wish: RestoreWish = {
-    name: textField(body, 'volume'),
-    moment: body.at == null ? null : parseMoment(textField(body, 'at')),
-    id: body.id == null ? null : textField(body, 'id'),
-  };
+  const wish: RestoreWish = { name: volume, moment: at === null ? null : parseMoment(at), id };
   const isThere = await refuseUnlessEmpty(node, name);
   checkVolumeName(wish.name);
   const isCurrent = await volumes.catchUpAnywhere(wish.name);
@@ -88,7 +118,7 @@ export async function restoreBackup(
   await tellProgress(node.underWay.begin('restore', name), response, async (tell) => {
     const onProgress = (progress: RestoreProgress): void => tell(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
-      { ...destination.rebuildOf(wish, signal), isChecked: flagField(body, 'check'), onProgress },
+      { ...destination.rebuildOf(wish, signal), isChecked: check, onProgress },
       async (rebuilt, source) => {
         const { foreignKeys, sizeBytes: total } = rebuilt;
         await loadDatabase(node, { name, isThere, foreignKeys, signal }, source, ({ doneBytes: done }) =>

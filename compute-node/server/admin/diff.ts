@@ -4,10 +4,9 @@
  * extension.
  */
 import type { ServerResponse } from 'node:http';
+import * as v from 'valibot';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
-import type { JsonObject } from '../hrana/json-read.ts';
-import { bad, countField, isFlagSet, sendLines, textField } from './http.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { DiffWish } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
@@ -21,12 +20,55 @@ import {
   toldNumber,
   toldRow,
 } from '../../diff/json.ts';
-import type { ConflictPolicy } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
+import { count, offByDefault, oneOf, text } from './body.ts';
+import { jsonLines, route, Streamed } from './route.ts';
 
 const CHANGESET_TYPE = 'application/vnd.sqlite3.changeset';
 const HIDDEN_VOLUME = '(another volume)';
-const POLICIES: readonly ConflictPolicy[] = ['abort', 'ours', 'theirs'];
+
+export const DIFF_ROUTES = {
+  // `from` and `to` are VOLUME or VOLUME@WHEN.
+  'POST /-/diff': route({
+    what: 'compares two points in time',
+    need: { body: { from: 'read', to: 'read' } },
+    body: v.object({
+      from: text,
+      to: text,
+      table: v.optional(text),
+      rowsPerTable: v.optional(count),
+      format: v.nullish(oneOf(['json', 'changeset']), 'json'),
+    }),
+    handle: ({ node, body: { from, to, table = null, rowsPerTable = Number.POSITIVE_INFINITY, format } }) =>
+      format === 'json'
+        ? jsonLines((isAbandoned) => toldEvents(node, { from, to, table }, rowsPerTable, isAbandoned))
+        : new Streamed((response) => tellChangeset(node, { from, to, table }, response)),
+  }),
+  'POST /-/merge': route({
+    what: 'merges changes into a volume',
+    need: { body: { from: 'read', into: 'branch' }, optional: { base: 'read' } },
+    body: v.object({
+      from: text,
+      into: text,
+      base: v.optional(text),
+      policy: v.nullish(oneOf(['abort', 'ours', 'theirs']), 'abort'),
+      dryRun: offByDefault,
+    }),
+    forward: 'primary',
+    handle: async ({ node, body, client }) =>
+      mergeResponse(await node.differences.merge({ ...body, base: body.base ?? null }), client),
+  }),
+  'POST /-/restore-rows': route({
+    what: 'restores rows from a point in time',
+    need: { body: { from: 'write' } },
+    body: v.object({ from: text, select: text, overwrite: offByDefault, dryRun: offByDefault }),
+    forward: 'primary',
+    handle: async ({ node, body }): Promise<ToldRestore> => {
+      const outcome = await node.differences.restoreRows(body);
+      return { ...outcome, differentKeys: outcome.differentKeys.map(toldRow) };
+    },
+  }),
+};
 
 export interface ToldConflict extends Omit<MergeOutcome['conflicts'][number], 'key' | 'ours' | 'theirs'> {
   readonly key: ToldRow;
@@ -43,25 +85,14 @@ export interface ToldRestore extends Omit<RestoreOutcome, 'differentKeys'> {
   readonly differentKeys: readonly ToldRow[];
 }
 
-export async function tellDiff(node: ComputeNode, body: JsonObject, response: ServerResponse): Promise<void> {
-  const table = body.table === undefined ? null : textField(body, 'table');
-  const wish: DiffWish = { from: textField(body, 'from'), to: textField(body, 'to'), table };
-  const rowsPerTable = countField(body, 'rowsPerTable') ?? Number.POSITIVE_INFINITY;
-  const format = body.format ?? 'json';
-  if (format === 'changeset') return tellChangeset(node, wish, response);
-  if (format !== 'json') throw bad('format must be "json" or "changeset"');
-  return sendLines(response, toldEvents(node, wish, rowsPerTable, response));
-}
-
 async function* toldEvents(
   node: ComputeNode,
   wish: DiffWish,
   rowsPerTable: number,
-  response: ServerResponse,
+  isAbandoned: () => boolean,
 ): AsyncGenerator<ToldDiffEvent | RestOfTable> {
   for await (const event of firstRows(node.differences.compare(wish), rowsPerTable)) {
-    // The client has disconnected.
-    if (response.destroyed) return;
+    if (isAbandoned()) return;
     yield event.kind === 'rest' ? event : toldDiffEvent(event);
   }
 }
@@ -92,21 +123,7 @@ async function tellChangeset(node: ComputeNode, wish: DiffWish, response: Server
   response.end(bytes);
 }
 
-export async function mergeVolumes(
-  node: ComputeNode,
-  body: JsonObject,
-  client: AccessClient,
-): Promise<ToldMerge> {
-  const wanted = body.policy ?? 'abort';
-  const policy = POLICIES.find((known) => known === wanted);
-  if (policy === undefined) throw bad(`policy must be one of ${POLICIES.join(', ')}`);
-  const outcome = await node.differences.merge({
-    from: textField(body, 'from'),
-    into: textField(body, 'into'),
-    base: body.base === undefined ? null : textField(body, 'base'),
-    policy,
-    dryRun: isFlagSet(body, 'dryRun'),
-  });
+function mergeResponse(outcome: MergeOutcome, client: AccessClient): ToldMerge {
   return {
     ...outcome,
     // Two clones have their base in a third volume, which the client may have no role on.
@@ -119,14 +136,4 @@ export async function mergeVolumes(
       theirs: conflict.theirs && toldRow(conflict.theirs),
     })),
   };
-}
-
-export async function bringRowsBack(node: ComputeNode, body: JsonObject): Promise<ToldRestore> {
-  const outcome = await node.differences.restoreRows({
-    from: textField(body, 'from'),
-    select: textField(body, 'select'),
-    overwrite: isFlagSet(body, 'overwrite'),
-    dryRun: isFlagSet(body, 'dryRun'),
-  });
-  return { ...outcome, differentKeys: outcome.differentKeys.map(toldRow) };
 }

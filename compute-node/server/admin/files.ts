@@ -18,16 +18,44 @@ import { runQueries } from '../../diff/engine-side.ts';
 import { fillWithDatabase } from '../../bulk-load/load-database.ts';
 import type { OperationUnderWay } from '../../operations/running-operations.ts';
 import { drained, errorBody, flagParameter } from './http.ts';
+import { route, Streamed } from './route.ts';
 
 /** An upload may take as long as its bytes keep coming. */
 const MAX_SILENCE_MS = 60_000;
 const MAX_NAME_LENGTH = 1_000;
 
-export async function exportDatabase(
-  node: ComputeNode,
-  name: string,
-  response: ServerResponse,
-): Promise<void> {
+/** The last line of a successful import. */
+export interface ImportEnd {
+  readonly done: true;
+  readonly pages: number;
+  readonly lsn: number;
+  /** Sentences that describe what will not work in the imported volume. */
+  readonly notes: readonly string[];
+}
+
+export const FILE_ROUTES = {
+  // NAME may be VOLUME@WHEN.
+  'GET /-/volumes/NAME/database': route({
+    what: 'exports the volume as a SQLite file',
+    need: { volume: 'read' },
+    forward: 'primary',
+    audit: true,
+    handle: ({ node, name }) => new Streamed((response) => exportDatabase(node, name, response)),
+  }),
+  // `?partial=true` skips unsupported virtual tables, and `?file=` names the file in error messages.
+  'PUT /-/volumes/NAME/database': route({
+    what: 'imports a SQLite file, and creates the volume if needed',
+    need: { volume: 'admin' },
+    body: 'raw',
+    forward: 'primary',
+    handle: ({ node, name, search, request }) =>
+      new Streamed<TransferProgress | ImportEnd>((response) =>
+        importDatabase(node, name, search, request, response),
+      ),
+  }),
+};
+
+async function exportDatabase(node: ComputeNode, name: string, response: ServerResponse): Promise<void> {
   const { engine, lsn, release } = await exportSource(node, name);
   try {
     // The headers go out with the first chunk, so an export that fails before it gets an error response.
@@ -73,7 +101,7 @@ function databaseBytes(firstChunk: Uint8Array): number {
 }
 
 /** Imports an uploaded file. It is received completely and checked before anything is written. */
-export async function importDatabase(
+async function importDatabase(
   node: ComputeNode,
   name: string,
   options: URLSearchParams,

@@ -1,17 +1,45 @@
-/** The admin routes for a volume's history: its commits, and resolving a point in time. */
+/** The admin routes for a volume's history: its timeline, its commits, and resolving a point in time. */
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
 import { parseMoment } from '../../../src/timeline/point-in-time.ts';
 import { MEANT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
-import type { Commits } from '../../volumes/timelines/history.ts';
+import type { Commits, Timeline } from '../../volumes/timelines/history.ts';
 import type { ToldMoment } from '../../volumes/timelines/primary-access.ts';
+import { mayRead } from '../access/require.ts';
+import { backedUpTimes } from './backup.ts';
 import { bad } from './http.ts';
+import { route } from './route.ts';
 
 const DEFAULT_COMMITS = 50;
 const MAX_COMMITS = 500;
 
-export function readCommits(
+export const HISTORY_ROUTES = {
+  'GET /-/volumes/NAME/moment': route({
+    what: 'resolves a point in time to a read point',
+    need: { volume: 'read' },
+    handle: ({ node, name, search, request }) => readMoment(node, name, search, request),
+  }),
+  'GET /-/volumes/NAME/timeline': route({
+    what: 'returns the write history and the clones of the volume',
+    need: { volume: 'read' },
+    handle: async ({ node, name, client }): Promise<Timeline> => {
+      const timeline = await node.timelines.timeline(name);
+      return {
+        ...timeline,
+        clones: timeline.clones.filter((clone) => mayRead(client, clone.name)),
+        backups: await backedUpTimes(node, name),
+      };
+    },
+  }),
+  'GET /-/volumes/NAME/commits': route({
+    what: 'lists commits',
+    need: { volume: 'read' },
+    handle: ({ node, name, search }) => readCommits(node, name, search),
+  }),
+};
+
+function readCommits(
   { timelines }: Pick<ComputeNode, 'timelines'>,
   volume: string,
   search: URLSearchParams,
@@ -27,7 +55,7 @@ export function readCommits(
   });
 }
 
-export async function readMoment(
+async function readMoment(
   { timelines }: Pick<ComputeNode, 'timelines'>,
   volume: string,
   search: URLSearchParams,

@@ -6,7 +6,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { reportError } from '../../session/errors.ts';
 import * as hrana from '../hrana/encode-result.ts';
 import { readJsonBody } from '../hrana/http-body.ts';
-import { asText, type JsonObject } from '../hrana/json-read.ts';
+import type { JsonObject } from '../hrana/json-read.ts';
 
 const MAX_JSON_BYTES = 64 * 1024;
 
@@ -26,42 +26,12 @@ export function knownJson(request: IncomingMessage): Promise<JsonObject> | null 
   return bodies.get(request) ?? null;
 }
 
-/** Returns a required text field. */
-export function textField(body: JsonObject, name: string): string {
-  const value = body[name];
-  if (value === undefined || value === '') throw bad(`the body must be JSON with a string "${name}"`);
-  return asText(value, name);
-}
-
-/** Returns a boolean field, or undefined if it is absent. */
-export function flagField(body: JsonObject, name: string): boolean | undefined {
-  const value = body[name];
-  if (value === undefined || typeof value === 'boolean') return value;
-  throw bad(`"${name}" must be true or false`);
-}
-
-/**
- * False if absent or null. A value such as "true" is refused: read as false, it would turn a dry run into a
- * real one.
- */
-export function isFlagSet(body: JsonObject, name: string): boolean {
-  return body[name] !== null && flagField(body, name) === true;
-}
-
 /** Returns a boolean query parameter, or undefined if it is absent. */
 export function flagParameter(query: URLSearchParams, name: string): boolean | undefined {
   const value = query.get(name);
   if (value === null) return undefined;
   if (value === 'true' || value === 'false') return value === 'true';
   throw bad(`"${name}" must be true or false`);
-}
-
-/** Returns a non-negative integer field, or undefined if it is absent. */
-export function countField(body: JsonObject, name: string): number | undefined {
-  const value = body[name];
-  if (value === undefined) return undefined;
-  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw bad(`"${name}" must be a whole number, at least 0`);
 }
 
 export function bad(message: string): TidemarkError {

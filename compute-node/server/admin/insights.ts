@@ -10,11 +10,20 @@ import {
 } from '../../insights/report.ts';
 import type { ComputeNode } from '../../node.ts';
 import { bad } from './http.ts';
+import { route } from './route.ts';
 
 const ASK_TIMEOUT_MS = 1_000;
 const DEFAULT_MS = 15 * MINUTE_MS;
 
-export async function readInsights(
+export const INSIGHT_ROUTES = {
+  'GET /-/insights': route({
+    what: 'returns statement metrics, without values',
+    need: { query: { volume: 'read' } },
+    handle: ({ node, search }) => readInsights(node, search),
+  }),
+};
+
+async function readInsights(
   node: Pick<ComputeNode, 'insights' | 'askOthers'>,
   search: URLSearchParams,
 ): Promise<InsightsReport | ToldInsights> {

@@ -3,109 +3,118 @@
  * the segment moves, and finally `{"done": true, …}` or `{"error": …}`. If the client disconnects, a
  * membership change that a primary has already begun still continues.
  */
-import type { ServerResponse } from 'node:http';
-import { parseNodeId, parseNodeList } from '../../../src/register/node-list.ts';
-import type { NodeId } from '../../../src/log/lsn.ts';
+import * as v from 'valibot';
 import { toPgIndex } from '../../../src/log/lsn.ts';
-import type { ClusterNode } from '../../../src/register/values.ts';
-import type { JsonObject } from '../hrana/json-read.ts';
-import { bad, isFlagSet, sendLines, textField } from './http.ts';
-import { noted } from './operations.ts';
-import type { MembersAccess } from '../../operations/segment-mover.ts';
-import type { ComputeNode } from '../../node.ts';
+import { parseNodeId, parseNodeList } from '../../../src/register/node-list.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
-import type { ScrubProgress } from '../../operations/scrub.ts';
+import { count, offByDefault, text } from './body.ts';
+import { bad } from './http.ts';
+import { noted } from './operations.ts';
+import { jsonLines, route, type Streamed } from './route.ts';
 
-export async function addNode(node: ComputeNode, body: JsonObject): Promise<ClusterNode> {
-  const [added, ...more] = parseNodeList(textField(body, 'node'));
-  if (added === undefined || more.length > 0) throw bad('only one node can be added at a time');
-  await node.operations.add(added);
-  return added;
-}
+const nodeId = v.string('must be the id of a storage node');
+const nodeIds = v.array(nodeId, 'must be a list of storage node ids');
 
-export async function drainNode(
-  node: ComputeNode,
-  nodeId: string,
-  body: JsonObject,
-  response: ServerResponse,
-): Promise<void> {
-  const id = parseNodeId(nodeId);
-  const { operations } = node;
-  if (isFlagSet(body, 'cancel')) return tell(response, () => once(operations.revert(id)));
-  return tell(response, (isAbandoned) =>
-    noted(node.underWay.begin('drain', id), operations.drain(id, isAbandoned)),
-  );
-}
+const MOVE_REGISTERS = v.object({ registers: nodeIds });
+const REVERT_MEMBERS = v.object({ pg: count, revert: v.literal(true) });
+const PROPOSE_MEMBERS = v.object({ pg: count, revert: offByDefault, members: nodeIds });
 
-export async function replaceNode(
-  node: ComputeNode,
-  nodeId: string,
-  body: JsonObject,
-  response: ServerResponse,
-): Promise<void> {
-  const [leaving, taker] = [parseNodeId(nodeId), parseNodeId(textField(body, 'by'))];
-  const { operations } = node;
-  if (isFlagSet(body, 'revert')) return tell(response, () => once(operations.revert(leaving)));
-  return tell(response, (isAbandoned) =>
-    noted(node.underWay.begin('replace', leaving), operations.replace(leaving, taker, isAbandoned)),
-  );
-}
+export const NODE_ROUTES = {
+  'GET /-/nodes': route({
+    what: 'lists the storage nodes',
+    need: { cluster: 'read' },
+    handle: async ({ node }) => ({ nodes: await node.operations.list() }),
+  }),
+  // `node` is NODE=AZ@HOST:PORT.
+  'POST /-/nodes': route({
+    what: 'adds a storage node',
+    need: { cluster: 'admin' },
+    body: v.object({ node: text }),
+    status: 201,
+    handle: async ({ node, body }) => {
+      const [added, ...more] = parseNodeList(body.node);
+      if (added === undefined || more.length > 0) throw bad('"node" must name exactly one storage node');
+      await node.operations.add(added);
+      return added;
+    },
+  }),
+  'POST /-/nodes/NAME/drain': route({
+    what: 'drains a storage node',
+    need: { cluster: 'admin' },
+    body: v.object({ cancel: offByDefault }),
+    handle: ({ node: { operations, underWay }, name, body }) => {
+      const id = parseNodeId(name);
+      return progressLines((isAbandoned) =>
+        body.cancel
+          ? once(operations.revert(id))
+          : noted(underWay.begin('drain', id), operations.drain(id, isAbandoned)),
+      );
+    },
+  }),
+  'POST /-/nodes/NAME/replace': route({
+    what: 'replaces a storage node',
+    need: { cluster: 'admin' },
+    body: v.object({ by: text, revert: offByDefault }),
+    handle: ({ node: { operations, underWay }, name, body }) => {
+      const [id, replacement] = [parseNodeId(name), parseNodeId(body.by)];
+      return progressLines((isAbandoned) =>
+        body.revert
+          ? once(operations.revert(id))
+          : noted(underWay.begin('replace', id), operations.replace(id, replacement, isAbandoned)),
+      );
+    },
+  }),
+  'GET /-/volumes/NAME/members': route({
+    what: 'lists the storage nodes that store the volume',
+    need: { cluster: 'read' },
+    handle: async ({ node, name }) => (await node.members(name)).read(),
+  }),
+  'POST /-/volumes/NAME/members': route({
+    what: 'changes which storage nodes store the volume',
+    need: { cluster: 'admin' },
+    body: v.lazy((json) => {
+      const { registers, revert } = json as Readonly<Record<string, unknown>>;
+      if (registers !== undefined) return MOVE_REGISTERS;
+      return revert === true ? REVERT_MEMBERS : PROPOSE_MEMBERS;
+    }),
+    precondition: ({ node, name }) => node.members(name),
+    handle: async ({ node, name, body }) => {
+      const access = await node.members(name);
+      if ('registers' in body) await access.moveRegisters(body.registers.map((id) => parseNodeId(id)));
+      else if ('members' in body)
+        await access.propose(
+          toPgIndex(body.pg),
+          body.members.map((id) => parseNodeId(id)),
+        );
+      else await access.revert(toPgIndex(body.pg));
+      return access.read();
+    },
+  }),
+  'POST /-/scrub': route({
+    what: 'verifies all stored data',
+    need: { cluster: 'admin' },
+    body: v.object({
+      volume: v.optional(v.string('must be the name of a volume')),
+      node: v.optional(nodeId),
+    }),
+    handle: ({ node, body: { volume = null, node: id } }) => {
+      const only = id === undefined ? null : parseNodeId(id);
+      return jsonLines((isAbandoned) =>
+        noted(node.underWay.begin('scrub', volume ?? only ?? ''), node.scrub(volume, only, isAbandoned)),
+      );
+    },
+  }),
+};
 
-export async function scrub(node: ComputeNode, body: JsonObject, response: ServerResponse): Promise<void> {
-  const { volume, node: nodeId } = body;
-  if (volume !== undefined && typeof volume !== 'string') throw bad('volume must be a name');
-  if (nodeId !== undefined && typeof nodeId !== 'string') throw bad('node must be the id of a storage node');
-  const only = nodeId === undefined ? null : parseNodeId(nodeId);
-  return tell(response, (isAbandoned) =>
-    noted(node.underWay.begin('scrub', volume ?? only ?? ''), node.scrub(volume ?? null, only, isAbandoned)),
-  );
-}
-
-export async function readMembers(node: ComputeNode, volume: string): ReturnType<MembersAccess['read']> {
-  const access = await node.members(volume);
-  return access.read();
-}
-
-export async function changeMembers(
-  node: ComputeNode,
-  volume: string,
-  body: JsonObject,
-): ReturnType<MembersAccess['read']> {
-  const access = await node.members(volume);
-  const { registers, pg } = body;
-  if (registers !== undefined) {
-    await access.moveRegisters(nodeIds(registers));
-    return access.read();
-  }
-  if (typeof pg !== 'number' || !Number.isSafeInteger(pg) || pg < 0)
-    throw bad('pg must be the number of a PG');
-  if (isFlagSet(body, 'revert')) await access.revert(toPgIndex(pg));
-  else await access.propose(toPgIndex(pg), nodeIds(body.members));
-  return access.read();
-}
-
-async function tell(
-  response: ServerResponse,
-  begin: (isAbandoned: () => boolean) => AsyncIterable<OperationProgress | ScrubProgress>,
-): Promise<void> {
-  return sendLines(response, toldProgress(begin(() => response.destroyed)));
-}
-
-async function* toldProgress(
-  progress: AsyncIterable<OperationProgress | ScrubProgress>,
-): AsyncGenerator<object> {
-  for await (const step of progress) {
-    yield 'kind' in step && step.kind === 'end' ? { done: true, ...step } : step;
-  }
+/** Streams an operation's progress, and adds `done` to its last line. */
+function progressLines(
+  begin: (isAbandoned: () => boolean) => AsyncIterable<OperationProgress>,
+): Streamed<OperationProgress> {
+  return jsonLines(async function* (isAbandoned) {
+    for await (const step of begin(isAbandoned)) yield step.kind === 'end' ? { done: true, ...step } : step;
+  });
 }
 
 async function* once<T>(value: Promise<T>): AsyncGenerator<T> {
   yield await value;
-}
-
-function nodeIds(value: unknown): readonly NodeId[] {
-  if (!Array.isArray(value) || !value.every((id) => typeof id === 'string')) {
-    throw bad('members must be a list of node ids');
-  }
-  return value.map((id: string) => parseNodeId(id));
 }

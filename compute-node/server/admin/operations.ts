@@ -5,17 +5,29 @@ import type { ComputeNode } from '../../node.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import type { ScrubProgress } from '../../operations/scrub.ts';
 import type { OperationStatus, OperationUnderWay } from '../../operations/running-operations.ts';
+import { route } from './route.ts';
 
 type Progress = OperationProgress | ScrubProgress;
 
 const ASK_TIMEOUT_MS = 1_000;
 
-export async function* noted(
+export const OPERATION_ROUTES = {
+  'GET /-/operations': route({
+    what: 'lists long-running operations and their progress',
+    need: { cluster: 'read' },
+    handle: async ({ node, isOwn }) => ({
+      operations: isOwn ? node.underWay.list() : await operationsEverywhere(node),
+    }),
+  }),
+};
+
+export async function* noted<Step extends Progress>(
   operation: OperationUnderWay,
-  progress: AsyncIterable<Progress>,
-): AsyncGenerator<Progress> {
+  progress: AsyncIterable<Step>,
+): AsyncGenerator<Step> {
   try {
-    for await (const step of progress) {
+    for await (const reported of progress) {
+      const step: Progress = reported;
       const isEnd = 'nodes' in step ? step.done : step.kind === 'end';
       if ('nodes' in step) {
         const scrubs = step.nodes.flatMap(({ scrub }) => (scrub === null ? [] : [scrub]));
@@ -24,7 +36,7 @@ export async function* noted(
         operation.progress(sum('checkedPages'), sum('totalPages'));
       } else if (step.kind === 'moving') operation.progress(step.doneSegments, step.totalSegments);
       if (isEnd) operation.end();
-      yield step;
+      yield reported;
     }
   } catch (error) {
     operation.end(error);
@@ -40,7 +52,7 @@ export async function* noted(
 }
 
 /** Lists the operations of all compute nodes that respond in time, newest first. */
-export async function operationsEverywhere(
+async function operationsEverywhere(
   node: Pick<ComputeNode, 'underWay' | 'askOthers'>,
 ): Promise<readonly OperationStatus[]> {
   const question = { path: '/-/operations?own=true', body: null, timeoutMs: ASK_TIMEOUT_MS };

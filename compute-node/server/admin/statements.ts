@@ -2,11 +2,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { type RunningPrograms, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
-
 import type { ComputeNode } from '../../node.ts';
+import { route } from './route.ts';
 
 /** SQLite checks for interrupts often, but a stalled page read or one long function call can delay that. */
 const END_TIMEOUT_MS = 2_000;
+
+export const STATEMENT_ROUTES = {
+  'GET /-/statements': route({
+    what: 'lists running statements with their SQL',
+    need: { cluster: 'read' },
+    handle: ({ node }) => ({ statements: runningStatements(node.running) }),
+  }),
+  'POST /-/statements/NAME/kill': route({
+    what: 'cancels a statement',
+    need: { cluster: 'admin' },
+    handle: ({ node, name, isOwn }) => (isOwn ? killStatement(node.running, name) : killAnywhere(node, name)),
+  }),
+};
 
 export interface KilledStatement extends RunningStatement {
   /** False if the statement was interrupted but has not ended yet. */
@@ -19,10 +32,7 @@ export function runningStatements(engines: readonly RunningPrograms[]): readonly
 }
 
 /** Kills a statement on this node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
-export async function killStatement(
-  engines: readonly RunningPrograms[],
-  id: string,
-): Promise<KilledStatement> {
+async function killStatement(engines: readonly RunningPrograms[], id: string): Promise<KilledStatement> {
   for (const running of engines) {
     const killed = running.kill(id);
     if (killed === null) continue;
@@ -43,17 +53,17 @@ export async function killStatement(
 }
 
 /** Kills a statement on any compute node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
-export async function killAnywhere(
+async function killAnywhere(
   node: Pick<ComputeNode, 'running' | 'askOthers'>,
   id: string,
-): Promise<unknown> {
+): Promise<KilledStatement> {
   try {
     return await killStatement(node.running, id);
   } catch (error) {
     if (!isTidemarkError(error, 'STATEMENT_NOT_FOUND')) throw error;
     const path = `/-/statements/${encodeURIComponent(id)}/kill?own=true`;
     const said = await node.askOthers({ path, body: {}, timeoutMs: 2 * END_TIMEOUT_MS }).catch(() => []);
-    for (const answer of said) if (answer.status === 'fulfilled') return answer.value;
+    for (const answer of said) if (answer.status === 'fulfilled') return answer.value as KilledStatement;
     const over = said.find(
       (answer) => answer.status === 'rejected' && isTidemarkError(answer.reason, 'STATEMENT_OVER'),
     );

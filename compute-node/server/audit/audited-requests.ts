@@ -21,8 +21,6 @@ export interface Asked {
 }
 
 const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
-/** The only audited GET. The others only inspect the cluster, and some are polled every second. */
-const LOGGED_GET = 'GET volumes/NAME/database';
 
 export async function recordRequest(
   audit: AuditLog,
@@ -32,7 +30,8 @@ export async function recordRequest(
   // The node that proxied the request audits it.
   if (client?.isPassedOn === true) return;
   const call = isAdmin ? tryReadCall(request) : null;
-  const isAct = call !== null && (request.method !== 'GET' || call.route === LOGGED_GET);
+  // A GET usually only inspects the cluster, and some are polled every second.
+  const isAct = call !== null && (call.declaration.audit ?? request.method !== 'GET');
   if (!isAct && !REFUSALS.has(outcome)) return;
   audit.record({
     client: client?.name ?? null,
@@ -53,7 +52,7 @@ function tryReadCall(request: IncomingMessage): AdminCall | null {
 }
 
 async function volumesOf(
-  { need, name, search }: AdminCall,
+  { declaration: { need }, name, search }: AdminCall,
   request: IncomingMessage,
 ): Promise<readonly string[]> {
   if ('volume' in need) return [name];

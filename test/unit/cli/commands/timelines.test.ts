@@ -9,10 +9,8 @@ import { addTimelineCommands } from '../../../../cli/commands/timelines.ts';
 import { addVolumesCommand } from '../../../../cli/commands/volumes.ts';
 import type { CliContext } from '../../../../cli/terminal/context.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
-import { sendJson } from '../../../../compute-node/server/admin/http.ts';
-import { readCall } from '../../../../compute-node/server/admin/call.ts';
-import { answerTimelines } from '../../../../compute-node/server/admin/timelines.ts';
-import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
+import type { ComputeNode } from '../../../../compute-node/node.ts';
+import { adminHandler } from '../../../../compute-node/server/admin/handler.ts';
 import { replyError } from '../../../../compute-node/server/transport/http-reply.ts';
 import { MemoryTimelines } from '../../../support/memory-timelines.ts';
 
@@ -22,13 +20,10 @@ let url: string;
 
 beforeEach(async () => {
   timelines = new MemoryTimelines();
-  server = createServer(async (request, response) => {
-    try {
-      if (!(await answerTimelines(timelines, readCall(request), ANYBODY, request, response)))
-        sendJson(response, 404, {});
-    } catch (error) {
-      replyError(response, error);
-    }
+  const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
+  const admin = adminHandler({ timelines } as unknown as ComputeNode, identity);
+  server = createServer((request, response) => {
+    admin(request, response).catch((error: unknown) => replyError(response, error));
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

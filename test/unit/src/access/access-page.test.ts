@@ -3,13 +3,13 @@ import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import {
-  ROUTES,
   type RouteEntry,
   STATEMENTS,
   type StatementEntry,
   TIMELINE_STATEMENTS,
   type TimelineEntry,
 } from '../../../../src/access/needs.ts';
+import { ALL_ROUTES } from '../../../support/routes.ts';
 
 const path = join(resolve(import.meta.dirname, '../../../..'), 'docs/access.md');
 
@@ -33,9 +33,7 @@ function timelineRole({ on, example }: TimelineEntry): string {
 }
 
 it('stands in docs/access.md', async () => {
-  const routes = (Object.entries(ROUTES) as [string, RouteEntry][]).map(
-    ([route, need]) => `| \`${route}\` | ${roleText(need)} | ${need.what} |\n`,
-  );
+  const routes = ALL_ROUTES.map(([route, need]) => `| \`${route}\` | ${roleText(need)} | ${need.what} |\n`);
   const statements = (Object.entries(STATEMENTS) as [string, StatementEntry][]).map(
     ([kind, { role, pragmas = [] }]) => {
       const names = pragmas.length === 0 ? '' : `: ${pragmas.map((name) => `\`${name}\``).join(', ')}`;

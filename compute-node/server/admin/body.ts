@@ -1,0 +1,42 @@
+/**
+ * Validates the JSON bodies of admin requests. Unknown fields are ignored. A schema's message continues a
+ * sentence that begins with the field's name.
+ */
+import * as v from 'valibot';
+import type { JsonObject } from '../hrana/json-read.ts';
+import { bad } from './http.ts';
+
+/** A non-empty string. JSON can express a lone surrogate, which UTF-8 cannot encode. */
+export const text: v.GenericSchema<string> = v.pipe(
+  v.string('must be a string'),
+  v.nonEmpty('must not be empty'),
+  v.check((value) => value.isWellFormed(), 'must not contain half of a surrogate pair'),
+);
+
+/** A value such as "true" is refused: read as false, it would turn a dry run into a real one. */
+export const flag: v.GenericSchema<boolean> = v.boolean('must be true or false');
+
+/** A flag that is false if it is absent or null. */
+export const offByDefault = v.nullish(flag, false);
+
+const COUNT = 'must be a whole number, at least 0';
+
+export const count: v.GenericSchema<number> = v.pipe(
+  v.number(COUNT),
+  v.safeInteger(COUNT),
+  v.minValue(0, COUNT),
+);
+
+export function oneOf<const Option extends string>(options: readonly Option[]): v.GenericSchema<Option> {
+  return v.picklist(options, `must be one of ${options.map((option) => `"${option}"`).join(', ')}`);
+}
+
+/** Returns the validated body. Throws BAD_REQUEST with a message that names the first invalid field. */
+export function parseBody(schema: v.GenericSchema, json: JsonObject): unknown {
+  const result = v.safeParse(schema, json, { abortEarly: true, message: 'has an invalid value' });
+  if (result.success) return result.output;
+  const [issue] = result.issues;
+  const field = v.getDotPath(issue);
+  if (field === null) throw bad(`the request body ${issue.message}`);
+  throw bad(`"${field}" ${issue.input === undefined ? 'is required in the request body' : issue.message}`);
+}

@@ -1,0 +1,89 @@
+/** Defines what an admin route declares. The routes themselves are listed in routes.ts. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { GenericSchema, InferOutput } from 'valibot';
+import type { Need } from '../../../src/access/needs.ts';
+import type { ComputeNode } from '../../node.ts';
+import type { AccessClient } from '../access/caller.ts';
+import { sendLines } from './http.ts';
+
+/** Identifies the responding node at the top of every status. */
+export interface Identity {
+  readonly computeId: string;
+  readonly version: string;
+  readonly url: string;
+  readonly uptimeMs: number;
+  /** Warnings about this compute node's token settings. */
+  readonly authWarnings?: readonly string[];
+}
+
+/** An authorized request, as a handler receives it. */
+export interface RouteContext<Body = unknown> {
+  readonly node: ComputeNode;
+  readonly identity: Identity;
+  readonly client: AccessClient;
+  /** The first NAME in the path, or empty if there is none. */
+  readonly name: string;
+  /** The second NAME in the path. */
+  readonly part: string;
+  readonly search: URLSearchParams;
+  /** True for `?own=true`, which limits a request to this node. Compute nodes use it to query each other. */
+  readonly isOwn: boolean;
+  /** The validated JSON body. */
+  readonly body: Body;
+  readonly request: IncomingMessage;
+}
+
+/** A schema for a JSON body, `raw` if the handler reads the request itself, or undefined for no body. */
+type BodyKind = GenericSchema | 'raw' | undefined;
+
+export interface RouteDeclaration<Body extends BodyKind = BodyKind, Result = unknown> {
+  /** The route's description in docs/access.md. */
+  readonly what: string;
+  /** The roles that the route requires. They are checked before the body is validated. */
+  readonly need: Need;
+  /** body.ts has the common field schemas. */
+  readonly body?: Body;
+  /**
+   * With `primary`, the request is proxied to the volume's primary if the handler rejects with VOLUME_HELD,
+   * and the handler runs again if the volume moves before the response has begun.
+   */
+  readonly forward?: 'primary';
+  /** Whether the audit log records the request. The default is true except for GET. Refusals are always recorded. */
+  readonly audit?: boolean;
+  /** The status of a JSON response. The default is 200. */
+  readonly status?: 201;
+  /** Throws an error that takes precedence over an invalid body. */
+  precondition?(context: Pick<RouteContext, 'node' | 'name'>): unknown;
+  /** Returns the JSON response, or a `Streamed` one. */
+  handle(
+    context: RouteContext<Body extends GenericSchema ? InferOutput<Body> : unknown>,
+  ): Result | Promise<Result>;
+}
+
+/** Declares a route, and infers the types of its body and its response. */
+export function route<Result, Body extends BodyKind = undefined>(
+  declaration: RouteDeclaration<Body, Result>,
+): RouteDeclaration<Body, Result> {
+  return declaration;
+}
+
+/** A response that `send` writes itself. `Line` is the type of its JSON lines, if it has any. */
+export class Streamed<Line = never> {
+  /** Exists only as a type, for clients. */
+  declare readonly line: Line;
+  readonly send: (response: ServerResponse) => Promise<void>;
+
+  constructor(send: (response: ServerResponse) => Promise<void>) {
+    this.send = send;
+  }
+}
+
+/** Streams one JSON object per line. `isAbandoned` returns true once the client has disconnected. */
+export function jsonLines<Line>(lines: (isAbandoned: () => boolean) => AsyncIterable<Line>): Streamed<Line> {
+  return new Streamed((response) =>
+    sendLines(
+      response,
+      lines(() => response.destroyed),
+    ),
+  );
+}

@@ -1,0 +1,35 @@
+/**
+ * The table of admin routes, which the `tidemark` command and the console call. They are under `/-/`, since
+ * no volume can be named `-`. A route that is not in this table is not served.
+ *
+ * A key is the method and the path, in which every second segment is a NAME. Role checks, body validation,
+ * proxying, the audit log, the clients' types, docs/access.md and the fuzzer are all derived from the table.
+ */
+import { ACCESS_ROUTES } from './access.ts';
+import { BACKUP_ROUTES } from './backup.ts';
+import { DIFF_ROUTES } from './diff.ts';
+import { FILE_ROUTES } from './files.ts';
+import { HISTORY_ROUTES } from './history.ts';
+import { INSIGHT_ROUTES } from './insights.ts';
+import { NODE_ROUTES } from './nodes.ts';
+import { OPERATION_ROUTES } from './operations.ts';
+import type { RouteDeclaration } from './route.ts';
+import { STATEMENT_ROUTES } from './statements.ts';
+import { STATUS_ROUTES } from './status.ts';
+import { TIMELINE_ROUTES } from './timelines.ts';
+import { VOLUME_ROUTES } from './volumes.ts';
+
+export const ADMIN_ROUTES = {
+  ...ACCESS_ROUTES,
+  ...VOLUME_ROUTES,
+  ...FILE_ROUTES,
+  ...TIMELINE_ROUTES,
+  ...HISTORY_ROUTES,
+  ...DIFF_ROUTES,
+  ...STATUS_ROUTES,
+  ...INSIGHT_ROUTES,
+  ...STATEMENT_ROUTES,
+  ...OPERATION_ROUTES,
+  ...NODE_ROUTES,
+  ...BACKUP_ROUTES,
+} satisfies Readonly<Record<string, RouteDeclaration>>;

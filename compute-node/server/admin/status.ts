@@ -1,0 +1,119 @@
+/** The admin routes that report the state of the cluster, and the route that raises its level. */
+import type { StartProgress } from '../../../src/adapters/grpc/starting-server.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
+import type { Timers } from '../../../src/env/env.ts';
+import type { StatusReply } from '../../../src/messages/status.ts';
+import type { BackupStatus } from '../../backup/status.ts';
+import { pause } from '../../cluster/io/pause.ts';
+import type { LevelReport } from '../../cluster/level-report.ts';
+import type { EngineStatus } from '../../engine/api.ts';
+import type { RunningStatement } from '../../engine/running-batches.ts';
+import type { VolumeLogStatus } from '../../log/volume-log.ts';
+import type { TopologyNode } from '../../monitoring/topology.ts';
+import type { HistoryWindow, Timelines } from '../../volumes/timelines/api.ts';
+import { backupStatus } from './backup.ts';
+import { bad } from './http.ts';
+import { type Identity, route, type RouteContext } from './route.ts';
+import { runningStatements } from './statements.ts';
+
+const WINDOW_TIMEOUT_MS = 1_500;
+
+export const STATUS_ROUTES = {
+  'GET /-/status': route({
+    what: 'returns the cluster status and running statements',
+    need: { cluster: 'read' },
+    handle: clusterReport,
+  }),
+  'GET /-/pulse': route({
+    what: 'returns live status, including the durable LSN',
+    need: { query: { volume: 'read' } },
+    handle: ({ node, search, isOwn }) => {
+      const volume = search.get('volume') ?? '';
+      if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
+      return node.pulse(volume, { own: isOwn });
+    },
+  }),
+  'GET /-/topology': route({
+    what: 'lists the compute nodes and their volumes',
+    need: { cluster: 'read' },
+    handle: async ({ node, isOwn }) => (isOwn ? node.ownTopology : await node.topology()),
+  }),
+  'GET /-/level': route({
+    what: 'returns the compatibility level of the cluster',
+    need: { cluster: 'read' },
+    handle: ({ node }) => node.level.report(),
+  }),
+  'POST /-/level': route({
+    what: 'raises the compatibility level',
+    need: { cluster: 'admin' },
+    handle: ({ node }) => node.level.raise(),
+  }),
+};
+
+export interface NodeReport {
+  readonly nodeId: string;
+  readonly az: string;
+  readonly address: string;
+  readonly reachable: boolean;
+  readonly error?: string | null;
+  /** The node's startup progress. A compute node of an older release omits this field. */
+  readonly starting?: StartProgress | null;
+  readonly status: StatusReply | null;
+}
+
+export interface VolumeReport {
+  readonly name: string;
+  readonly open: boolean;
+  readonly status: VolumeLogStatus | null;
+  readonly engine: EngineStatus | null;
+}
+
+export interface ClusterReport extends Identity {
+  readonly clusterId: string;
+  /** The cluster's compatibility level. Releases without levels omit this field. */
+  readonly level?: LevelReport;
+  readonly nodes: readonly NodeReport[];
+  readonly volumes: readonly VolumeReport[];
+  /** The history window of each volume that is open on the compute node, where it could be read. */
+  readonly windows: Readonly<Record<string, HistoryWindow>>;
+  /** The cluster's compute nodes. Releases that support only one omit this field. */
+  readonly computeNodes?: readonly TopologyNode[];
+  /** The backup status, or null or absent if backups are off. */
+  readonly backup?: BackupStatus | null;
+  /** The running statements, oldest first. A compute node of an older release omits this field. */
+  readonly statements?: readonly RunningStatement[];
+}
+
+async function clusterReport({ node, identity }: RouteContext): Promise<ClusterReport> {
+  const names = node.opened().map(({ name }) => name);
+  const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
+    node.status(),
+    node.remembered.ask('windows', () => windowsOf(node.timelines, names, nodeTimers)),
+    node.remembered.ask('compute nodes', () => node.topology()),
+    node.backup === null ? null : backupStatus(node),
+  ]);
+  return {
+    ...identity,
+    ...status,
+    computeNodes,
+    windows,
+    backup,
+    statements: runningStatements(node.running),
+  };
+}
+
+/**
+ * Returns the history windows of open volumes. It omits those that take too long, because the status must
+ * also work during an outage.
+ */
+async function windowsOf(
+  timelines: Pick<Timelines, 'window'>,
+  names: readonly string[],
+  timers: Timers,
+): Promise<Readonly<Record<string, HistoryWindow>>> {
+  const late = pause(timers, WINDOW_TIMEOUT_MS).then(() => null);
+  const windows = await Promise.all(
+    names.map(async (name) => [name, await Promise.race([timelines.window(name).catch(() => null), late])]),
+  );
+  return Object.fromEntries(windows.filter(([, window]) => window !== null));
+}

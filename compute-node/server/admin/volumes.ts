@@ -1,0 +1,71 @@
+/** The admin routes that list, create, drop, configure and fail over volumes. */
+import * as v from 'valibot';
+import { readableVolumes } from '../../volumes/timelines/volume-tree.ts';
+import { mayRead } from '../access/require.ts';
+import { flag, text } from './body.ts';
+import { route } from './route.ts';
+
+const PAGES = 'must be a whole number of pages, at least 1';
+
+export const VOLUME_ROUTES = {
+  'GET /-/volumes': route({
+    what: 'lists the volumes that the token may read',
+    need: { anyToken: true },
+    handle: async ({ node, client }) => ({
+      volumes: (await node.volumes()).filter(({ name }) => mayRead(client, name)),
+    }),
+  }),
+  'GET /-/tree': route({
+    what: 'lists those volumes with their parents',
+    need: { anyToken: true },
+    forward: 'primary',
+    handle: async ({ node, client }) => ({
+      volumes: readableVolumes(await node.timelines.volumes(), client.grants),
+    }),
+  }),
+  'POST /-/volumes': route({
+    what: 'creates a volume',
+    need: { body: { name: 'admin' } },
+    body: v.object({
+      name: text,
+      pgPages: v.optional(v.pipe(v.number(PAGES), v.integer(PAGES), v.minValue(1, PAGES))),
+      foreignKeys: v.optional(flag),
+    }),
+    status: 201,
+    handle: ({ node, body: { name, ...settings } }) => node.createVolume(name, settings),
+  }),
+  'DELETE /-/volumes/NAME': route({
+    what: 'drops the volume',
+    need: { volume: 'admin' },
+    forward: 'primary',
+    handle: ({ node, name, search }) => node.timelines.drop(name, { force: search.get('force') === 'true' }),
+  }),
+  'GET /-/volumes/NAME/settings': route({
+    what: 'returns the volume settings',
+    need: { volume: 'read' },
+    forward: 'primary',
+    handle: ({ node, name }) => node.timelines.settings(name),
+  }),
+  'PUT /-/volumes/NAME/settings': route({
+    what: 'changes the volume settings',
+    need: { volume: 'schema' },
+    body: v.object({ foreignKeys: v.optional(flag) }),
+    handle: ({ node, name, body }) => node.timelines.changeSettings(name, body),
+  }),
+  // Another compute node sends this request after it has changed the settings.
+  'POST /-/volumes/NAME/settings': route({
+    what: 'reloads the volume settings',
+    need: { volume: 'schema' },
+    handle: async ({ node, name }) => {
+      await node.timelines.followSettings(name);
+      return {};
+    },
+  }),
+  'POST /-/volumes/NAME/failover': route({
+    what: 'makes another compute node the primary',
+    need: { volume: 'admin' },
+    body: v.object({ to: v.optional(v.string('must be the id of a compute node')) }),
+    forward: 'primary',
+    handle: ({ node, name, body }) => node.failOver(name, body.to ?? null),
+  }),
+};
