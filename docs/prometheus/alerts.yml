@@ -31,8 +31,8 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations:
-          summary: 'Volume {{ $labels.volume }} takes no writes'
-          description: 'Too few storage nodes answer, or have room: see `tidemark status`, and docs/operate.md under NO_QUORUM and DISK_FULL.'
+          summary: 'Volume {{ $labels.volume }} accepts no writes'
+          description: 'Too few storage nodes respond or have free space: see `tidemark status`, and docs/operate.md under NO_QUORUM and DISK_FULL.'
 
       - alert: TidemarkNextFailureStopsWrites
         expr: count by (instance, volume) (tidemark_storage_node_connected == 0) >= 2
@@ -40,29 +40,29 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Volume {{ $labels.volume }} has lost {{ $value }} of its storage nodes'
-          description: 'With three gone, no write can begin. Start them, or mend the network.'
+          description: 'Writes stop if three are down. Start them, or repair the network.'
 
       - alert: TidemarkStorageNodeGone
         expr: max by (node, az) (tidemark_storage_node_connected) == 0 or max by (node, az) (tidemark_storage_up) == 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: 'Storage node {{ $labels.node }} in {{ $labels.az }} has been gone for 10 minutes'
-          description: 'Start it again, or put another in its place with `tidemark node replace`.'
+          summary: 'Storage node {{ $labels.node }} in {{ $labels.az }} has been unreachable for 10 minutes'
+          description: 'Restart it, or replace it with `tidemark node replace`.'
 
       - alert: TidemarkProcessDown
         expr: up{job=~"tidemark-.*"} == 0
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.instance }} does not answer Prometheus'
-          description: 'It has ended, cannot be reached, or wants a token.'
+          summary: '{{ $labels.instance }} does not respond to Prometheus'
+          description: 'It has stopped, is unreachable, or requires a token.'
 
       - alert: TidemarkRequestExceptions
         expr: increase(tidemark_request_exceptions_total[1h]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: 'A bug ended requests at {{ $labels.instance }}'
+          summary: 'Requests failed with an internal error on {{ $labels.instance }}'
           description: 'Search its log for "failed unexpectedly", and please report what you find.'
 
       - alert: TidemarkCertificateExpires
@@ -71,7 +71,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires within two weeks'
-          description: 'Renew it, or its CA: docs/tls.md. If that was done, the log says why the new files were refused.'
+          description: 'Renew it or its CA: see docs/tls.md. If you already have, the log shows why the new files were rejected.'
 
       - alert: TidemarkDiskFillsUp
         expr: >-
@@ -80,15 +80,15 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'The disk of storage node {{ $labels.node }} is full within a day'
-          description: 'Enlarge it, or give history back: a shorter window, fewer snapshots. With three full disks, no write can begin.'
+          summary: 'The disk of storage node {{ $labels.node }} will be full within a day'
+          description: 'Enlarge it, or retain less history with a shorter window or fewer snapshots. Writes stop if three disks are full.'
 
       - alert: TidemarkQuarantined
         expr: tidemark_storage_segments_quarantined > 0
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'Storage node {{ $labels.node }} lost data, and has not taken all of it back yet'
+          summary: 'Storage node {{ $labels.node }} lost data and has not recovered all of it yet'
           description: 'Keep the other storage nodes running. If it happens again, the disk is bad: `tidemark node replace`.'
 
       - alert: TidemarkDamagedPages
@@ -96,15 +96,15 @@ groups:
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'Damaged pages on storage node {{ $labels.node }} are not mended'
-          description: 'They are copied from peers when those answer. `tidemark scrub` looks for more.'
+          summary: 'Damaged pages on storage node {{ $labels.node }} have not been repaired'
+          description: 'They are copied from peers once the peers respond. `tidemark scrub` looks for more.'
 
       - alert: TidemarkStorageNodeBehind
         expr: min by (instance, volume, node) (min_over_time(tidemark_storage_node_lag_records[10m])) > 50000
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: 'Storage node {{ $labels.node }} does not keep up with volume {{ $labels.volume }}'
+          summary: 'Storage node {{ $labels.node }} is lagging on volume {{ $labels.volume }}'
           description: 'Its disk or network is slower than that of the others. Commits do not wait for it while four others keep up.'
 
       - alert: TidemarkBackupBehind
@@ -112,21 +112,21 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: 'The backup of volume {{ $labels.volume }} lacks more than five minutes of commits'
-          description: 'Its store is slow or away, or its first copy is still under way. `tidemark backup status` says which.'
+          summary: 'The backup of volume {{ $labels.volume }} is missing more than five minutes of commits'
+          description: 'Its store is slow or unreachable, or its first base copy is still in progress. See `tidemark backup status`.'
 
       - alert: TidemarkBackupFailing
         expr: tidemark_backup_failing_volumes > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: 'Backups fail at {{ $labels.instance }}, or a trial restore did'
-          description: '`tidemark backup status` says why. After a failed trial, `tidemark backup verify` shows whether it is mended.'
+          summary: 'A backup or a trial restore failed on {{ $labels.instance }}'
+          description: '`tidemark backup status` shows the cause. After a failed trial, `tidemark backup verify` shows whether the backup has been repaired.'
 
       - alert: TidemarkSlowStatements
         expr: histogram_quantile(0.99, sum by (volume, le) (rate(tidemark_statement_seconds_bucket[5m]))) > 1
         for: 15m
         labels: { severity: ticket }
         annotations:
-          summary: 'One statement of a hundred on volume {{ $labels.volume }} takes longer than a second'
-          description: '`tidemark insights {{ $labels.volume }}` says which, and what they wait for.'
+          summary: 'The p99 statement latency of volume {{ $labels.volume }} exceeds one second'
+          description: '`tidemark insights {{ $labels.volume }}` shows the slow statements and what they wait for.'
