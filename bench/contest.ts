@@ -4,8 +4,8 @@
  * its rounds, and ratios are those of medians.
  */
 import { Histogram } from './histogram.ts';
-import { type Figures, type LoadResult, type Operation, runLoad } from './load.ts';
-import { figure } from './report.ts';
+import { type Metrics, type LoadResult, type Operation, runLoad } from './load.ts';
+import { metric } from './report.ts';
 import type { Chart, LoadSettings, Table } from './suite.ts';
 
 export interface Contender {
@@ -26,7 +26,7 @@ export interface Crew {
 export interface Placing {
   readonly contender: string;
   readonly clients: number;
-  readonly median: Figures;
+  readonly median: Metrics;
   /** All rounds together, because one round rarely has enough samples for a p99.9. */
   readonly pooled?: { readonly operations: number; readonly p999Ms: number; readonly maxMs: number };
 }
@@ -54,7 +54,7 @@ const LABELS: Readonly<Record<string, string>> = {
   '@libsql/client': 'Tidemark, @libsql/client',
 };
 
-const FIGURES = ['perSecond', 'p50Ms', 'p95Ms', 'p99Ms', 'p999Ms', 'maxMs'] as const;
+const METRICS = ['perSecond', 'p50Ms', 'p95Ms', 'p99Ms', 'p999Ms', 'maxMs'] as const;
 
 export interface ContestOptions {
   readonly contenders: readonly Contender[];
@@ -138,10 +138,10 @@ export async function warmUp(
   await measure(contender, clients, { warmUpMs: 0, durationMs });
 }
 
-export function mediansOf(results: readonly Figures[]): Figures {
+export function mediansOf(results: readonly Metrics[]): Metrics {
   return Object.fromEntries(
-    FIGURES.map((name) => [name, median(results.map((result) => result[name]))]),
-  ) as unknown as Figures;
+    METRICS.map((name) => [name, median(results.map((result) => result[name]))]),
+  ) as unknown as Metrics;
 }
 
 /** The lower one of two in the middle. */
@@ -164,7 +164,7 @@ export function findStanding(
   standings: readonly Placing[],
   contender: string,
   clients: number,
-): Figures | undefined {
+): Metrics | undefined {
   return standings.find((found) => found.contender === contender && found.clients === clients)?.median;
 }
 
@@ -172,13 +172,13 @@ export function standingsTable(title: string, operation: string, standings: read
   const rows = standings.map((placing) => {
     const { p50, p95, p99, p999, max } = latencyCells(placing);
     const { contender, clients, median: found } = placing;
-    return [labelOf(contender), String(clients), figure(found.perSecond), p50, p95, p99, p999, max];
+    return [labelOf(contender), String(clients), metric(found.perSecond), p50, p95, p99, p999, max];
   });
   return {
     title,
     head: ['', 'clients', `${operation}/s`, 'p50 ms', 'p95 ms', 'p99 ms', 'p99.9 ms', 'max ms'],
     rows,
-    ...(hasRoughFigure(rows) ? { note: ROUGH_NOTE } : {}),
+    ...(hasRoughMetric(rows) ? { note: ROUGH_NOTE } : {}),
   };
 }
 
@@ -207,7 +207,7 @@ export function latencyCells({ median: found, pooled }: Placing): LatencyCells {
   };
 }
 
-export function hasRoughFigure(rows: Table['rows']): boolean {
+export function hasRoughMetric(rows: Table['rows']): boolean {
   return rows.some((row) => row.some((cell) => cell.startsWith('~')));
 }
 
@@ -217,7 +217,7 @@ export function labelOf(contender: string): string {
 
 /** Throughput, p50 and p99 over clients. */
 export function standingsCharts(operation: string, standings: readonly Placing[]): Chart[] {
-  const chart = (title: string, yLabel: string, of: (found: Figures) => number): Chart => ({
+  const chart = (title: string, yLabel: string, of: (found: Metrics) => number): Chart => ({
     title,
     xLabel: 'clients',
     yLabel,

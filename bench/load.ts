@@ -7,7 +7,7 @@ import { Histogram } from './histogram.ts';
 /** Does one operation; resolves to its kind where there are several. */
 export type Operation = () => Promise<void> | Promise<string>;
 
-export interface Figures {
+export interface Metrics {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p95Ms: number;
@@ -16,7 +16,7 @@ export interface Figures {
   readonly maxMs: number;
 }
 
-export interface LoadResult extends Figures {
+export interface LoadResult extends Metrics {
   readonly clients: number;
   readonly seconds: number;
   readonly operations: number;
@@ -24,7 +24,7 @@ export interface LoadResult extends Figures {
   readonly allOperations: number;
   readonly meanMs: number;
   /** Of each kind that was told and counted. */
-  readonly kinds: Readonly<Record<string, Figures>>;
+  readonly kinds: Readonly<Record<string, Metrics>>;
 }
 
 export interface LoadOptions {
@@ -66,13 +66,13 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
     seconds,
     operations: histogram.count,
     allOperations,
-    ...figuresOf(histogram, seconds),
+    ...metricsOf(histogram, seconds),
     meanMs: histogram.meanMs,
-    kinds: Object.fromEntries([...kinds].map(([kind, ofKind]) => [kind, figuresOf(ofKind, seconds)])),
+    kinds: Object.fromEntries([...kinds].map(([kind, ofKind]) => [kind, metricsOf(ofKind, seconds)])),
   };
 }
 
-function figuresOf(histogram: Histogram, seconds: number): Figures {
+function metricsOf(histogram: Histogram, seconds: number): Metrics {
   return {
     perSecond: histogram.count / seconds,
     p50Ms: histogram.percentileMs(0.5),

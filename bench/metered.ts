@@ -1,6 +1,6 @@
 /** Contenders whose processor time is counted while they have their turns. */
 import { type Contender, median } from './contest.ts';
-import { processorTimeMs } from './process-io.ts';
+import { cpuTimeMs } from './process-io.ts';
 
 export class Metered implements Contender {
   readonly name: string;
@@ -40,7 +40,7 @@ export class Metered implements Contender {
   }
 
   #read(): number | null {
-    const others = processorTimeMs(this.#pids);
+    const others = cpuTimeMs(this.#pids);
     const { user, system } = process.cpuUsage();
     return others === null ? null : others + (user + system) / 1_000;
   }

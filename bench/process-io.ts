@@ -41,7 +41,7 @@ const TICK_MS = 10;
 /**
  * Processor time of these processes and of all that they have started. Null where that cannot be known.
  */
-export function processorTimeMs(pids: readonly number[]): number | null {
+export function cpuTimeMs(pids: readonly number[]): number | null {
   const all = processes();
   if (all === null) return null;
   const parents = new Set(pids);
@@ -68,9 +68,9 @@ const REST = { share: 0.15, forMs: 1_500, timeoutMs: 30_000 };
 /** Resolves all the same when they do not come to rest, or where that cannot be known. */
 export async function untilAtRest(pids: readonly number[]): Promise<void> {
   for (let waitedMs = 0; waitedMs < REST.timeoutMs; waitedMs += REST.forMs) {
-    const beforeMs = processorTimeMs(pids) ?? 0;
+    const beforeMs = cpuTimeMs(pids) ?? 0;
     await sleep(REST.forMs);
-    if ((processorTimeMs(pids) ?? 0) - beforeMs <= REST.share * REST.forMs) return;
+    if ((cpuTimeMs(pids) ?? 0) - beforeMs <= REST.share * REST.forMs) return;
   }
 }
 

@@ -29,7 +29,7 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
   fill: async () => (await import('./suites/fill.ts')).fill,
   backup: async () => (await import('./suites/backup.ts')).backup,
   recovery: async () => (await import('./suites/recovery.ts')).recovery,
-  followers: async () => (await import('./suites/followers.ts')).followers,
+  followers: async () => (await import('./suites/followers.ts')).replicas,
   failover: async () => (await import('./suites/failover.ts')).failover,
   watching: async () => (await import('./suites/watching.ts')).watching,
   insights: async () => (await import('./suites/insights.ts')).insights,

@@ -84,7 +84,7 @@ export function verdictText({ name, wanted, is, unit, found, compares, isMet: me
     const [subject, reference] = compares;
     return found === null
       ? `Not measured: ${subject} was not compared with ${reference}.`
-      : `${verdict}: ${subject} is ${figure(found)} times ${reference}; the target is ${bound} ${wanted}.`;
+      : `${verdict}: ${subject} is ${metric(found)} times ${reference}; the target is ${bound} ${wanted}.`;
   }
   const goal = `the target is ${bound} ${withUnit(wanted, unit)}`;
   return found === null
@@ -132,12 +132,12 @@ export function textTable(head: readonly string[], rows: readonly (readonly stri
 }
 
 /** Large figures whole, small ones with two digits. */
-export function figure(value: number): string {
+export function metric(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString('en') : String(Math.round(value * 100) / 100);
 }
 
 function withUnit(value: number, unit: string): string {
-  return `${figure(value)} ${unit}`;
+  return `${metric(value)} ${unit}`;
 }
 
 /** Of the checkout that is measured; null outside of one. */

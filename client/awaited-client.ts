@@ -26,11 +26,11 @@ function wrapped<T extends object>(target: T): T {
 }
 
 function answered(result: unknown): unknown {
-  if (result instanceof Promise) return awaited(result).then(answer);
-  return answer(result);
+  if (result instanceof Promise) return awaited(result).then(respond);
+  return respond(result);
 }
 
-function answer(result: unknown): unknown {
+function respond(result: unknown): unknown {
   const isOurs =
     typeof result === 'object' &&
     result !== null &&

@@ -5,7 +5,7 @@
 import type { Condition, Statement, Step } from '../compute-node/engine/api.ts';
 import { batchError, libsqlError } from './convert-errors.ts';
 import { LibsqlBatchError } from './errors.ts';
-import { type ProgramOutcome, resultSetOf } from './run-batch.ts';
+import { type BatchOutcome, resultSetOf } from './run-batch.ts';
 import type { IntMode, ResultSet, TransactionMode } from './types.ts';
 
 const IN_TRANSACTION: Condition = { kind: 'not', cond: { kind: 'is-autocommit' } };
@@ -58,7 +58,7 @@ export function plainStep(sql: string, condition: Condition | null = null): Step
  * or did not run.
  */
 export function resultsOf(
-  { steps }: ProgramOutcome,
+  { steps }: BatchOutcome,
   from: number,
   count: number,
   intMode: IntMode,
@@ -80,7 +80,7 @@ export function resultsOf(
 }
 
 /** Throws the error of step `index` if that step failed. */
-export function requireStep({ steps }: ProgramOutcome, index: number): void {
+export function requireStep({ steps }: BatchOutcome, index: number): void {
   const outcome = steps[index];
   if (outcome?.kind === 'failed') throw libsqlError(outcome.error);
 }

@@ -11,7 +11,7 @@ import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
-import { resultSetOf, runProgram } from './run-batch.ts';
+import { resultSetOf, runBatch } from './run-batch.ts';
 import { clientClosed, leavesNothing, Streams } from './streams.ts';
 import { StreamTransaction } from './transaction.ts';
 import type {
@@ -103,7 +103,7 @@ export class InProcessClient implements Client {
       let isAutocommit = false;
       const outcome = await streams.use(
         async (stream) => {
-          const ran = await runProgram(stream, [{ statement, condition: null }], this.#consistency());
+          const ran = await runBatch(stream, [{ statement, condition: null }], this.#consistency());
           ({ isAutocommit } = ran);
           return ran;
         },
@@ -221,7 +221,7 @@ export class InProcessClient implements Client {
       let isAutocommit = false;
       const outcome = await streams.use(
         async (stream) => {
-          const ran = await runProgram(stream, steps, this.#consistency());
+          const ran = await runBatch(stream, steps, this.#consistency());
           ({ isAutocommit } = ran);
           return ran;
         },

@@ -135,7 +135,7 @@ async function joinCluster(
     listener.close();
     throw error;
   });
-  listener.open(node.peerDoor, async (request, response) => {
+  listener.open(node.linkAcceptor, async (request, response) => {
     // Most programs never get such a request, so they do not load its code.
     const { servePeerAdmin } = await import('../compute-node/server/peer-admin.ts');
     const uptimeMs = Math.round(performance.now());

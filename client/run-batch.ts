@@ -1,5 +1,5 @@
 /** Runs a batch on a session's stream and collects the outcome of each step. */
-import type { Column, ProgramEvent, SqlValue, Step } from '../compute-node/engine/api.ts';
+import type { Column, BatchEvent, SqlValue, Step } from '../compute-node/engine/api.ts';
 import type { Consistency } from '../compute-node/session/consistency.ts';
 import { type ErrorReport, reportSqlError } from '../compute-node/session/errors.ts';
 import type { SessionStream } from '../compute-node/session/session-stream.ts';
@@ -17,22 +17,22 @@ export type StepOutcome =
     }
   | { readonly kind: 'failed'; readonly error: ErrorReport };
 
-export interface ProgramOutcome {
+export interface BatchOutcome {
   /** The outcomes by step index. A step that was skipped or never reached leaves a hole. */
   readonly steps: readonly (StepOutcome | undefined)[];
   readonly lsn: Lsn;
   readonly isAutocommit: boolean;
 }
 
-export async function runProgram(
+export async function runBatch(
   stream: SessionStream,
   steps: readonly Step[],
   consistency: Consistency,
-): Promise<ProgramOutcome> {
+): Promise<BatchOutcome> {
   const outcomes: StepOutcome[] = [];
   let columns: readonly Column[] = [];
   let rows: (readonly SqlValue[])[] = [];
-  const onEvent = (event: ProgramEvent): void => {
+  const onEvent = (event: BatchEvent): void => {
     switch (event.kind) {
       case 'step-begin':
         ({ columns } = event);

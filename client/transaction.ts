@@ -10,7 +10,7 @@ import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, statementSteps } from './batch.ts';
 import { toClientError } from './convert-errors.ts';
 import { LibsqlError } from './errors.ts';
-import { type ProgramOutcome, runProgram } from './run-batch.ts';
+import { type BatchOutcome, runBatch } from './run-batch.ts';
 import { leavesNothing } from './streams.ts';
 import type { InStatement, IntMode, ResultSet, Transaction, TransactionMode } from './types.ts';
 
@@ -92,7 +92,7 @@ export class StreamTransaction implements Transaction {
     this.#options.release(this.#stream, !this.#hasBegun);
   }
 
-  async #run(statements: readonly Statement[]): Promise<{ outcome: ProgramOutcome; first: number }> {
+  async #run(statements: readonly Statement[]): Promise<{ outcome: BatchOutcome; first: number }> {
     const { mode, consistency, onSeen } = this.#options;
     const first = this.#hasBegun ? 0 : 1;
     const begin = this.#hasBegun ? [] : [beginStep(mode)];
@@ -101,7 +101,7 @@ export class StreamTransaction implements Transaction {
     if (steps.length === 0)
       return { outcome: { steps: [], lsn: this.#stream.seenLsn, isAutocommit: false }, first };
     try {
-      const outcome = await runProgram(this.#stream, steps, consistency());
+      const outcome = await runBatch(this.#stream, steps, consistency());
       onSeen(outcome.lsn);
       if (first === 1) requireStep(outcome, 0);
       return { outcome, first };
@@ -118,7 +118,7 @@ export class StreamTransaction implements Transaction {
     let isClean = !this.#hasBegun;
     try {
       if (!this.#hasBegun) return;
-      const outcome = await runProgram(this.#stream, [plainStep(sql)], consistency());
+      const outcome = await runBatch(this.#stream, [plainStep(sql)], consistency());
       onSeen(outcome.lsn);
       isClean = this.#isClean && outcome.isAutocommit;
       requireStep(outcome, 0);

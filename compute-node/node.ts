@@ -16,8 +16,8 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { Backups } from './backup/backups.ts';
 import type { BackupDestination } from './backup/destination.ts';
-import { newLife } from './cluster/incarnation.ts';
-import { askComputeNode, type Credentials, type Question } from './cluster/io/compute-node-request.ts';
+import { newIncarnation } from './cluster/incarnation.ts';
+import { callComputeNode, type Credentials, type NodeRequest } from './cluster/io/compute-node-request.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
 import { ComputeNodes } from './cluster/io/compute-nodes.ts';
 import { clusterSecret } from './cluster/io/cluster-secret.ts';
@@ -27,7 +27,7 @@ import { StorageLinks } from './cluster/io/storage-links.ts';
 import { bootstrapSix } from './cluster/placement.ts';
 import type { EngineConnection, ImportFile, ImportSource } from './engine/api.ts';
 import { openImport } from './engine/import-database.ts';
-import type { RunningPrograms } from './engine/running-batches.ts';
+import type { RunningBatches } from './engine/running-batches.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
 import { leadName } from './log/write/io/register-mover.ts';
@@ -35,33 +35,33 @@ import type { ComputeNodeOptions } from './node-options.ts';
 import { localMembers, remoteMembers } from './operations/members-access.ts';
 import { NodeOperations } from './operations/nodes.ts';
 import { type ScrubProgress, scrubNodes } from './operations/scrub.ts';
-import { OperationsUnderWay } from './operations/running-operations.ts';
+import { RunningOperations } from './operations/running-operations.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
-import { ownPulse, type Pulse, pulseOfHolder } from './monitoring/live-status.ts';
-import { Remembered } from './monitoring/stale-cache.ts';
+import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary } from './monitoring/live-status.ts';
+import { StaleCache } from './monitoring/stale-cache.ts';
 import { type ComputeNodeStatus, readStatus } from './monitoring/status.ts';
 import { StorageProbe } from './monitoring/storage-probe.ts';
-import type { PeerDoor } from './peers/link-acceptor.ts';
+import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerLinks, PeerUnreachable } from './peers/links.ts';
-import type { FromHolder, PeerChannel, ToHolder } from './peers/messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from './peers/messages.ts';
 import { peerHeaders } from './peers/peer-key.ts';
 import { ServedFeeds, ServedLink } from './peers/served-link.ts';
 import { Differences } from './diff/differences.ts';
 import { SqlEngines } from './volumes/engines.ts';
 import { type OwnTopology, readTopology, type Topology } from './monitoring/topology.ts';
-import { FollowedVolumes } from './volumes/routing/read-replicas.ts';
-import { VolumeFillerOnNode } from './bulk-load/bulk-loader.ts';
-import { HandOvers } from './volumes/routing/outgoing-failovers.ts';
+import { ReadReplicas } from './volumes/routing/read-replicas.ts';
+import { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
+import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
 import { OpenVolumes } from './volumes/open.ts';
-import { VolumePlaces } from './volumes/routing/locator.ts';
+import { VolumeLocator } from './volumes/routing/locator.ts';
 import { type MovedVolume, PlannedFailovers } from './volumes/routing/planned-failovers.ts';
 import type { OpenedVolume } from './volumes/registry.ts';
 import { type HowRouted, onlyHere, RoutedConnection } from './volumes/routing/routed-connection.ts';
 import type { TimelineContext } from './volumes/timelines/context.ts';
-import { httpHolderAccess } from './volumes/timelines/primary-access.ts';
+import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
-import { MOVED, whileMoving } from './cluster/io/retry-while-moving.ts';
+import { MOVED, retryWhileMoving } from './cluster/io/retry-while-moving.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
@@ -79,14 +79,14 @@ export class ComputeNode {
   readonly #peers: PeerLinks;
   readonly #served = new Set<ServedLink>();
   readonly #feeds = new ServedFeeds();
-  readonly #followed: FollowedVolumes;
-  readonly #places: VolumePlaces;
+  readonly #replicas: ReadReplicas;
+  readonly #locator: VolumeLocator;
   readonly #failovers: PlannedFailovers;
   readonly #computeNodes: ComputeNodes;
   readonly #eraser: PageEraser;
-  readonly life: string;
+  readonly incarnation: string;
   /** The entry point for links from other compute nodes. */
-  readonly peerDoor: PeerDoor;
+  readonly linkAcceptor: LinkAcceptor;
   #secret: Promise<string> | null = null;
   readonly #credentials: Credentials;
   /** Lists, adds, empties and replaces storage nodes. */
@@ -94,12 +94,12 @@ export class ComputeNode {
   /** Statistics on the statements that run on this node. */
   readonly insights: Insights;
   /** Cached responses of other nodes, for status requests. */
-  readonly remembered = new Remembered(nodeClock, nodeTimers);
+  readonly remembered = new StaleCache(nodeClock, nodeTimers);
   /** The long-running operations that were started on this node. */
-  readonly underWay: OperationsUnderWay;
+  readonly underWay: RunningOperations;
   readonly timelines: TimelinesOnNode;
   /** Bulk-loads new volumes from pages, for imports and restores. */
-  readonly filler: VolumeFillerOnNode;
+  readonly bulkLoader: NodeBulkLoader;
   /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
   /** The backup state, or null if backups are disabled. */
@@ -156,9 +156,9 @@ export class ComputeNode {
     this.#directory = directory;
     const { clients } = nodes;
     const { logger, idleCloseMs } = options;
-    const computeId = newLife(options.computeId, nodeRandom);
-    this.life = computeId;
-    this.underWay = new OperationsUnderWay(nodeClock, computeId);
+    const computeId = newIncarnation(options.computeId, nodeRandom);
+    this.incarnation = computeId;
+    this.underWay = new RunningOperations(nodeClock, computeId);
     const environment = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, logger };
     this.#links = new StorageLinks({
       ...environment,
@@ -181,7 +181,7 @@ export class ComputeNode {
     const secret = (): Promise<string> => this.#clusterSecret();
     const { tls = null } = options;
     this.#credentials = {
-      headersFor: async (life) => peerHeaders(await secret(), life),
+      headersFor: async (incarnation) => peerHeaders(await secret(), incarnation),
       agents: new PeerAgents(tls, { keepAlive: true, timeout: IDLE_CONNECTION_MS }),
     };
     const dial =
@@ -191,7 +191,7 @@ export class ComputeNode {
     this.#volumes = new OpenVolumes({
       ...environment,
       computeId,
-      hasEnded: (holder) => this.#peers.hasEnded(holder),
+      hasEnded: (primary) => this.#peers.hasEnded(primary),
       directory,
       clients,
       links: this.#links,
@@ -201,40 +201,40 @@ export class ComputeNode {
       ...(idleCloseMs === undefined ? {} : { idleCloseMs }),
       crc32: nodeCrc32,
     });
-    this.#followed = new FollowedVolumes({
+    this.#replicas = new ReadReplicas({
       ...environment,
       volumes: this.#volumes,
       peers: this.#peers,
       links: this.#links,
     });
-    const handOvers = new HandOvers({
-      life: computeId,
+    const outgoingFailovers = new OutgoingFailovers({
+      incarnation: computeId,
       volumes: this.#volumes,
       peers: this.#peers,
       logger,
     });
     this.#computeNodes = new ComputeNodes({
       ...environment,
-      self: { life: computeId, url: options.advertiseUrl, label: options.label ?? null },
+      self: { incarnation: computeId, url: options.advertiseUrl, label: options.label ?? null },
       registers: directory.registers,
       members: bootstrapSix(directory.cluster.nodes),
     });
-    this.#places = new VolumePlaces({
+    this.#locator = new VolumeLocator({
       ...environment,
-      life: computeId,
-      handOvers,
+      incarnation: computeId,
+      outgoingFailovers,
       volumes: this.#volumes,
       peers: this.#peers,
-      followed: this.#followed,
+      replicas: this.#replicas,
     });
     this.#failovers = new PlannedFailovers({
       volumes: this.#volumes,
       computeNodes: this.#computeNodes,
-      handOvers,
-      places: this.#places,
+      outgoingFailovers,
+      locator: this.#locator,
       logger,
     });
-    this.peerDoor = { life: computeId, secret, serve: (channel) => this.#serve(channel), logger };
+    this.linkAcceptor = { incarnation: computeId, secret, serve: (channel) => this.#serve(channel), logger };
     nodes.onConnected((client) => this.#links.connect(client));
     directory.view.onChange(({ cluster }) => nodes.update(cluster.nodes));
     this.operations = new NodeOperations({
@@ -244,11 +244,11 @@ export class ComputeNode {
       connect,
       access: (name) => this.members(name),
     });
-    const holders = httpHolderAccess(this.#credentials);
+    const primaries = httpPrimaryAccess(this.#credentials);
     const parts = {
       ...environment,
       directory,
-      holders,
+      primaries,
       clients,
       volumes: this.#volumes,
       links: this.#links,
@@ -258,7 +258,7 @@ export class ComputeNode {
     const context: TimelineContext = { ...parts, backups: this.backup?.volumes };
     this.timelines = new TimelinesOnNode(context);
     this.#eraser = new PageEraser(context);
-    this.filler = new VolumeFillerOnNode({
+    this.bulkLoader = new NodeBulkLoader({
       ...environment,
       directory,
       clients,
@@ -272,7 +272,7 @@ export class ComputeNode {
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
   members(name: string): Promise<MembersAccess> {
-    return whileMoving({ clock: nodeClock, timers: nodeTimers }, MOVED, async () => {
+    return retryWhileMoving({ clock: nodeClock, timers: nodeTimers }, MOVED, async () => {
       try {
         const { log } = await this.volume(name);
         return localMembers(
@@ -281,10 +281,10 @@ export class ComputeNode {
         );
       } catch (error) {
         if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-        const holder = await this.#volumes.holder(await this.#volumes.lookup(name));
+        const primary = await this.#volumes.holder(await this.#volumes.lookup(name));
         // The primary has closed the volume meanwhile: the retry opens it here.
-        if (holder === null) throw error;
-        return remoteMembers(holder, name, this.#credentials);
+        if (primary === null) throw error;
+        return remoteMembers(primary, name, this.#credentials);
       }
     });
   }
@@ -302,7 +302,7 @@ export class ComputeNode {
    * VOLUME_NOT_FOUND or NO_QUORUM, among others.
    */
   connect(name: string, how?: HowRouted): Promise<EngineConnection> {
-    return RoutedConnection.open(this.#places, nodeClock, name, how);
+    return RoutedConnection.open(this.#locator, nodeClock, name, how);
   }
 
   /** Opens a connection to a point in time. It calls `connect` again if that point in time is evicted. */
@@ -368,8 +368,8 @@ export class ComputeNode {
   }
 
   /** The batches that clients are running: locally, per volume and point in time, and on other nodes. */
-  get running(): readonly RunningPrograms[] {
-    const engines = [...this.#volumes.opened(), ...this.#volumes.openedPasts()];
+  get running(): readonly RunningBatches[] {
+    const engines = [...this.#volumes.opened(), ...this.#volumes.openPointsInTime()];
     return [...engines.map(({ engine }) => engine.running), ...this.#peers.running];
   }
 
@@ -382,7 +382,7 @@ export class ComputeNode {
   get engines(): { readonly volumes: number; readonly moments: number; readonly spare: number } {
     return {
       volumes: this.#volumes.opened().length,
-      moments: this.#volumes.openedPasts().length,
+      moments: this.#volumes.openPointsInTime().length,
       spare: this.#engines.hasSpare ? 1 : 0,
     };
   }
@@ -392,18 +392,18 @@ export class ComputeNode {
   }
 
   /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
-  async pulse(name: string, { own }: { readonly own: boolean }): Promise<Pulse> {
-    const pulse = ownPulse(name, {
+  async liveStatus(name: string, { own }: { readonly own: boolean }): Promise<LiveStatus> {
+    const liveStatus = ownLiveStatus(name, {
       computeId: this.#options.computeId,
       cluster: this.#directory.cluster,
       isConnected: (node) => this.#links.isConnected(node),
       held: this.opened().find((volume) => volume.name === name)?.log ?? null,
-      followed: this.#followed.list().get(name) ?? null,
+      replicaLog: this.#replicas.list().get(name) ?? null,
     });
-    if (own || pulse.role === 'holder') return pulse;
+    if (own || liveStatus.role === 'holder') return liveStatus;
     const credentials = this.#credentials;
-    const search = { holder: this.#places.holderOf(name), others: this.#computeNodes, credentials };
-    return (await pulseOfHolder(name, search)) ?? pulse;
+    const search = { holder: this.#locator.primaryOf(name), others: this.#computeNodes, credentials };
+    return (await liveStatusOfPrimary(name, search)) ?? liveStatus;
   }
 
   /** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */
@@ -430,36 +430,41 @@ export class ComputeNode {
   get ownTopology(): OwnTopology {
     const { computeId, advertiseUrl, label = null } = this.#options;
     const held = this.opened().map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
-    const followed = [...this.#followed.list()].map(([name, { vdl }]) => ({
+    const replica = [...this.#replicas.list()].map(([name, { vdl }]) => ({
       name,
       role: 'follower' as const,
       vdl,
     }));
-    return { computeId, url: advertiseUrl, label, volumes: [...held, ...followed] };
+    return { computeId, url: advertiseUrl, label, volumes: [...held, ...replica] };
   }
 
   /**
    * Calls `onLost` when the other compute node is gone, even silently. Returns a function to stop watching.
    */
-  watch({ life, url }: { readonly life: string; readonly url: string }, onLost: () => void): () => void {
-    return this.#peers.watch({ computeId: life, url }, onLost);
+  watch(
+    { incarnation, url }: { readonly incarnation: string; readonly url: string },
+    onLost: () => void,
+  ): () => void {
+    return this.#peers.watch({ computeId: incarnation, url }, onLost);
   }
 
   /** Sends a request to all other compute nodes. The request must not make them query further nodes. */
-  async askOthers(
-    question: Omit<Question, 'credentials'>,
+  async requestFromOthers(
+    question: Omit<NodeRequest, 'credentials'>,
   ): Promise<readonly PromiseSettledResult<unknown>[]> {
     const credentials = this.#credentials;
     const others = await this.#computeNodes.others();
     return Promise.allSettled(
-      others.map(({ life, url }) => askComputeNode({ computeId: life, url }, { ...question, credentials })),
+      others.map(({ incarnation, url }) =>
+        callComputeNode({ computeId: incarnation, url }, { ...question, credentials }),
+      ),
     );
   }
 
   /** Returns the other compute nodes with this label, or null if this node has it. */
   async findLabelled(
     wanted: string,
-  ): Promise<readonly { readonly life: string; readonly url: string }[] | null> {
+  ): Promise<readonly { readonly incarnation: string; readonly url: string }[] | null> {
     if (this.#options.label === wanted) return null;
     return (await this.#computeNodes.others()).filter(({ label }) => label === wanted);
   }
@@ -482,13 +487,13 @@ export class ComputeNode {
     await this.#failovers.leave();
   }
 
-  #serve(channel: PeerChannel<FromHolder, ToHolder>): void {
+  #serve(channel: PeerChannel<FromPrimary, ToPrimary>): void {
     const link: ServedLink = new ServedLink({
       id: nodeRandom.id(8),
       channel,
       volumes: this.#volumes,
       feeds: this.#feeds,
-      nextHolder: (volume) => this.#places.nextHolder(volume),
+      nextPrimary: (volume) => this.#locator.nextPrimary(volume),
       timers: nodeTimers,
       onClosed: () => this.#served.delete(link),
       onBug: (error) => noteRequestBug(this.#options.logger, error, 'a forwarded request'),
@@ -511,7 +516,7 @@ export class ComputeNode {
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
-    await this.filler.close();
+    await this.bulkLoader.close();
     await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);
     await this.#volumes.close();

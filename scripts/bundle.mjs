@@ -20,11 +20,11 @@ export async function bundle(dist) {
     renameSync(path, join(dist, `${entry}.unbundled.js`));
     writeFileSync(path, `import '${urlPath(dirname(path), join(dist, FOLDER, name))}.js';\n`);
   }
-  await bundleAnew(dist);
+  await rebundle(dist);
 }
 
 /** @param {string} dist a directory that was bundled before and whose modules may have changed since */
-export async function bundleAnew(dist) {
+export async function rebundle(dist) {
   const root = realpathSync(dist);
   const outdir = join(root, FOLDER);
   rmSync(outdir, { recursive: true, force: true });

@@ -49,7 +49,7 @@ export async function build({ ifChanged }) {
   if (ifChanged && stamped === stamp) return;
   const compiler = findCompiler();
   if (compiler === null) {
-    tellWithoutCompiler();
+    reportWithoutCompiler();
     return;
   }
   // The folder is at the same depth as `dist/`, because source maps use relative paths.
@@ -166,7 +166,7 @@ function findCompiler() {
 }
 
 /** Reports the missing compiler. This does not fail an install that omits development dependencies. */
-function tellWithoutCompiler() {
+function reportWithoutCompiler() {
   const isInstalling = process.env.npm_lifecycle_event === 'prepare';
   process.stderr.write(
     `Tidemark is not built: its compiler is a development dependency, and those are not installed.\n  Run \`npm ci --include=dev\`${isInstalling ? ', or build elsewhere and copy dist/' : ''}.\n`,

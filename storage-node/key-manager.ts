@@ -9,7 +9,7 @@ import { type FileWatch, watchFiles } from '../src/adapters/watched-files.ts';
 import type { DataDirectory } from './adapters/data-directory.ts';
 import { isWrappedBy, writeKey } from './adapters/directory-keys.ts';
 
-export class KeyKeeping {
+export class KeyManager {
   readonly #directory: DataDirectory;
   readonly #logger: Logger;
   #masterKey = '';
@@ -25,13 +25,13 @@ export class KeyKeeping {
     directory: DataDirectory,
     { source, keys }: { readonly source: KeySource; readonly keys: MasterKeys },
     logger: Logger,
-  ): Promise<KeyKeeping> {
-    const keeping = new KeyKeeping(directory, logger);
-    await keeping.#take(keys);
+  ): Promise<KeyManager> {
+    const keyManager = new KeyManager(directory, logger);
+    await keyManager.#take(keys);
     if (source.kind === 'file') {
-      keeping.#watch = watchFiles([source.path], () => keeping.#takeAnew(source));
+      keyManager.#watch = watchFiles([source.path], () => keyManager.#reload(source));
     }
-    return keeping;
+    return keyManager;
   }
 
   /** The id of the master key that the directory needs, or empty if it is not encrypted. */
@@ -43,7 +43,7 @@ export class KeyKeeping {
     this.#watch?.stop();
   }
 
-  async #takeAnew(source: KeySource): Promise<void> {
+  async #reload(source: KeySource): Promise<void> {
     try {
       await this.#take(await readMasterKeys(source));
     } catch (error) {

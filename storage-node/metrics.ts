@@ -41,8 +41,8 @@ export async function serveMetrics(
         .end('This port accepts only TLS: use https://.\n');
       return;
     }
-    const isAsked = request.method === 'GET' && /^\/metrics(?:\?|$)/.test(request.url ?? '');
-    if (!isAsked) {
+    const isRequested = request.method === 'GET' && /^\/metrics(?:\?|$)/.test(request.url ?? '');
+    if (!isRequested) {
       response.writeHead(404, { 'content-type': 'text/plain' }).end('This port serves only GET /metrics.\n');
       return;
     }
@@ -93,8 +93,8 @@ export interface NodeReading {
 async function readStatuses(nodes: readonly MeasuredNode[]): Promise<readonly NodeReading[]> {
   return Promise.all(
     nodes.map(async ({ nodeId, az, client }) => {
-      const asking = client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
-      return { nodeId, az, status: await asking.catch(() => null) };
+      const requesting = client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS });
+      return { nodeId, az, status: await requesting.catch(() => null) };
     }),
   );
 }

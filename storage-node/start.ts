@@ -27,7 +27,7 @@ import { type CheckedConfig, checkConfig, type StorageNodeConfig } from './confi
 import { assembleNode } from './driver/assemble.ts';
 import { Gauges } from './driver/gauges.ts';
 import { TableScrub } from './driver/table-scrub.ts';
-import { KeyKeeping } from './key-manager.ts';
+import { KeyManager } from './key-manager.ts';
 import { keepHeapSmall } from './memory.ts';
 import { StoreFiles } from './store-files.ts';
 import { plainWarning } from '../src/adapters/tls/options.ts';
@@ -70,16 +70,16 @@ export async function startStorageNode(config: StorageNodeConfig): Promise<Runni
   const keys = keySource === null ? null : await readMasterKeys(keySource);
   const directory = await openDataDirectory(checked.dataDir, checked.nodeId, { keys });
   const lock = await StoreLock.take(directory.lockPath);
-  let keeping: KeyKeeping | null = null;
+  let keyManager: KeyManager | null = null;
   let node: RestartingNode;
   try {
     if (keySource !== null && keys !== null) {
-      keeping = await KeyKeeping.start(directory, { source: keySource, keys }, checked.logger);
+      keyManager = await KeyManager.start(directory, { source: keySource, keys }, checked.logger);
     }
-    node = new RestartingNode(checked, { directory, keeping }, config.onFatal ?? endProcess);
+    node = new RestartingNode(checked, { directory, keyManager }, config.onFatal ?? endProcess);
     await node.start();
   } catch (error) {
-    keeping?.stop();
+    keyManager?.stop();
     await lock.release();
     throw error;
   }
@@ -87,7 +87,7 @@ export async function startStorageNode(config: StorageNodeConfig): Promise<Runni
     nodeId: checked.nodeId,
     address: config.advertise ?? node.listening,
     close: async () => {
-      keeping?.stop();
+      keyManager?.stop();
       try {
         await node.close();
       } finally {
@@ -107,7 +107,7 @@ function warnIfPlain({ listen, tls, logger }: CheckedConfig): void {
 /** The data directory and its keys, which persist across in-place restarts. */
 interface Home {
   readonly directory: DataDirectory;
-  readonly keeping: KeyKeeping | null;
+  readonly keyManager: KeyManager | null;
 }
 
 class RestartingNode {
@@ -212,7 +212,7 @@ function levelOf(directory: DataDirectory, { nodeId, logger }: CheckedConfig): P
 
 async function start(
   config: CheckedConfig,
-  { directory, keeping }: Home,
+  { directory, keyManager }: Home,
   level: ProcessLevel,
   opened: (() => Promise<void>)[],
   ends: Ends,
@@ -231,7 +231,7 @@ async function start(
   opened.push(() => disk.close());
   const storeFiles = await StoreFiles.open({
     directory,
-    sealer: directory.vault,
+    encryptor: directory.vault,
     readSpace: freeSpaceOf(directory.path),
     isExpected: !disk.isNew,
     logger,
@@ -251,8 +251,8 @@ async function start(
     usedBytes: async () => (await storeFiles.sizeBytes()) + disk.ringBytes,
     journal: disk,
     processNodes: config.processNodes,
-    masterKey: () => keeping?.masterKey ?? '',
-    isKeyUnused: () => keeping?.masterKey === '',
+    masterKey: () => keyManager?.masterKey ?? '',
+    isKeyUnused: () => keyManager?.masterKey === '',
     timers: nodeTimers,
     onShortage: config.onShortage,
   });
@@ -282,7 +282,7 @@ async function start(
       onDamage: (error) => driver.failStore(error),
     }),
     journalDisk: disk,
-    sealer: directory.vault,
+    encryptor: directory.vault,
     gauges,
     peer: (peer) => peers.get(peer),
     learnNodes: (nodes) => peers.learn(nodes),
@@ -298,7 +298,7 @@ async function start(
   const server = await StorageNodeServer.listen(starting.address, driver, level, config.tls);
   opened.push(() => server.close());
   // No request has reached the node yet, so the level has not changed since it was assembled.
-  const hearNoMore = level.onRisen(() => {
+  const stopListening = level.onRisen(() => {
     driver.onLevel(level.inForce);
     if (isDivisionDue()) storeWriter.between(() => storeFiles.divide());
   });
@@ -308,7 +308,7 @@ async function start(
   return {
     listening: server.address,
     close: async () => {
-      hearNoMore();
+      stopListening();
       driver.stop();
       await server.close();
       peers.close();

@@ -3,7 +3,7 @@
  * (leveldb-files/). The log store is opened only once builds that do not know it refuse the directory.
  */
 import { existsSync } from 'node:fs';
-import type { Sealer } from '../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../src/adapters/encryption/vault.ts';
 import type { ReadFreeSpace } from '../src/adapters/free-space.ts';
 import type { Logger } from '../src/adapters/logger.ts';
 import { GIB } from '../src/base/limits.ts';
@@ -12,7 +12,7 @@ import type { DataDirectory } from './adapters/data-directory.ts';
 import { LevelStore } from './adapters/level-store.ts';
 import { type CheckedStore, checkedStore } from './adapters/leveldb-files/checked-store.ts';
 import { LiveTables } from './adapters/leveldb-files/live-tables.ts';
-import { type FileStore, SealedStore } from './adapters/encrypted-store.ts';
+import { type FileStore, EncryptedStore } from './adapters/encrypted-store.ts';
 import { DividedStore, isDivided } from './driver/divided-store.ts';
 import type { StoreFaults } from './driver/driver.ts';
 
@@ -22,7 +22,7 @@ const AMPLE_BYTES = 2 * GIB;
 export interface StoreFilesOptions {
   readonly directory: Pick<DataDirectory, 'storePath' | 'logStorePath'>;
   /** Encrypts the values. If it is null, they are stored unencrypted. */
-  readonly sealer: Sealer | null;
+  readonly encryptor: Encryptor | null;
   /** True if a store existed before. */
   readonly isExpected: boolean;
   readonly logger: Logger;
@@ -53,7 +53,7 @@ export class StoreFiles {
   static async open(options: StoreFilesOptions): Promise<StoreFiles> {
     const { storePath } = options.directory;
     const checked = await checkedStore(storePath, options);
-    return new StoreFiles(options, await openStore(storePath, options.sealer), checked);
+    return new StoreFiles(options, await openStore(storePath, options.encryptor), checked);
   }
 
   /** Divides the store (DividedStore.divide). If the disk lacks the space, a later start tries again. */
@@ -68,7 +68,7 @@ export class StoreFiles {
     const isExpected = await isDivided(this.#pages);
     // A division that has begun must be finished, or the data already copied would become stale.
     const isBegun = isExpected || existsSync(logStorePath);
-    if (!isBegun && !(await this.#hasRoomForCopy())) {
+    if (!isBegun && !(await this.#hasSpaceForCopy())) {
       this.#options.logger.log(
         'warn',
         'the log stays in the page store: the disk has too little free space to copy it',
@@ -76,12 +76,12 @@ export class StoreFiles {
       return;
     }
     this.#checked.push(await checkedStore(logStorePath, { ...this.#options, isExpected }));
-    this.#log = await openStore(logStorePath, this.#options.sealer);
+    this.#log = await openStore(logStorePath, this.#options.encryptor);
     await this.store.divide(this.#log);
   }
 
   /** Checks for space to write the log twice, as write-ahead log and tables. The store's size bounds it. */
-  async #hasRoomForCopy(): Promise<boolean> {
+  async #hasSpaceForCopy(): Promise<boolean> {
     const space = await this.#options.readSpace().catch(() => null);
     if (space === null) return true;
     const { freeBytes } = space;
@@ -112,7 +112,7 @@ export class StoreFiles {
 }
 
 /** Opens a store. Compression is off for an encrypted one, because encrypted data does not compress. */
-async function openStore(path: string, sealer: Sealer | null): Promise<FileStore> {
-  if (sealer === null) return LevelStore.open(path);
-  return new SealedStore(await LevelStore.open(path, { isCompressed: false }), sealer);
+async function openStore(path: string, encryptor: Encryptor | null): Promise<FileStore> {
+  if (encryptor === null) return LevelStore.open(path);
+  return new EncryptedStore(await LevelStore.open(path, { isCompressed: false }), encryptor);
 }

@@ -13,8 +13,8 @@ import { connect, createServer, type Socket } from 'node:net';
 const NAP_MS = 0.05;
 
 let delayMs = 0;
-process.on('message', (told: { readonly delayMs: number }) => {
-  ({ delayMs } = told);
+process.on('message', (reported: { readonly delayMs: number }) => {
+  ({ delayMs } = reported);
 });
 
 interface Held {

@@ -18,7 +18,7 @@ export interface ReleaseSettings {
 }
 
 /** Operations in a second. */
-export interface ReleaseFigures {
+export interface ReleaseMetrics {
   readonly selectsBy32: number;
   readonly commitsBy1: number;
   readonly commitsBy64: number;
@@ -49,11 +49,11 @@ const rate = async (operation: Operation, clients: number): Promise<number> => {
 // V8 goes on compiling for a while.
 await rate(select, 32);
 await rate(update, 64);
-const figures: ReleaseFigures = {
+const metrics: ReleaseMetrics = {
   selectsBy32: await rate(select, 32),
   commitsBy1: await rate(update, 1),
   commitsBy64: await rate(update, 64),
 };
 await client.close();
-process.send?.(figures);
+process.send?.(metrics);
 process.on('disconnect', () => process.exit());

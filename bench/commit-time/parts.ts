@@ -54,7 +54,7 @@ export function timeParts(
 ): TimeParts {
   const mean = (of: (commit: TimedCommit) => number): number =>
     commits.reduce((sum, commit) => sum + of(commit), 0) / commits.length;
-  const handedOverMs = mean(({ lsn }) => handedOver.reachedMs(lsn));
+  const submittedMs = mean(({ lsn }) => handedOver.reachedMs(lsn));
   const sentMs = mean(({ lsn }) => sent.reachedMs(lsn));
   const durableMs = mean(({ lsn }) => durable.reachedMs(lsn));
   // A heartbeat may have brought the word that made it durable.
@@ -63,8 +63,8 @@ export function timeParts(
   const answeredMs = mean((commit) => commit.answeredMs);
   const sync = Math.min(syncMs, heldMs - sentMs);
   return {
-    engine: handedOverMs - calledMs + answeredMs - durableMs,
-    batch: sentMs - handedOverMs,
+    engine: submittedMs - calledMs + answeredMs - durableMs,
+    batch: sentMs - submittedMs,
     network: heldMs - sentMs - sync,
     sync,
     quorum: durableMs - heldMs,

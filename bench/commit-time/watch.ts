@@ -14,7 +14,7 @@ import type { VolumeLog } from '../../compute-node/log/volume-log.ts';
 import { type LogProgress, Progress } from './parts.ts';
 
 export class CommitWatch {
-  #handedOver = new Progress();
+  #submitted = new Progress();
   #heldByOne = new Progress();
   #durable = new Progress();
   /** When each first left. Looked into afterwards, when nothing is measured. */
@@ -53,7 +53,7 @@ export class CommitWatch {
     const submit = volume.submit.bind(volume);
     volume.submit = (mtr) => {
       const submitted = submit(mtr);
-      this.#handedOver.note(submitted.cpl, performance.now());
+      this.#submitted.note(submitted.cpl, performance.now());
       return submitted;
     };
     volume.onVdl((vdl) => this.#durable.note(vdl, performance.now()));
@@ -61,13 +61,13 @@ export class CommitWatch {
 
   /** What was noted since the last time. */
   take(): LogProgress {
-    const handedOver = this.#handedOver;
+    const handedOver = this.#submitted;
     const heldByOne = this.#heldByOne;
     const durable = this.#durable;
     const boxcars = this.#boxcars;
     const sent = new Progress();
     for (const [bytes, atMs] of boxcars) sent.note(lastRecord(decodeBoxcar(bytes, nodeCrc32)).lsn, atMs);
-    this.#handedOver = new Progress();
+    this.#submitted = new Progress();
     this.#heldByOne = new Progress();
     this.#durable = new Progress();
     this.#boxcars = new Map();

@@ -69,7 +69,7 @@ export class AdminDriver {
         'content-type': 'application/vnd.sqlite3',
         'content-length': String(size),
       });
-      request.on('response', (response) => answerText(response).then(resolve, reject));
+      request.on('response', (response) => responseText(response).then(resolve, reject));
       request.on('error', reject);
       createReadStream(filePath, { highWaterMark: 1 << 20 })
         .on('error', reject)
@@ -90,7 +90,7 @@ export class AdminDriver {
         path,
         body === undefined ? {} : { 'content-type': 'application/json' },
       );
-      request.on('response', (response) => answerText(response).then(resolve, reject));
+      request.on('response', (response) => responseText(response).then(resolve, reject));
       request.on('error', reject);
       request.end(body === undefined ? undefined : JSON.stringify(body));
     });
@@ -106,7 +106,7 @@ export class AdminDriver {
   }
 }
 
-async function answerText(response: IncomingMessage): Promise<string> {
+async function responseText(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk as Buffer);
   const text = Buffer.concat(chunks).toString('utf8');

@@ -11,10 +11,10 @@ export class DqliteConnection {
 
   /** Resolves to false when the database was locked: nothing was changed. */
   async put(key: string, value: string): Promise<boolean> {
-    const said = await this.#send(key, value);
-    if (said === 'done') return true;
-    if (said.endsWith('database is locked')) return false;
-    throw new Error(`dqlite answered a put: ${said}`);
+    const output = await this.#send(key, value);
+    if (output === 'done') return true;
+    if (output.endsWith('database is locked')) return false;
+    throw new Error(`dqlite answered a put: ${output}`);
   }
 
   close(): void {
@@ -33,13 +33,13 @@ export class DqliteConnection {
           headers: { 'content-length': Buffer.byteLength(value) },
         },
         (response) => {
-          let said = '';
+          let output = '';
           response.setEncoding('utf8');
           response.on('data', (text: string) => {
-            said += text;
+            output += text;
           });
           response.on('error', reject);
-          response.on('end', () => resolve(said.trim()));
+          response.on('end', () => resolve(output.trim()));
         },
       );
       put.on('error', reject);

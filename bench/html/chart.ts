@@ -3,7 +3,7 @@
  * page's light or dark colours. Each line carries its name at its end, where there is room, and every point
  * its figures in a tooltip.
  */
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { Chart, ChartSeries } from '../suite.ts';
 import { escapeHtml } from './escape.ts';
 import { makeScale, type Scale, tickText } from './scale.ts';
@@ -68,7 +68,7 @@ function line(
   const dots = at
     .map(([px, py], i) => {
       const [vx, vy] = points[i]!;
-      const tip = `${name}: ${figure(vy)} ${chart.yLabel} at ${figure(vx)} ${chart.xLabel}`;
+      const tip = `${name}: ${metric(vy)} ${chart.yLabel} at ${metric(vx)} ${chart.xLabel}`;
       return `<circle cx="${px.toFixed(1)}" cy="${py.toFixed(1)}" r="3.5"><title>${escapeHtml(tip)}</title></circle>`;
     })
     .join('');

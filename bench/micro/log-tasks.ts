@@ -4,7 +4,7 @@
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { decodeBoxcar, encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { decodeBoxcar, encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import { type Lsn, type VolumeId, toLsn, toPageNumber, toPgIndex } from '../../src/log/lsn.ts';
 import { applyChange, applyChanges, diffPage } from '../../src/log/page-diff.ts';
 import type { Boxcar, PageChange, RedoRecord } from '../../src/log/record.ts';
@@ -40,7 +40,7 @@ function boxcarOf(changes: readonly PageChange[], prevLsn: Lsn): Boxcar {
     const isCpl = index % 3 === 2;
     const commitTimeMicros = isCpl ? 1_790_000_000_000_000 : 0;
     records.push(
-      sealRecord({ ...change, lsn, prevLsn: previous, isCpl, commitTimeMicros }, context, nodeCrc32),
+      checksumRecord({ ...change, lsn, prevLsn: previous, isCpl, commitTimeMicros }, context, nodeCrc32),
     );
     previous = lsn;
   }
@@ -105,7 +105,7 @@ export function logTasks(): MicroTask[] {
       perCall: 1,
       unit: 'records',
       leastPerS: 500_000,
-      run: () => sealRecord(record, context, nodeCrc32),
+      run: () => checksumRecord(record, context, nodeCrc32),
     },
     {
       name: 'encode: 1 update',

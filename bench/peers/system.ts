@@ -17,19 +17,19 @@ export function findUser(name: string): User | null {
   return { uid: id('-u'), gid: id('-g') };
 }
 
-export async function install(packages: readonly string[], say: (text: string) => void): Promise<void> {
-  say(`installing ${packages.join(', ')}…`);
+export async function install(packages: readonly string[], print: (text: string) => void): Promise<void> {
+  print(`installing ${packages.join(', ')}…`);
   const child = spawn('apt-get', ['install', '--yes', '--no-install-recommends', ...packages], {
     stdio: ['ignore', 'ignore', 'pipe'],
     env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' },
   });
-  let said = '';
+  let output = '';
   child.stderr.on('data', (chunk) => {
-    said = `${said}${chunk}`.slice(-2_000);
+    output = `${output}${chunk}`.slice(-2_000);
   });
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code === 0) return;
-  throw new TidemarkError('UNAVAILABLE', `${packages.join(', ')} could not be installed: ${said.trim()}`, {
+  throw new TidemarkError('UNAVAILABLE', `${packages.join(', ')} could not be installed: ${output.trim()}`, {
     nextStep: 'Install it by hand, or use --peers present.',
   });
 }

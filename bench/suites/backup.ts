@@ -13,7 +13,7 @@ import { measure, median } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { comparePairs, type Pair } from '../pairs.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
@@ -82,8 +82,8 @@ async function cost(
         head: ['clients', 'without', 'with', 'kept'],
         rows: found.map(({ clients, off, on, share }) => [
           String(clients),
-          figure(off),
-          figure(on),
+          metric(off),
+          metric(on),
           `${(100 * share).toFixed(1)} %`,
         ]),
         note: 'One-row updates over WebSocket, a storage process for each zone; medians of pairs of turns.',
@@ -121,7 +121,7 @@ async function lag(admin: AdminDriver, way: SqlWay, durationMs: number): Promise
   const mostMs = Math.max(...agesMs);
   return {
     tables: [
-      { title, head: ['median, ms', 'at most, ms'], rows: [[figure(median(agesMs)), figure(mostMs)]] },
+      { title, head: ['median, ms', 'at most, ms'], rows: [[metric(median(agesMs)), metric(mostMs)]] },
     ],
     targets: [{ name: title.toLowerCase(), wanted: 1_000, is: 'at-most', unit: 'ms', found: mostMs }],
     results: { agesMs },
@@ -130,7 +130,7 @@ async function lag(admin: AdminDriver, way: SqlWay, durationMs: number): Promise
 
 async function restore(context: SuiteContext, admin: AdminDriver, bytes: number): Promise<SuiteOutcome> {
   const path = join(context.scratch, 'large.sqlite');
-  context.say(`importing ${figure(bytes / MB)} MB…`);
+  context.say(`importing ${metric(bytes / MB)} MB…`);
   const { sizeBytes } = await writeDatabaseFile(path, 'bench_large', Math.ceil(bytes / PAGE_SIZE_BYTES));
   await admin.importFile('large', path);
   await rm(path);
@@ -158,11 +158,11 @@ async function restore(context: SuiteContext, admin: AdminDriver, bytes: number)
   return {
     tables: [
       {
-        title: `A database of ${figure(sizeBytes / MB)} MB`,
+        title: `A database of ${metric(sizeBytes / MB)} MB`,
         head: ['', 'MB/s'],
         rows: [
-          ['first copy into a directory', figure(copied)],
-          ['restored as a new volume', figure(restored)],
+          ['first copy into a directory', metric(copied)],
+          ['restored as a new volume', metric(restored)],
         ],
         note: "The restore includes SQLite's integrity check; the store and all six copies are on one disk.",
       },

@@ -9,7 +9,7 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { median } from '../contest.ts';
 import { WsConnection } from '../drivers/ws.ts';
 import { ownCluster } from '../own-cluster.ts';
-import { processorTimeMs, untilAtRest } from '../process-io.ts';
+import { cpuTimeMs, untilAtRest } from '../process-io.ts';
 import type { OwnCluster, Suite } from '../suite.ts';
 import { ratio } from '../target.ts';
 
@@ -98,8 +98,8 @@ export const bulk: Suite = {
 async function costOf(own: OwnCluster, work: () => Promise<unknown>): Promise<Cost> {
   const read = () => ({
     atMs: performance.now(),
-    computeMs: processorTimeMs([own.pid('compute')]) ?? Number.NaN,
-    storageMs: processorTimeMs(own.storagePids) ?? Number.NaN,
+    computeMs: cpuTimeMs([own.pid('compute')]) ?? Number.NaN,
+    storageMs: cpuTimeMs(own.storagePids) ?? Number.NaN,
   });
   const before = read();
   await work();

@@ -9,7 +9,7 @@ import { startDeferredNodes } from '../coalescing/deferred-nodes.ts';
 import { contest, type Contender, findStanding, standingsTable, warmUp } from '../contest.ts';
 import { Histogram } from '../histogram.ts';
 import { runLoad } from '../load.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import { ownStorageNodes } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { ratio } from '../target.ts';
@@ -114,7 +114,7 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
           ['records put on an image', ...[0.5, 0.99, 1].map((share) => String(percentileOf(chains, share)))],
           ['ms', ...[reads.p50Ms, reads.p99Ms, reads.maxMs].map((ms) => ms.toFixed(2))],
         ],
-        note: `${figure(reads.perSecond)} reads/s, ${figure((commits / lengthMs) * 1_000)} commits/s at the same time.`,
+        note: `${metric(reads.perSecond)} reads/s, ${metric((commits / lengthMs) * 1_000)} commits/s at the same time.`,
       },
     ],
     charts: [

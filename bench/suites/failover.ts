@@ -48,11 +48,11 @@ export const failover: Suite = {
       const rounds = context.isQuick ? WAYS[way].quick : WAYS[way].full;
       for (let round = 0; round < rounds; round += 1) {
         context.say(`${WAYS[way].title}: ${round + 1} of ${rounds}…`);
-        const at = await holderOf(own, target);
+        const at = await primaryOf(own, target);
         const client = await WsConnection.open({ ...target, httpOrigin: own.computeUrls[1 - at] as string });
-        const holder = { ...target, httpOrigin: own.computeUrls[at] as string };
-        const atHolder = way === 'frozen' ? await WsConnection.open(holder) : null;
-        await atHolder?.execute(NEWEST);
+        const primary = { ...target, httpOrigin: own.computeUrls[at] as string };
+        const atPrimary = way === 'frozen' ? await WsConnection.open(primary) : null;
+        await atPrimary?.execute(NEWEST);
         let isOver = false;
         let longestMs = 0;
         let last = { id: 0, atMs: performance.now() };
@@ -76,7 +76,7 @@ export const failover: Suite = {
           }
         })();
         await sleep(200);
-        await change(way, own, holder, names[at] as string);
+        await change(way, own, primary, names[at] as string);
         // Until it writes again.
         const before = acknowledged.size;
         while (acknowledged.size < before + 3) await sleep(5);
@@ -85,15 +85,15 @@ export const failover: Suite = {
         await writing;
         client.close();
         found[way].pauses.recordMs(longestMs);
-        if (atHolder !== null) {
+        if (atPrimary !== null) {
           // The question is there when it wakes up. A refusal is no stale answer.
-          const answer = atHolder.execute(NEWEST).catch(() => null);
+          const response = atPrimary.execute(NEWEST).catch(() => null);
           process.kill(own.pid(names[at] as string), 'SIGCONT');
-          const rows = await answer;
+          const rows = await response;
           if (rows !== null && Number(rows[0]?.[0]?.value) < last.id) staleReads += 1;
-          atHolder.close();
+          atPrimary.close();
         }
-        await untilBothAnswer(own);
+        await untilBothRespond(own);
       }
     }
     const lost = await missing(own, target, acknowledged);
@@ -105,9 +105,9 @@ function nothing(): Found {
   return { pauses: new Histogram(), failed: 0 };
 }
 
-async function change(way: Way, own: OwnCluster, holder: WsTarget, name: string): Promise<void> {
+async function change(way: Way, own: OwnCluster, primary: WsTarget, name: string): Promise<void> {
   if (way === 'planned') {
-    await new AdminDriver(holder).json('POST', '/-/volumes/main/failover', {});
+    await new AdminDriver(primary).json('POST', '/-/volumes/main/failover', {});
     return;
   }
   const pid = own.pid(name);
@@ -115,7 +115,7 @@ async function change(way: Way, own: OwnCluster, holder: WsTarget, name: string)
 }
 
 /** Its place among the compute nodes. */
-async function holderOf(own: OwnCluster, target: WsTarget): Promise<number> {
+async function primaryOf(own: OwnCluster, target: WsTarget): Promise<number> {
   for (;;) {
     for (const [i, httpOrigin] of own.computeUrls.entries()) {
       const { volumes } = await new AdminDriver({ ...target, httpOrigin })
@@ -131,7 +131,7 @@ async function holderOf(own: OwnCluster, target: WsTarget): Promise<number> {
 }
 
 /** One that was killed is started again. */
-async function untilBothAnswer(own: OwnCluster): Promise<void> {
+async function untilBothRespond(own: OwnCluster): Promise<void> {
   own.reviveCompute();
   for (const url of own.computeUrls) {
     for (;;) {

@@ -6,7 +6,7 @@
 import { contenderOf } from '../ways/crew.ts';
 import { measure, median } from '../contest.ts';
 import type { LoadResult } from '../load.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { OwnCluster, Suite } from '../suite.ts';
 import { ratio } from '../target.ts';
@@ -63,7 +63,7 @@ export const faults: Suite = {
     const usual = median(healthy.map(({ p99Ms }) => p99Ms));
     const row = (name: string, { perSecond, p50Ms, p99Ms, maxMs }: LoadResult, to: string) => [
       name,
-      figure(perSecond),
+      metric(perSecond),
       p50Ms.toFixed(2),
       p99Ms.toFixed(2),
       maxMs.toFixed(2),
@@ -76,7 +76,7 @@ export const faults: Suite = {
           head: ['', 'commits/s', 'p50 ms', 'p99 ms', 'max ms', 'p99 to healthy'],
           rows: [
             ...healthy.map((result) => row('healthy', result, '')),
-            ...found.map(({ fault, result }) => row(fault.name, result, `${figure(result.p99Ms / usual)} ×`)),
+            ...found.map(({ fault, result }) => row(fault.name, result, `${metric(result.p99Ms / usual)} ×`)),
           ],
         },
       ],

@@ -11,8 +11,8 @@ import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { fillBareStores } from '../floor/level-floor.ts';
 import { ownCluster } from '../own-cluster.ts';
-import { processHeapBytes, processorTimeMs } from '../process-io.ts';
-import { figure } from '../report.ts';
+import { processHeapBytes, cpuTimeMs } from '../process-io.ts';
+import { metric } from '../report.ts';
 import type { OwnCluster, Suite } from '../suite.ts';
 import { ratio } from '../target.ts';
 import { writeDatabaseFile } from '../workloads/database-file.ts';
@@ -47,7 +47,7 @@ export const fill: Suite = {
     context.closeLater(() => admin.close());
     const imported = async (volume: string, bytes: number): Promise<Imported> => {
       const path = join(context.scratch, `${volume}.sqlite`);
-      context.say(`writing a file of ${figure(bytes / MB)} MB…`);
+      context.say(`writing a file of ${metric(bytes / MB)} MB…`);
       const { rows, sizeBytes } = await writeDatabaseFile(path, TABLE, Math.ceil(bytes / PAGE_BYTES));
       context.say(`importing it into ${volume}…`);
       const found = await watched(own, () => admin.importFile(volume, path));
@@ -112,7 +112,7 @@ async function watched(own: OwnCluster, act: () => Promise<void>): Promise<Omit<
     storageBytes.push(Math.max(...own.storagePids.map((pid) => processHeapBytes(pid) ?? Number.NaN)));
   };
   const timer = setInterval(sample, SAMPLE_PAUSE_MS);
-  const beforeMs = processorTimeMs(pids);
+  const beforeMs = cpuTimeMs(pids);
   const startedMs = performance.now();
   try {
     await act();
@@ -121,7 +121,7 @@ async function watched(own: OwnCluster, act: () => Promise<void>): Promise<Omit<
   }
   const tookMs = performance.now() - startedMs;
   sample();
-  const afterMs = processorTimeMs(pids);
+  const afterMs = cpuTimeMs(pids);
   const processorMs = beforeMs === null || afterMs === null ? null : afterMs - beforeMs;
   return { tookMs, processorMs, computeBytes, storageBytes };
 }

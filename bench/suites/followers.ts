@@ -13,7 +13,7 @@ import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import { Histogram } from '../histogram.ts';
 import { ownCluster } from '../own-cluster.ts';
 import { postgresWay } from '../peers/postgres.ts';
-import { processorTimeMs } from '../process-io.ts';
+import { cpuTimeMs } from '../process-io.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
 import type { SqlClient, SqlWay } from '../ways/way.ts';
@@ -42,7 +42,7 @@ interface Replicated {
   readonly rates: number[];
 }
 
-export const followers: Suite = {
+export const replicas: Suite = {
   name: 'followers',
   about:
     'reads at a second compute node, beside a standby of PostgreSQL: how old they are, what they cost the first',
@@ -57,7 +57,7 @@ export const followers: Suite = {
       },
     );
     const { durationMs } = context.load;
-    const followerUrl = own.computeUrls[1]!;
+    const replicaUrl = own.computeUrls[1]!;
     // A follower stays once it is there, so what is compared with it is a volume that never had one. Both are
     // made here, and so held here.
     const setUp = new AdminDriver(target);
@@ -65,9 +65,9 @@ export const followers: Suite = {
     setUp.close();
     const writers = await writersAt(await wsWay({ ...target, volume: 'followed' }), context);
     const unfollowed = await writersAt(await wsWay({ ...target, volume: 'alone' }), context);
-    const follower: WsTarget = { ...target, httpOrigin: followerUrl, volume: 'followed' };
+    const replica: WsTarget = { ...target, httpOrigin: replicaUrl, volume: 'followed' };
     const nearby = await wsWay({
-      ...follower,
+      ...replica,
       volume: 'followed~read',
       query: 'tidemark-consistency=snapshot',
     });
@@ -87,7 +87,7 @@ export const followers: Suite = {
     for (const system of systems)
       await readBehind({ ...system, lag: new Histogram(), rates: [] }, 2 * durationMs);
     const costOf = async (those: readonly Writer[]) => {
-      const usedMs = (): number => processorTimeMs([own.pid('compute')]) ?? Number.NaN;
+      const usedMs = (): number => cpuTimeMs([own.pid('compute')]) ?? Number.NaN;
       const beforeMs = usedMs();
       const { commits, perSecond } = await write(those, durationMs);
       return { perSecond, holderMicros: (1_000 * (usedMs() - beforeMs)) / commits };
@@ -101,7 +101,7 @@ export const followers: Suite = {
       for (const system of systems) await readBehind(system, durationMs);
     }
     context.say('reads after a write…');
-    const { afterWrite, again } = await readAfterWrites(writers[0]!.client, follower);
+    const { afterWrite, again } = await readAfterWrites(writers[0]!.client, replica);
     const kept = median(rounds.map(({ alone, followed }) => followed.perSecond / alone.perSecond));
     return {
       tables: [
@@ -112,7 +112,7 @@ export const followers: Suite = {
             name,
             median(rates).toFixed(0),
             String(lag.count),
-            ...figuresOf(lag),
+            ...metricsOf(lag),
             lag.maxMs.toFixed(1),
           ]),
         },
@@ -130,8 +130,8 @@ export const followers: Suite = {
           title: 'Strong reads at a follower',
           head: ['', 'p50 ms', 'p99 ms'],
           rows: [
-            ['right after a write at the holder', ...figuresOf(afterWrite)],
-            ['once more', ...figuresOf(again)],
+            ['right after a write at the holder', ...metricsOf(afterWrite)],
+            ['once more', ...metricsOf(again)],
           ],
         },
       ],
@@ -181,9 +181,9 @@ export const followers: Suite = {
 /** The write ends what the follower had kept of the page; the second read finds it kept again. */
 async function readAfterWrites(
   writer: SqlClient,
-  follower: WsTarget,
+  replica: WsTarget,
 ): Promise<{ readonly afterWrite: Histogram; readonly again: Histogram }> {
-  const reader = await WsConnection.open(follower);
+  const reader = await WsConnection.open(replica);
   const afterWrite = new Histogram();
   const again = new Histogram();
   for (let i = 0; i < READS_AFTER_WRITES; i += 1) {
@@ -249,6 +249,6 @@ async function write(
   return { commits, perSecond: (1_000 * commits) / (performance.now() - startMs) };
 }
 
-function figuresOf(found: Histogram): readonly string[] {
+function metricsOf(found: Histogram): readonly string[] {
   return [found.percentileMs(0.5).toFixed(1), found.percentileMs(0.99).toFixed(1)];
 }

@@ -9,8 +9,8 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { contest, placingsIn, type Standing } from '../contest.ts';
 import { AdminDriver } from '../drivers/admin.ts';
-import type { Figures, Operation } from '../load.ts';
-import { figure } from '../report.ts';
+import type { Metrics, Operation } from '../load.ts';
+import { metric } from '../report.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { Chart, Suite, Table } from '../suite.ts';
 import { contenderOf } from '../ways/crew.ts';
@@ -126,16 +126,16 @@ function tableOf(kind: (typeof KINDS)[number], steps: readonly Step[], cacheByte
     head: ['data : cache', 'MB', 'from the cache', 'clients', `${kind}s/s`, 'p50 ms', 'p99 ms'],
     rows: steps.flatMap(({ ratio, sizeBytes, cachedShare, standings }) =>
       placingsIn(kind, standings).map(({ clients, median }) => [
-        `${figure(ratio)} ×`,
+        `${metric(ratio)} ×`,
         (sizeBytes / 1e6).toFixed(1),
         `${(100 * cachedShare).toFixed(1)} %`,
         String(clients),
-        figure(median.perSecond),
+        metric(median.perSecond),
         median.p50Ms.toFixed(2),
         median.p99Ms.toFixed(2),
       ]),
     ),
-    note: `Page cache of ${figure(cacheBytes / MIB)} MiB. Half of the clients select, half update, at the same time.`,
+    note: `Page cache of ${metric(cacheBytes / MIB)} MiB. Half of the clients select, half update, at the same time.`,
   };
 }
 
@@ -143,7 +143,7 @@ function chartOf(
   title: string,
   yLabel: string,
   steps: readonly Step[],
-  of: (found: Figures) => number,
+  of: (found: Metrics) => number,
 ): Chart {
   const clients = [...new Set(steps.flatMap(({ standings }) => standings.map((one) => one.clients)))];
   return {

@@ -17,8 +17,8 @@ const VOLUMES = 1_000;
 const BUSY = 10;
 /** Opened once by the way, so that there is something to give back. */
 const USED_WHEN_QUICK = 50;
-const ASKED_AGAIN = 100;
-const ASKED_AGAIN_WHEN_QUICK = 30;
+const REQUESTED_AGAIN = 100;
+const REQUESTED_AGAIN_WHEN_QUICK = 30;
 /** Between two of them: the usual guest of a volume that nobody uses comes alone. */
 const ALONE_PAUSE_MS = 1_000;
 /** At once. Opening one starts a thread, which takes a processor for a while. */
@@ -41,15 +41,15 @@ export const idle: Suite = {
     });
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
-    await ask(target, 'CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)');
-    await ask(target, 'INSERT INTO t VALUES (1, 0)');
+    await request(target, 'CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER NOT NULL)');
+    await request(target, 'INSERT INTO t VALUES (1, 0)');
 
     const volume = (i: number): WsTarget => ({ ...target, volume: `idle-${i}` });
     const make = (from: number, to: number): Promise<void> =>
       inParallel(MAKERS, from, to, async (i) => {
         // Each parent notes its clones: ten of them take that in turns. One that rests would be closed.
         const parent = i < BUSY ? target : volume(i % BUSY);
-        await ask(parent, 'SELECT n FROM t');
+        await request(parent, 'SELECT n FROM t');
         await admin.json('POST', '/-/clones', { source: parent.volume, name: volume(i).volume });
         if (i % 50 === 0) context.say(`${i} of ${VOLUMES} volumes…`);
       });
@@ -96,25 +96,25 @@ export const idle: Suite = {
     const used = context.isQuick ? BUSY + USED_WHEN_QUICK : VOLUMES;
     await own.restartCompute();
     context.say('each is used once…');
-    await inParallel(OPENERS, BUSY, used, (i) => ask(volume(i), 'UPDATE t SET n = n + 1'));
+    await inParallel(OPENERS, BUSY, used, (i) => request(volume(i), 'UPDATE t SET n = n + 1'));
     const manyBytes = await memoryBytes();
 
     context.say('idle ones are asked…');
-    const asked = context.isQuick ? ASKED_AGAIN_WHEN_QUICK : ASKED_AGAIN;
-    const firstAnswers = async (from: number, pauseMs: number): Promise<Histogram> => {
-      const answers = new Histogram();
-      for (let i = from; i < from + asked / 2; i += 1) {
+    const requested = context.isQuick ? REQUESTED_AGAIN_WHEN_QUICK : REQUESTED_AGAIN;
+    const firstResponses = async (from: number, pauseMs: number): Promise<Histogram> => {
+      const responses = new Histogram();
+      for (let i = from; i < from + requested / 2; i += 1) {
         await sleep(pauseMs);
         const sentAtMs = performance.now();
-        await ask(volume(i), 'SELECT n FROM t');
-        answers.recordMs(performance.now() - sentAtMs);
+        await request(volume(i), 'SELECT n FROM t');
+        responses.recordMs(performance.now() - sentAtMs);
       }
-      return answers;
+      return responses;
     };
-    const firstAnswer = await firstAnswers(BUSY, ALONE_PAUSE_MS);
-    const inARow = await firstAnswers(BUSY + asked / 2, 0);
-    const p50 = firstAnswer.percentileMs(0.5);
-    const p99 = firstAnswer.percentileMs(0.99);
+    const firstResponse = await firstResponses(BUSY, ALONE_PAUSE_MS);
+    const inARow = await firstResponses(BUSY + requested / 2, 0);
+    const p50 = firstResponse.percentileMs(0.5);
+    const p99 = firstResponse.percentileMs(0.99);
     const growth = ratio(manyBytes, fewBytes);
     return {
       tables: [
@@ -130,7 +130,7 @@ export const idle: Suite = {
         {
           title: 'An idle volume’s first answer',
           head: ['asked', 'volumes', 'p50 ms', 'p99 ms', 'longest ms'],
-          rows: [answerRow('one each second', firstAnswer), answerRow('one after another', inARow)],
+          rows: [responseRow('one each second', firstResponse), responseRow('one after another', inARow)],
         },
       ],
       targets: [
@@ -154,13 +154,13 @@ export const idle: Suite = {
   },
 };
 
-function answerRow(how: string, answers: Histogram): readonly string[] {
-  const ms = [answers.percentileMs(0.5), answers.percentileMs(0.99), answers.maxMs];
-  return [how, String(answers.count), ...ms.map((value) => value.toFixed(0))];
+function responseRow(how: string, responses: Histogram): readonly string[] {
+  const ms = [responses.percentileMs(0.5), responses.percentileMs(0.99), responses.maxMs];
+  return [how, String(responses.count), ...ms.map((value) => value.toFixed(0))];
 }
 
 /** On a connection of its own. */
-async function ask(target: WsTarget, sql: string): Promise<void> {
+async function request(target: WsTarget, sql: string): Promise<void> {
   const connection = await WsConnection.open(target);
   try {
     await connection.execute(sql);

@@ -45,7 +45,7 @@ export const insights: Suite = {
     const turn = async (sql: string, measures: boolean): Promise<number> => {
       child.tell({ measures });
       await sleep(20);
-      const before = await processorMicros(target);
+      const before = await cpuMicros(target);
       const untilMs = performance.now() + TURN_MS;
       let count = 0;
       await Promise.all(
@@ -59,7 +59,7 @@ export const insights: Suite = {
           }
         }),
       );
-      return ((await processorMicros(target)) - before) / count;
+      return ((await cpuMicros(target)) - before) / count;
     };
 
     const found: { name: string; without: number; with: number; share: number }[] = [];
@@ -110,7 +110,7 @@ export const insights: Suite = {
 };
 
 /** As the compute node tells it: the kernel's files for others count in hundredths of a second. */
-async function processorMicros({ httpOrigin }: WsTarget): Promise<number> {
+async function cpuMicros({ httpOrigin }: WsTarget): Promise<number> {
   const text = await (await fetch(`${httpOrigin}/metrics`)).text();
   const seconds = /^tidemark_cpu_seconds_total (\S+)$/m.exec(text)?.[1];
   return 1_000_000 * Number(seconds);

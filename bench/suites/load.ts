@@ -2,7 +2,7 @@
  * Filling an empty table: rows of 100 bytes in batches of a thousand, one after another, by every way in that
  * one would use for it.
  */
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { Suite } from '../suite.ts';
 import { openSqlPeers } from '../peers/open.ts';
 import { openWays } from '../ways/open.ts';
@@ -43,8 +43,8 @@ export const load: Suite = {
           head: ['', 'rows/s', 'MB/s', 'seconds'],
           rows: results.map(({ way, seconds }) => [
             way,
-            figure(rows / seconds),
-            figure((rows * PAYLOAD_CHARS) / seconds / 1e6),
+            metric(rows / seconds),
+            metric((rows * PAYLOAD_CHARS) / seconds / 1e6),
             seconds.toFixed(2),
           ]),
         },

@@ -43,8 +43,8 @@ export const memory: Suite = {
       const compute = bytesOf('compute');
       const storage = Math.max(...own.nodes.map(({ nodeId }) => bytesOf(nodeId)));
       samples.push({ atSeconds, compute, storage });
-      const figures = `compute node ${inMib(compute)} MiB, largest storage node ${inMib(storage)} MiB`;
-      context.say(`${atSeconds} of ${durationMs / 1_000} s: ${figures}`);
+      const metrics = `compute node ${inMib(compute)} MiB, largest storage node ${inMib(storage)} MiB`;
+      context.say(`${atSeconds} of ${durationMs / 1_000} s: ${metrics}`);
     }, durationMs / SAMPLES);
     const contender = contenderOf(way!, (client, index) => workload.operation(client, index));
     try {

@@ -10,7 +10,7 @@ import {
   contest,
   durationText,
   findStanding,
-  hasRoughFigure,
+  hasRoughMetric,
   labelOf,
   latencyCells,
   measure,
@@ -22,7 +22,7 @@ import {
 } from '../contest.ts';
 import { floorContender } from '../floor/floor.ts';
 import { openPutPeers, openSqlPeers } from '../peers/open.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { LoadSettings, Suite, SuiteContext, SuiteOutcome, Table } from '../suite.ts';
 import { ratio, type Target } from '../target.ts';
 import { openWays, WAYS } from '../ways/open.ts';
@@ -103,11 +103,11 @@ async function openContenders(context: SuiteContext, isFull: boolean): Promise<r
 async function warmUpBriefly(
   contenders: readonly Contender[],
   load: LoadSettings,
-  say: SuiteContext['say'],
+  print: SuiteContext['say'],
 ): Promise<void> {
   const timeMs = ({ name }: Contender): number =>
     Math.min(5 * load.durationMs, WAYS.some((way) => way === name) ? TIDEMARK_WARM_UP_MS : OTHER_WARM_UP_MS);
-  say(`Warming up for ${durationText(contenders.reduce((sum, one) => sum + timeMs(one), 0))}…`);
+  print(`Warming up for ${durationText(contenders.reduce((sum, one) => sum + timeMs(one), 0))}…`);
   for (const contender of contenders) {
     await measure(contender, MANY_CLIENTS, { warmUpMs: 0, durationMs: timeMs(contender) });
   }
@@ -117,7 +117,7 @@ function latencyTable(standings: readonly Standing[], isShort: boolean): Table {
   const rows = standings.map((standing) => {
     const { p50, p99, p999 } = latencyCells(standing);
     const { contender, clients, median, pooled } = standing;
-    const counts = [median.perSecond, pooled?.operations ?? 0].map(figure);
+    const counts = [median.perSecond, pooled?.operations ?? 0].map(metric);
     return [labelOf(contender), String(clients), p50, p99, p999, ...counts];
   });
   return {
@@ -127,7 +127,7 @@ function latencyTable(standings: readonly Standing[], isShort: boolean): Table {
     note: [
       BASELINE_NOTE,
       ...(standings.some(({ contender }) => contender === 'PostgreSQL') ? [POSTGRES_NOTE] : []),
-      ...(hasRoughFigure(rows) ? [ROUGH_NOTE] : []),
+      ...(hasRoughMetric(rows) ? [ROUGH_NOTE] : []),
       ...(isShort ? [SHORT_NOTE] : []),
     ].join('\n'),
   };

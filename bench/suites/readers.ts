@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { measureAbandonedReads } from '../abandoned-reads.ts';
 import { startChild } from '../children/child.ts';
-import type { ReleaseFigures, ReleaseSettings } from '../children/release.ts';
+import type { ReleaseMetrics, ReleaseSettings } from '../children/release.ts';
 import { median } from '../contest.ts';
 import { measureLargeResults } from '../large-results.ts';
 import { AdminDriver } from '../drivers/admin.ts';
@@ -193,13 +193,13 @@ function besideScans(of: (field: keyof Round) => number): Table {
 /** Both in turns, each with a fresh cluster in its own process. */
 async function compareReleases(context: SuiteContext, root: string) {
   const here = fileURLToPath(new URL('../../..', import.meta.url));
-  const found: { readonly ours: ReleaseFigures; readonly theirs: ReleaseFigures }[] = [];
+  const found: { readonly ours: ReleaseMetrics; readonly theirs: ReleaseMetrics }[] = [];
   for (let i = 0; i < context.load.rounds; i += 1) {
     context.say(`beside ${root}, round ${i + 1} of ${context.load.rounds}…`);
-    const ours = await figuresOf(context, here, join(context.scratch, `ours-${i}`));
-    found.push({ ours, theirs: await figuresOf(context, root, join(context.scratch, `theirs-${i}`)) });
+    const ours = await metricsOf(context, here, join(context.scratch, `ours-${i}`));
+    found.push({ ours, theirs: await metricsOf(context, root, join(context.scratch, `theirs-${i}`)) });
   }
-  const row = (name: string, field: keyof ReleaseFigures, wanted: number) => {
+  const row = (name: string, field: keyof ReleaseMetrics, wanted: number) => {
     const ours = median(found.map((round) => round.ours[field]));
     const theirs = median(found.map((round) => round.theirs[field]));
     const target: Target = {
@@ -224,10 +224,10 @@ async function compareReleases(context: SuiteContext, root: string) {
   return { table, targets: rows.map(({ target }) => target), results: found };
 }
 
-async function figuresOf(context: SuiteContext, root: string, directory: string): Promise<ReleaseFigures> {
+async function metricsOf(context: SuiteContext, root: string, directory: string): Promise<ReleaseMetrics> {
   const { warmUpMs, durationMs } = context.load;
   const settings: ReleaseSettings = { root, directory, warmUpMs, durationMs };
-  const child = await startChild<ReleaseFigures>('children/release', [JSON.stringify(settings)]);
+  const child = await startChild<ReleaseMetrics>('children/release', [JSON.stringify(settings)]);
   await child.stop();
   return child.ready;
 }

@@ -10,7 +10,7 @@ import type { Suite } from '../suite.ts';
 /** As seen from dist/bench/suites. */
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const QUESTION = "SELECT 'it ' || 'answers';\n";
-const ANSWER = 'it answers';
+const RESPONSE = 'it answers';
 
 export const start: Suite = {
   name: 'start',
@@ -23,7 +23,9 @@ export const start: Suite = {
     const startsMs: number[] = [];
     for (let i = 0; i <= context.load.rounds; i += 1) {
       context.say(`start ${i + 1} of ${context.load.rounds + 1}…`);
-      startsMs.push(await firstAnswerMs([...command, '--port=0', `--data=${join(context.scratch, 'data')}`]));
+      startsMs.push(
+        await firstResponseMs([...command, '--port=0', `--data=${join(context.scratch, 'data')}`]),
+      );
     }
     const [first, later] = [startsMs[0]! / 1_000, median(startsMs.slice(1)) / 1_000];
     return {
@@ -49,19 +51,19 @@ export const start: Suite = {
 };
 
 /** Resolves when the command has ended, which it does with its input. */
-async function firstAnswerMs([program, ...args]: readonly string[]): Promise<number> {
+async function firstResponseMs([program, ...args]: readonly string[]): Promise<number> {
   const startMs = performance.now();
   const child = spawn(program!, args, { cwd: ROOT });
-  let said = '';
+  let output = '';
   let tookMs: number | null = null;
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
-      if (said.includes(ANSWER)) tookMs ??= performance.now() - startMs;
+      output += chunk.toString();
+      if (output.includes(RESPONSE)) tookMs ??= performance.now() - startMs;
     });
   }
   child.stdin.end(QUESTION);
   await once(child, 'close');
-  if (tookMs === null) throw new Error(`${program} ended without an answer: ${said}`);
+  if (tookMs === null) throw new Error(`${program} ended without an answer: ${output}`);
   return tookMs;
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { issueCa, issueCertificate } from '../../src/adapters/tls/issue.ts';
 import { comparePairs, type Pair } from '../pairs.ts';
 import { ownCluster } from '../own-cluster.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import type { SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
@@ -40,8 +40,8 @@ export const tls: Suite = {
           head: ['', 'plain', 'TLS', 'throughput kept'],
           rows: found.map(({ name, off, on, share }) => [
             name,
-            figure(off),
-            figure(on),
+            metric(off),
+            metric(on),
             `${(100 * share).toFixed(1)} %`,
           ]),
           note: `Turns of ${TURN.durationMs} ms; medians of pairs. Clients and all processes share the machine.`,

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { contest, placingsIn, type Placing, standingsCharts, standingsTable } from '../contest.ts';
 import { openSqlPeers } from '../peers/open.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { Suite, Table } from '../suite.ts';
 import { openWays } from '../ways/open.ts';
 import type { SqlWay } from '../ways/way.ts';
@@ -68,18 +68,18 @@ async function requireConsistency(way: SqlWay): Promise<void> {
 
 function newOrdersTable(scale: Scale, newOrders: readonly Placing[]): Table {
   const { warehouses, items, customersPerDistrict } = scale;
-  const size = `${warehouses} warehouse${warehouses === 1 ? '' : 's'}, ${figure(items)} items, ${figure(customersPerDistrict)} customers in each district`;
+  const size = `${warehouses} warehouse${warehouses === 1 ? '' : 's'}, ${metric(items)} items, ${metric(customersPerDistrict)} customers in each district`;
   const standard =
     scale === FULL
       ? 'as the standard has them'
-      : `the standard has ${figure(FULL.items)} and ${figure(FULL.customersPerDistrict)}`;
+      : `the standard has ${metric(FULL.items)} and ${metric(FULL.customersPerDistrict)}`;
   return {
     title: 'TPC-C',
     head: ['', 'clients', 'new orders/min'],
     rows: newOrders.map(({ contender, clients, median }) => [
       contender,
       String(clients),
-      figure(median.perSecond * 60),
+      metric(median.perSecond * 60),
     ]),
     note:
       `${size} (${standard}); no time to think, so this is no tpmC. ` +

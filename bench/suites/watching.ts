@@ -80,15 +80,15 @@ export const watching: Suite = {
 
 /** By page, in their order. */
 async function look({ httpOrigin }: WsTarget, durationMs: number): Promise<readonly Histogram[]> {
-  const answers = PAGES.map(() => new Histogram());
+  const responses = PAGES.map(() => new Histogram());
   const untilMs = performance.now() + durationMs;
   while (performance.now() < untilMs) {
     for (const [i, page] of PAGES.entries()) {
-      const askedMs = performance.now();
+      const requestedMs = performance.now();
       await (await fetch(httpOrigin + page)).text();
-      answers[i]!.recordMs(performance.now() - askedMs);
+      responses[i]!.recordMs(performance.now() - requestedMs);
       await sleep(PAUSE_MS);
     }
   }
-  return answers;
+  return responses;
 }

@@ -7,7 +7,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { AdminDriver } from '../drivers/admin.ts';
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import { ownCluster } from '../own-cluster.ts';
 import type { Suite, SuiteContext, SuiteOutcome } from '../suite.ts';
 import { WsClient } from '../ways/ws.ts';
@@ -60,9 +60,9 @@ function costs(counted: readonly Counted[]): SuiteOutcome {
         head: ['clients', 'bytes to six nodes', 'messages to six nodes', 'bytes on six disks'],
         rows: spent.map((one) => [
           String(one.clients),
-          figure(per(one, one.networkBytes)),
+          metric(per(one, one.networkBytes)),
           per(one, one.messages).toFixed(2),
-          figure(per(one, one.diskBytes)),
+          metric(per(one, one.diskBytes)),
         ]),
         note: 'Heartbeats and framing included; disks: journal, store and what is made of the log in the background.',
       },

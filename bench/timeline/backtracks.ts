@@ -5,7 +5,7 @@
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
 import { atMost, type Part } from './part.ts';
-import { commitUpdates, connect, firstAnswer, timed } from './setting.ts';
+import { commitUpdates, connect, firstResponse, timed } from './setting.ts';
 
 const NEAR_COMMITS = 10;
 
@@ -41,13 +41,13 @@ export const backtracks: Part = {
           let undo = '';
           const ms = await timed(async () => {
             undo = await back(`lsn:${points[i]![distance]}`);
-            await firstAnswer(setting, volume);
+            await firstResponse(setting, volume);
           });
           const found = took.find((one) => one.factor === factor && one.distance === distance);
           if (round === 0) took.push({ factor, distance, ms: [] });
           else found?.ms.push(ms);
           await back(undo);
-          await firstAnswer(setting, volume);
+          await firstResponse(setting, volume);
         }
       }
     }

@@ -2,7 +2,7 @@
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
 import { atMost, type Part } from './part.ts';
-import { cloneOf, dropVolume, firstAnswer, sleep, timed } from './setting.ts';
+import { cloneOf, dropVolume, firstResponse, sleep, timed } from './setting.ts';
 
 /** Not counted: until the code for it is compiled, which eight processes on few cores take their time for. */
 const WARM_UP_ROUNDS = 15;
@@ -15,7 +15,7 @@ export const clones: Part = {
     const { context, sizes } = setting;
     const rounds = context.isQuick ? 5 : 15;
     const took = new Map<number, number[]>(sizes.map(({ factor }) => [factor, []]));
-    for (const { volume } of sizes) await firstAnswer(setting, volume);
+    for (const { volume } of sizes) await firstResponse(setting, volume);
     const first = new Map<number, number>();
     for (let round = 1 - WARM_UP_ROUNDS; round <= rounds; round++) {
       context.say(round > 0 ? `clones, round ${round} of ${rounds}…` : 'clones, to warm up…');
@@ -23,7 +23,7 @@ export const clones: Part = {
         const clone = `clone-${factor}-${round}`;
         const ms = await timed(async () => {
           await cloneOf(setting, volume, clone);
-          await firstAnswer(setting, clone);
+          await firstResponse(setting, clone);
         });
         if (round > 0) took.get(factor)?.push(ms);
         else if (!first.has(factor)) first.set(factor, ms);

@@ -3,7 +3,7 @@
  * nodes in memory and on disk.
  */
 import { atMost, type Part } from './part.ts';
-import { cloneOf, firstAnswer, sleep, timed } from './setting.ts';
+import { cloneOf, firstResponse, sleep, timed } from './setting.ts';
 import { mostGrown, storageUse } from './storage-use.ts';
 
 const KIB = 1_024;
@@ -19,12 +19,12 @@ export const many: Part = {
     const { volume } = sizes[0]!;
     const count = context.isQuick ? 50 : 1_000;
     const names = Array.from({ length: count }, (_, i) => `many-${i + 1}`);
-    await firstAnswer(setting, volume);
+    await firstResponse(setting, volume);
     const before = storageUse(own);
     context.say(`${count} clones…`);
     const madeMs = await timed(() => inTurns(names, (name) => cloneOf(setting, volume, name)));
     context.say('asking every one of them…');
-    const askedMs = await timed(() => inTurns(names, (name) => firstAnswer(setting, name)));
+    const askedMs = await timed(() => inTurns(names, (name) => firstResponse(setting, name)));
     await sleep(SETTLE_MS);
     const after = storageUse(own);
     const memory = mostGrown(before, after, 'residentBytes');

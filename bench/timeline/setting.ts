@@ -73,7 +73,7 @@ async function load(context: SuiteContext, admin: AdminDriver, factor: number): 
 }
 
 /** A new connection, and one row by its key. */
-export async function firstAnswer(setting: Setting, volume: string): Promise<void> {
+export async function firstResponse(setting: Setting, volume: string): Promise<void> {
   const client = await connect(setting, volume);
   try {
     if ((await client.run(SELECT, [1])) !== 1) {

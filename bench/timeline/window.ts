@@ -17,7 +17,7 @@ const VOLUME = 'window';
 /** Coalescing, collection and the store's own compaction follow behind. */
 const SETTLE_MS = 15_000;
 /** As a round is remembered as a whole, or not at all. */
-const LOG_END_BYTES = DEFAULT_CORE_LIMITS.rememberedLogBytes + DEFAULT_CORE_LIMITS.roundBytes;
+const LOG_END_BYTES = DEFAULT_CORE_LIMITS.cachedLogBytes + DEFAULT_CORE_LIMITS.roundBytes;
 
 export const window: Part = {
   name: 'window',

@@ -2,7 +2,7 @@
  * A compute node in the benchmark's process, with one volume that can be looked into: for suites that measure
  * what clients do not see.
  */
-import type { Engine, EngineConnection, ProgramEvent, Step } from '../../compute-node/engine/api.ts';
+import type { Engine, EngineConnection, BatchEvent, Step } from '../../compute-node/engine/api.ts';
 import { ComputeNode } from '../../compute-node/node.ts';
 import {
   DEFAULT_MAX_OPEN_VOLUMES,
@@ -87,6 +87,6 @@ export async function commitUpdate(connection: EngineConnection): Promise<TimedC
   return { calledMs, answeredMs: performance.now(), lsn };
 }
 
-function refuseErrors(event: ProgramEvent): void {
+function refuseErrors(event: BatchEvent): void {
   if (event.kind === 'step-error') throw new Error(event.error.message);
 }

@@ -2,7 +2,7 @@
  * Bytes and messages for each commit beside those of a system that ships pages (page-shipping.ts), over the
  * time between its checkpoints.
  */
-import { figure } from '../report.ts';
+import { metric } from '../report.ts';
 import type { SuiteOutcome } from '../suite.ts';
 import { COPIES, type Counted } from './count.ts';
 import { shipPages, spanMicros } from './page-shipping.ts';
@@ -45,13 +45,13 @@ export function comparison(tables: readonly ComparedTable[]): SuiteOutcome {
       rows: points.map((point) => [
         String(point.seconds),
         `${point.seconds > measuredSeconds ? '≈ ' : ''}${point.pages.toFixed(2)}`,
-        figure(point.bytesToFour),
-        figure(point.bytesToSix),
-        `${figure(point.bytesToSix / own.bytes)} ×`,
-        `${figure(point.messagesToSix / own.messages)} ×`,
+        metric(point.bytesToFour),
+        metric(point.bytesToSix),
+        `${metric(point.bytesToSix / own.bytes)} ×`,
+        `${metric(point.messagesToSix / own.messages)} ×`,
       ]),
       note:
-        `Ours: ${figure(own.bytes)} bytes and ${own.messages.toFixed(2)} messages to six, at ${figure(own.perSecond)} updates/s. ` +
+        `Ours: ${metric(own.bytes)} bytes and ${own.messages.toFixed(2)} messages to six, at ${metric(own.perSecond)} updates/s. ` +
         `≈: longer than was measured; any row is as likely as another, so the pages can be told.${name === fair.name ? WHY_FAIR : ''}`,
     })),
     charts: [

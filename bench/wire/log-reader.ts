@@ -86,10 +86,10 @@ export class LogReader {
   async #pull(): Promise<boolean> {
     const { clusterId, volume } = this.#source;
     const range = { afterLsn: this.#lastLsn, throughLsn: Number.MAX_SAFE_INTEGER as Lsn };
-    const nothingToTell = { scl: NO_LSN, vdl: NO_LSN, tail: NO_LSN, configVersion: 0 };
+    const nothingToReport = { scl: NO_LSN, vdl: NO_LSN, tail: NO_LSN, configVersion: 0 };
     const { boxcars, refusal } = await this.#client.call(
       'pullRecords',
-      { clusterId, volume, pg: toPgIndex(0), ...range, maxBytes: MAX_BOXCAR_BYTES, ...nothingToTell },
+      { clusterId, volume, pg: toPgIndex(0), ...range, maxBytes: MAX_BOXCAR_BYTES, ...nothingToReport },
       { timeoutMs: CALL_TIMEOUT_MS },
     );
     if (refusal !== null) throw new TidemarkError(refusal.code, refusal.message);

@@ -32,7 +32,7 @@ type NodeChange = `POST /-/nodes/NAME/${'drain' | 'replace'}`;
 type ImportOutcome = Omit<Extract<LineOf<'PUT /-/volumes/NAME/database'>, { done: true }>, 'done'>;
 export type OperationEnd = Extract<LineOf<NodeChange>, { kind: 'end' }>;
 
-const ANSWER_TIMEOUT_MS = 15_000;
+const RESPONSE_TIMEOUT_MS = 15_000;
 
 export class AdminClient {
   readonly #target: Target;
@@ -45,7 +45,7 @@ export class AdminClient {
   async call<R extends AdminRoute>(
     route: R,
     request: AdminRequest<R> = {},
-    timeoutMs = ANSWER_TIMEOUT_MS,
+    timeoutMs = RESPONSE_TIMEOUT_MS,
   ): Promise<ResponseOf<R>> {
     const text = await readText(await this.#request(route, request, timeoutMs));
     try {
@@ -157,7 +157,7 @@ export class AdminClient {
   async answers(
     path: string,
   ): Promise<{ readonly ok: boolean; readonly status: number; readonly body: string }> {
-    const response = await this.#send('GET', path, ANSWER_TIMEOUT_MS);
+    const response = await this.#send('GET', path, RESPONSE_TIMEOUT_MS);
     const status = response.statusCode ?? 0;
     return { ok: status >= 200 && status < 300, status, body: await readText(response) };
   }

@@ -1,11 +1,11 @@
 /** A client for the backup routes of the admin API. */
 import type { Verification } from '../../compute-node/backup/archive/label.ts';
 import type { BackupSummary } from '../../compute-node/backup/archive/summary.ts';
-import type { RestoreWish } from '../../compute-node/backup/restore/choose.ts';
+import type { RestoreSelection } from '../../compute-node/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import type { BackupStatus } from '../../compute-node/backup/status.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { formatMoment } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime } from '../../src/timeline/point-in-time.ts';
 import type { AdminClient } from './admin.ts';
 
 /** Some requests have no timeout, because their duration grows with the amount of data. */
@@ -41,12 +41,12 @@ export class BackupClient {
   }
 
   async restore(
-    { name: volume, moment, id }: RestoreWish,
+    { name: volume, pointInTime, id }: RestoreSelection,
     name: string,
     check: boolean,
     onProgress: (progress: RestoreProgress) => void,
   ): Promise<RebuiltState> {
-    const at = moment === null ? null : formatMoment(moment);
+    const at = pointInTime === null ? null : formatPointInTime(pointInTime);
     let cause: unknown;
     try {
       for await (const line of this.#admin.lines('POST /-/restores', {

@@ -4,7 +4,7 @@
  */
 import { type Stats, statSync } from 'node:fs';
 import { PatchedFile } from '../../compute-node/engine/worker/import/patched-file.ts';
-import { openSettled } from '../../compute-node/engine/worker/import/recovered-file.ts';
+import { openRecovered } from '../../compute-node/engine/worker/import/recovered-file.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import { installVfs } from '../../compute-node/engine/worker/vfs/vfs.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
@@ -40,7 +40,7 @@ export class DatabaseFile {
     const bugs: unknown[] = [];
     const vfs = installVfs(lib, (error) => bugs.push(error));
     try {
-      return new DatabaseFile(path, openSettled(lib, vfs, path), state);
+      return new DatabaseFile(path, openRecovered(lib, vfs, path), state);
     } catch (error) {
       if (bugs.length > 0) throw bugs[0];
       if (!(error instanceof SqlFailure)) throw error;

@@ -1,12 +1,12 @@
 /** A client for the diff, merge and restore-rows routes of the admin API. */
-import type { BodyOf, ToldMerge, ToldRestore } from '../../compute-node/server/admin/api.ts';
-import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
+import type { BodyOf, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
+import type { DiffEventJson } from '../../compute-node/diff/json.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from './admin.ts';
 import type { Target } from './target.ts';
 
 /** The timeout is long because the compute node may read a lot of data before it responds. */
-const ANSWER_TIMEOUT_MS = 600_000;
+const RESPONSE_TIMEOUT_MS = 600_000;
 
 /** The two sides of a diff. Each is VOLUME or VOLUME@WHEN. */
 export type Compared = Pick<BodyOf<'POST /-/diff'>, 'from' | 'to' | 'table'>;
@@ -26,10 +26,10 @@ export class DifferencesClient {
     this.#admin = new AdminClient(target);
   }
 
-  async *diff(compared: Compared): AsyncGenerator<ToldDiffEvent> {
+  async *diff(compared: Compared): AsyncGenerator<DiffEventJson> {
     for await (const line of this.#admin.lines('POST /-/diff', { body: compared })) {
       // Only a request with `rowsPerTable` gets other lines.
-      const event = line as ToldDiffEvent;
+      const event = line as DiffEventJson;
       yield event;
       if (event.kind === 'end') return;
     }
@@ -55,11 +55,11 @@ export class DifferencesClient {
     };
   }
 
-  merge(body: BodyOf<'POST /-/merge'>): Promise<ToldMerge> {
-    return this.#admin.call('POST /-/merge', { body }, ANSWER_TIMEOUT_MS);
+  merge(body: BodyOf<'POST /-/merge'>): Promise<MergeJson> {
+    return this.#admin.call('POST /-/merge', { body }, RESPONSE_TIMEOUT_MS);
   }
 
-  restoreRows(body: BodyOf<'POST /-/restore-rows'>): Promise<ToldRestore> {
-    return this.#admin.call('POST /-/restore-rows', { body }, ANSWER_TIMEOUT_MS);
+  restoreRows(body: BodyOf<'POST /-/restore-rows'>): Promise<RestoreJson> {
+    return this.#admin.call('POST /-/restore-rows', { body }, RESPONSE_TIMEOUT_MS);
   }
 }

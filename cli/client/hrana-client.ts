@@ -6,7 +6,7 @@
  * and the session state is gone. If a transaction was lost without the user noticing, the next run throws
  * TRANSACTION_LOST instead of running its statements outside the transaction.
  */
-import type { Column, ProgramEvent, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
+import type { Column, BatchEvent, SqlError, SqlValue } from '../../compute-node/engine/api.ts';
 import { messageAlone, TidemarkError } from '../../src/base/errors.ts';
 import { type HranaError, HranaResponseError, HranaSocket, toError } from './hrana-socket.ts';
 import { fromHrana, toHrana, type HranaValue } from './hrana-values.ts';
@@ -156,8 +156,8 @@ export class HranaSqlClient implements SqlClient {
 
   async #finish(socket: HranaSocket, cursorId: number): Promise<void> {
     const closed = socket.request({ type: 'close_cursor', cursor_id: cursorId });
-    const asked = socket.request({ type: 'get_autocommit', stream_id: STREAM_ID });
-    const [, reply] = await Promise.allSettled([closed, asked]);
+    const requested = socket.request({ type: 'get_autocommit', stream_id: STREAM_ID });
+    const [, reply] = await Promise.allSettled([closed, requested]);
     if (reply.status === 'fulfilled') this.#autocommit = reply.value.is_autocommit !== false;
     // The stream itself is gone (expired, or its volume was closed): the next run opens another.
     else if (socket.isOpen) {
@@ -167,7 +167,7 @@ export class HranaSqlClient implements SqlClient {
   }
 }
 
-/** Converts a cursor's entries into batch events (`ProgramEvent`). */
+/** Converts a cursor's entries into batch events (`BatchEvent`). */
 class EntryReader {
   readonly #onEvent: OnEvent;
   #step = -1;
@@ -196,7 +196,7 @@ class EntryReader {
       await this.#onEvent({ kind: 'step-skipped', step });
   }
 
-  #event(entry: Exclude<CursorEntry, { type: 'row' }>): ProgramEvent {
+  #event(entry: Exclude<CursorEntry, { type: 'row' }>): BatchEvent {
     switch (entry.type) {
       case 'step_begin':
         this.#step = entry.step;
@@ -226,11 +226,11 @@ function toColumn(column: HranaColumn): Column {
 
 export function toSqlError(error: HranaError): SqlError {
   const offset = error.offset ?? null;
-  const said = messageAlone(error.message, error.next_step);
+  const output = messageAlone(error.message, error.next_step);
   return {
     code: error.code ?? 'SQLITE_ERROR',
     extendedCode: error.extended_code ?? null,
-    message: offset === null ? said : said.replace(` (at offset ${offset})`, ''),
+    message: offset === null ? output : output.replace(` (at offset ${offset})`, ''),
     offset,
     nextStep: error.next_step ?? undefined,
   };

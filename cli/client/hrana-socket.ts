@@ -175,8 +175,8 @@ export class HranaSocket {
   }
 
   #lost(code: number, reason: string): TidemarkError {
-    const said = reason === '' ? `code ${code}` : `${reason}, code ${code}`;
-    return new TidemarkError('UNAVAILABLE', `the connection to ${this.#where} was closed (${said})`, {
+    const output = reason === '' ? `code ${code}` : `${reason}, code ${code}`;
+    return new TidemarkError('UNAVAILABLE', `the connection to ${this.#where} was closed (${output})`, {
       nextStep:
         'The outcome of any running statement is unknown. Check whether it took effect before you run it again.',
     });

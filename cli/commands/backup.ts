@@ -137,7 +137,14 @@ async function trialsHere(url: string, flags: VerifyFlags, context: CliContext):
     run: () =>
       interruptible((signal) =>
         withProgress(context, name, (onProgress) =>
-          tryRebuild({ url, masters, wish: { name, id, moment: null }, readsAll: true, signal, onProgress }),
+          tryRebuild({
+            url,
+            masters,
+            selection: { name, id, pointInTime: null },
+            readsAll: true,
+            signal,
+            onProgress,
+          }),
         ),
       ),
   }));

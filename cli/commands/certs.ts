@@ -37,7 +37,7 @@ interface CreateFlags {
 
 export function addCertsCommand(program: Command, context: CliContext): void {
   const certs = program.command('certs').description('Create, renew and list TLS certificates.');
-  const say = (line: string): void => void context.stdout.write(`${line}\n`);
+  const print = (line: string): void => void context.stdout.write(`${line}\n`);
   certs
     .command('create')
     .description(
@@ -56,7 +56,7 @@ export function addCertsCommand(program: Command, context: CliContext): void {
       '--if-needed',
       'keep certificates that are valid, cover these hosts and have more than a third of their lifetime left',
     )
-    .action((names: string[], flags: CreateFlags) => create(names, flags, say));
+    .action((names: string[], flags: CreateFlags) => create(names, flags, print));
   certs
     .command('list')
     .description('List the certificates in a directory, with their expiry dates and hosts.')
@@ -66,14 +66,14 @@ export function addCertsCommand(program: Command, context: CliContext): void {
       if (files.length === 0) {
         throw bad(`there are no certificates in ${dir}`, 'Create them with `tidemark certs create`.');
       }
-      for (const file of files.sort()) say(describe(join(dir, file)));
+      for (const file of files.sort()) print(describe(join(dir, file)));
     });
 }
 
 async function create(
   names: readonly string[],
   flags: CreateFlags,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<void> {
   const days = wholeNumber(1, CA_DAYS)(flags.days);
   const wanted = flags.host?.filter((host) => host !== '').map(parseHost);
@@ -93,8 +93,8 @@ async function create(
   const { issueCa, issueCertificate } = await import('../../src/adapters/tls/issue.ts');
   if (!existsSync(caPaths.cert) && !existsSync(caPaths.key)) {
     writePair(caPaths, issueCa(Date.now() + CA_DAYS * DAY_MS));
-    say(`Created ${describe(caPaths.cert)}`);
-    say(`Keep ${caPaths.key} off the cluster's machines: anyone who has it can join the cluster.`);
+    print(`Created ${describe(caPaths.cert)}`);
+    print(`Keep ${caPaths.key} off the cluster's machines: anyone who has it can join the cluster.`);
   }
   const ca = readCa(caPaths);
   const expiryMs = Math.min(Date.now() + days * DAY_MS, ca.expiryMs);
@@ -104,12 +104,12 @@ async function create(
     const hosts = [...new Set([...(wanted ?? (isThere ? formerHosts(paths.cert) : [])), ...LOOPBACK])];
     const isKept = flags.ifNeeded === true && (await isStillGood(paths, caPaths.cert, hosts));
     if (!isKept) writePair(paths, issueCertificate(ca, name, hosts, expiryMs));
-    say(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
+    print(`${isKept ? 'Kept' : isThere ? 'Renewed' : 'Created'} ${describe(paths.cert)}`);
   }
   const { cert, key } = pathsOf(names.length === 1 ? String(names[0]) : 'NAME');
-  say(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);
-  say(`Commands:   --tls-ca ${caPaths.cert}`);
-  say(`Programs:   NODE_EXTRA_CA_CERTS=${caPaths.cert}`);
+  print(`\nProcesses:  --tls-cert ${cert} --tls-key ${key} --cluster-ca ${caPaths.cert}`);
+  print(`Commands:   --tls-ca ${caPaths.cert}`);
+  print(`Programs:   NODE_EXTRA_CA_CERTS=${caPaths.cert}`);
 }
 
 function readCa(paths: KeyPair): KeyPair & { readonly expiryMs: number } {
@@ -139,8 +139,8 @@ async function isStillGood(own: KeyPair, clusterCa: string, hosts: readonly stri
     return false;
   }
   const cert = certificateAt(own.cert);
-  const lifeMs = expiryMsOf(cert) - Date.parse(cert.validFrom);
-  return hostsOf(cert).join() === hosts.join() && expiryMsOf(cert) - Date.now() > lifeMs / 3;
+  const lifetimeMs = expiryMsOf(cert) - Date.parse(cert.validFrom);
+  return hostsOf(cert).join() === hosts.join() && expiryMsOf(cert) - Date.now() > lifetimeMs / 3;
 }
 
 /** Writes both files before it replaces either, because running processes may read them at any time. */

@@ -6,7 +6,7 @@ import { parseDefaultConsistencies } from '../../compute-node/server/http/consis
 import { LABEL_PATTERN, NEARBY } from '../../compute-node/server/http/routes.ts';
 import type { ComputeNodeConfig } from '../../compute-node/server/start.ts';
 import { governHeapGrowth, V8_DECIDES } from '../../src/adapters/heap-growth.ts';
-import { listenForAllEnd, parentsWord } from '../../client/local-cluster/notices.ts';
+import { listenForAllEnd, parentMessage } from '../../client/local-cluster/notices.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { parseNodeList } from '../../src/register/node-list.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -226,7 +226,7 @@ export function addComputeNodeCommand(program: Command, context: CliContext): vo
       };
       const { startComputeNode } = await import('../../compute-node/server/start.ts');
       const doAllEnd = listenForAllEnd();
-      await parentsWord(context.env);
+      await parentMessage(context.env);
       const running = await startComputeNode(config);
       governHeapGrowth(V8_DECIDES);
       return {

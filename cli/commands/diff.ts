@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { type Compared, DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import { type CliContext, paced } from '../terminal/context.ts';
@@ -32,7 +32,7 @@ export function addDiffCommand(program: Command, context: CliContext): void {
     .option('--changeset <FILE>', 'write a changeset in the format of SQLite’s session extension')
     .option('--force', 'overwrite the file if it exists')
     .action(async (from: string, to: string, flags: DiffFlags) => {
-      for (const text of [from, to]) checkVolume(splitMoment(text).name);
+      for (const text of [from, to]) checkVolume(splitPointInTime(text).name);
       const compared: Compared = { from, to, ...(flags.table === undefined ? {} : { table: flags.table }) };
       const client = new DifferencesClient(targetOf(flags, context));
       if (flags.changeset === undefined) await show(client, compared, flags.json === true, context);

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import type { InsightsReport } from '../../compute-node/insights/report.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { parseMoment } from '../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { checkVolume } from '../client/target.ts';
 import { insightsText } from '../reports/insights-report.ts';
@@ -44,8 +44,8 @@ export function addInsightsCommand(program: Command, context: CliContext): void 
 /** Parses a duration such as `15m` or `1h`, with the syntax of a relative point in time. */
 function lengthMs(text: string): number {
   try {
-    const moment = parseMoment(`-${text.replace(/^-/, '')}`);
-    if (moment.kind === 'ago') return Math.ceil(moment.micros / 1_000);
+    const pointInTime = parsePointInTime(`-${text.replace(/^-/, '')}`);
+    if (pointInTime.kind === 'ago') return Math.ceil(pointInTime.micros / 1_000);
   } catch (error) {
     if (!(error instanceof TidemarkError)) throw error;
   }

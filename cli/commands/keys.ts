@@ -19,7 +19,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
   const keys = program
     .command('keys')
     .description('Create, rotate and retire master keys for encryption at rest.');
-  const say = (text: string): void => void context.stdout.write(text);
+  const print = (text: string): void => void context.stdout.write(text);
 
   keys
     .command('create')
@@ -28,19 +28,21 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     .action(async (file?: string) => {
       const text = `${newKeyText()}\n`;
       if (file === undefined) {
-        say(text);
+        print(text);
         return;
       }
       await writeNew(file, text);
       const { id } = parseMasterKeys(text, file).newest;
-      say(`Wrote master key ${id} to ${file}.\nKeep a copy elsewhere: the data cannot be read without it.\n`);
+      print(
+        `Wrote master key ${id} to ${file}.\nKeep a copy elsewhere: the data cannot be read without it.\n`,
+      );
     });
 
   keys
     .command('list')
     .description('List the ids of the master keys in a file, newest first.')
     .argument('<FILE>')
-    .action(async (file: string) => say(`${(await readKeys(file)).keys.ids.join('\n')}\n`));
+    .action(async (file: string) => print(`${(await readKeys(file)).keys.ids.join('\n')}\n`));
 
   keys
     .command('rotate')
@@ -53,7 +55,7 @@ export function addKeysCommand(program: Command, context: CliContext): void {
       const fresh = `${newKeyText()}\n`;
       await replace(file, text, `${fresh}${text}`);
       const { id } = parseMasterKeys(fresh, file).newest;
-      say(
+      print(
         `Added master key ${id} to ${file}. The file still contains the older keys.\n` +
           `When every storage node has adopted the new key, run: tidemark keys retire ${file}\n`,
       );
@@ -72,19 +74,19 @@ export function addKeysCommand(program: Command, context: CliContext): void {
     const admin = new AdminClient(targetOf(flags, context));
     const report = await admin.status();
     const { nodes, backup } = report;
-    refuseUnlessAllAnswer(nodes);
+    refuseUnlessAllRespond(nodes);
     refuseUnrelatedCluster(report, known, file);
     refuseWhileNeeded(nodes, id);
     if (backup != null) await new BackupClient(admin).retireKeys(id, known.ids);
     await replace(file, text, `${lineOfNewest(text)}\n`);
-    say(
+    print(
       `${file} now contains only master key ${id}.\n` +
         'You still need an old key for copies of disks or backups made before the rotation, and for backups that this cluster does not write to.\n',
     );
   });
 }
 
-function refuseUnlessAllAnswer(nodes: readonly NodeReport[]): void {
+function refuseUnlessAllRespond(nodes: readonly NodeReport[]): void {
   const unheard = nodes.filter(({ status }) => status === null).map(({ nodeId }) => nodeId);
   if (unheard.length > 0) {
     throw new TidemarkError(

@@ -1,7 +1,7 @@
 /** `tidemark merge` applies the changes made in a clone to its parent, or the parent's to the clone. */
 import { Option, type Command } from 'commander';
 import type { ConflictPolicy } from '../../compute-node/engine/api.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -37,10 +37,10 @@ export function addMergeCommand(program: Command, context: CliContext): void {
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, into: string, flags: MergeFlags) => {
-      checkVolume(splitMoment(from).name);
+      checkVolume(splitPointInTime(from).name);
       checkVolume(into);
       const { base, policy } = flags;
-      if (base !== undefined) checkVolume(splitMoment(base).name);
+      if (base !== undefined) checkVolume(splitPointInTime(base).name);
       const isDryRun = flags.dryRun === true;
       const client = new DifferencesClient(targetOf(flags, context));
       const merged = await client.merge({

@@ -1,6 +1,6 @@
 /** `tidemark restore-rows` restores selected rows from a point in time and leaves the rest unchanged. */
 import type { Command } from 'commander';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { DifferencesClient } from '../client/differences.ts';
 import { checkVolume } from '../client/target.ts';
 import type { CliContext } from '../terminal/context.ts';
@@ -30,7 +30,7 @@ export function addRestoreRowsCommand(program: Command, context: CliContext): vo
     .option('--dry-run', 'show what would change without applying it')
     .option('--json', 'print JSON')
     .action(async (from: string, select: string, flags: RestoreFlags) => {
-      checkVolume(splitMoment(from).name);
+      checkVolume(splitPointInTime(from).name);
       const isDryRun = flags.dryRun === true;
       const client = new DifferencesClient(targetOf(flags, context));
       const restored = await client.restoreRows({

@@ -8,14 +8,14 @@ import { once } from 'node:events';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { type RestoreWish, stateText } from '../../compute-node/backup/restore/choose.ts';
+import { type RestoreSelection, stateText } from '../../compute-node/backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../compute-node/backup/restore/messages.ts';
 import { rebuildFile, withRebuilt } from '../../compute-node/backup/restore/rebuild.ts';
 import type { ImportSource } from '../../compute-node/engine/api.ts';
 import { parseLocation } from '../../src/adapters/object-store/location.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { BackupClient } from '../client/backups.ts';
 import { checkVolume } from '../client/target.ts';
@@ -41,7 +41,7 @@ interface RestoreFlags extends BackupFlags {
 
 interface Restore {
   readonly url: string;
-  readonly wish: RestoreWish;
+  readonly selection: RestoreSelection;
   readonly isChecked: boolean;
   readonly onProgress: (progress: RestoreProgress) => void;
 }
@@ -70,12 +70,12 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
         });
       }
       const { url } = parseLocation(address);
-      const wish = { ...splitMoment(source), id: flags.id ?? null };
-      checkVolume(wish.name);
+      const selection = { ...splitPointInTime(source), id: flags.id ?? null };
+      checkVolume(selection.name);
       const startedMs = performance.now();
       const { id, state, sizeBytes, notes } = await withProgress(context, source, (onProgress) =>
         (volume === undefined ? toFile : toVolume)(
-          { url, wish, onProgress, isChecked: flags.check },
+          { url, selection, onProgress, isChecked: flags.check },
           into,
           flags,
           context,
@@ -83,14 +83,14 @@ export function addRestoreCommand(program: Command, context: CliContext): void {
       );
       const elapsedMs = Math.round(performance.now() - startedMs);
       if (flags.json === true) {
-        const from = { name: wish.name, id, ...state };
+        const from = { name: selection.name, id, ...state };
         context.stdout.write(
           `${printableJson({ volume, file, from, bytes: sizeBytes, notes, elapsedMs })}\n`,
         );
         return;
       }
       context.stdout.write(
-        `Restored ${wish.name} at ${stateText(state)} into ${printable(file ?? `volume ${volume}`)}: ` +
+        `Restored ${selection.name} at ${stateText(state)} into ${printable(file ?? `volume ${volume}`)}: ` +
           `${formatBytes(sizeBytes)} in ${formatDuration(elapsedMs)}\n`,
       );
       for (const note of notes) context.stderr.write(`Note: ${printable(note)}\n`);
@@ -119,21 +119,21 @@ async function toVolume(
   flags: RestoreFlags,
   context: CliContext,
 ): Promise<RebuiltState> {
-  const { url, wish, onProgress } = restore;
+  const { url, selection, onProgress } = restore;
   checkVolume(volume);
   const admin = new AdminClient(targetOf(flags, context));
   const client = new BackupClient(admin);
   // This request checks that the cluster is up and accepts the token before the long work starts.
   await admin.volumes();
   const own = await client.status().catch(() => null);
-  if (own?.url === url) return client.restore(wish, volume, restore.isChecked, onProgress);
+  if (own?.url === url) return client.restore(selection, volume, restore.isChecked, onProgress);
   const masters = await mastersOf(flags, context);
   return interruptible((signal) =>
     withRebuilt({ ...restore, masters, signal }, async (rebuilt, source) => {
       const { sizeBytes, foreignKeys } = rebuilt;
       const importing = admin.importDatabase(
         volume,
-        { path: `the backup of ${wish.name}`, sizeBytes, chunks: () => chunksOf(source) },
+        { path: `the backup of ${selection.name}`, sizeBytes, chunks: () => chunksOf(source) },
         { isPartial: false, foreignKeys },
         (done) => onProgress({ phase: 'writing', done, total: sizeBytes }),
         (done) => onProgress({ phase: 'sending', done, total: sizeBytes }),

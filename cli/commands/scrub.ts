@@ -42,11 +42,11 @@ export function addScrubCommand(program: Command, context: CliContext): void {
         if (text !== shown) context.stderr.write(`${text}\n`);
         shown = text;
       };
-      const wishes = {
+      const options = {
         ...(volume === undefined ? {} : { volume }),
         ...(flags.node === undefined ? {} : { node: flags.node }),
       };
-      const end = await new AdminClient(targetOf(flags, context)).scrub(wishes, onProgress);
+      const end = await new AdminClient(targetOf(flags, context)).scrub(options, onProgress);
       context.stdout.write(
         isJson ? `${JSON.stringify(end)}\n` : endText(printableFields(end.nodes), context.style),
       );

@@ -3,11 +3,11 @@
  * after they leave the history window.
  */
 import type { Command } from 'commander';
-import { formatMoment, splitMoment } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
 import { TimelinesClient } from '../client/timelines.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { momentText } from '../terminal/points-in-time.ts';
+import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { renderSnapshots } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -21,7 +21,7 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     .description('Create, list and drop snapshots, which are named points in time of a volume.');
   const sub = (name: string, description: string): Command =>
     addTargetOptions(snapshot.command(name)).description(description).option('--json', 'print JSON');
-  const say = (flags: SnapshotFlags, result: object, text: string): void => {
+  const print = (flags: SnapshotFlags, result: object, text: string): void => {
     context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
   };
 
@@ -32,18 +32,18 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     )
     .argument('<NAME>', 'snapshot name, of a–z, 0–9 and "-"')
     .action(async (source: string, name: string, flags: SnapshotFlags) => {
-      const { name: volume, moment } = splitMoment(source);
+      const { name: volume, pointInTime } = splitPointInTime(source);
       checkVolume(volume);
       const made = await new TimelinesClient(targetOf(flags, context)).createSnapshot(
         volume,
         name,
-        moment === null ? null : formatMoment(moment),
+        pointInTime === null ? null : formatPointInTime(pointInTime),
       );
       const where = `${made.volume}@${made.name}`;
-      say(
+      print(
         flags,
         made,
-        `Created snapshot ${where} at ${momentText(made.lsn, made.committedAtMicros)}. It is kept until you drop it.\n`,
+        `Created snapshot ${where} at ${pointInTimeText(made.lsn, made.committedAtMicros)}. It is kept until you drop it.\n`,
       );
     });
 
@@ -52,7 +52,7 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     .action(async (volume: string, flags: SnapshotFlags) => {
       checkVolume(volume);
       const snapshots = await new TimelinesClient(targetOf(flags, context)).snapshots(volume);
-      say(flags, { snapshots }, renderSnapshots(snapshots, volume, context.style));
+      print(flags, { snapshots }, renderSnapshots(snapshots, volume, context.style));
     });
 
   sub('drop', 'Drop a snapshot. Its point in time is then kept only while it is in the history window.')
@@ -61,6 +61,6 @@ export function addSnapshotCommand(program: Command, context: CliContext): void 
     .action(async (volume: string, name: string, flags: SnapshotFlags) => {
       checkVolume(volume);
       const dropped = await new TimelinesClient(targetOf(flags, context)).dropSnapshot(volume, name);
-      say(flags, dropped, `Dropped snapshot ${dropped.name} of ${dropped.volume}.\n`);
+      print(flags, dropped, `Dropped snapshot ${dropped.name} of ${dropped.volume}.\n`);
     });
 }

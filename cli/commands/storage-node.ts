@@ -8,7 +8,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 import type { NodeHappening } from '../../storage-node/host.ts';
 import type { StorageNodeConfig } from '../../storage-node/config.ts';
 import { parseAz, parseHostPort, parseNodeId, parseNodeList } from '../../src/register/node-list.ts';
-import { tellParent } from '../../client/local-cluster/notices.ts';
+import { notifyParent } from '../../client/local-cluster/notices.ts';
 import type { StartProgress } from '../../src/adapters/grpc/starting-server.ts';
 import type { CliContext } from '../terminal/context.ts';
 import { keySourceOf } from '../../src/adapters/encryption/key-source.ts';
@@ -127,7 +127,7 @@ async function serveOne(
   const nodes =
     settings.join === undefined || settings.nodes !== undefined
       ? required(settings.nodes, SETTINGS.nodes)
-      : await askForNodes(settings.join, nodeId, settings, context);
+      : await requestNodes(settings.join, nodeId, settings, context);
   const { startStorageNode } = await import('../../storage-node/start.ts');
   const { serveWithMetrics } = await import('../process/storage-metrics.ts');
   return serveWithMetrics(settings, nodes, [nodeId], async () => {
@@ -143,7 +143,7 @@ async function serveOne(
   });
 }
 
-async function askForNodes(
+async function requestNodes(
   url: string,
   nodeId: NodeId,
   settings: StorageNodeSettings,
@@ -196,7 +196,7 @@ async function serveSeveral(
         return {
           nodeId,
           start: (onFatal) => startStorageNode({ ...config, onFatal }),
-          tell: (happening) => tellHappening(nodeId, happening, own),
+          tell: (happening) => reportEvent(nodeId, happening, own),
         };
       }),
     );
@@ -229,31 +229,31 @@ function configOf(
     keySource: keySourceOf(settings),
     tls: settings.tls,
     logger,
-    onProgress: tellProgress(nodeId),
-    onShortage: (shortage) => tellParent({ nodeId, notice: { kind: 'shortage', shortage } }),
+    onProgress: reportProgress(nodeId),
+    onShortage: (shortage) => notifyParent({ nodeId, notice: { kind: 'shortage', shortage } }),
     ...(settings.journalBytes === undefined ? {} : { journalBytes: settings.journalBytes }),
   };
 }
 
-function tellHappening(nodeId: NodeId, happening: NodeHappening, logger: Logger): void {
+function reportEvent(nodeId: NodeId, happening: NodeHappening, logger: Logger): void {
   if (happening.kind === 'restarted') {
     logger.log('info', 'the storage node restarted');
-    tellParent({ nodeId, notice: happening });
+    notifyParent({ nodeId, notice: happening });
     return;
   }
   const { kind, error, restartInMs } = happening;
   if (kind === 'not-started') logger.log('error', 'could not start', { error });
-  tellParent({ nodeId, notice: { kind, error: errorBody(error), restartInMs } });
+  notifyParent({ nodeId, notice: { kind, error: errorBody(error), restartInMs } });
 }
 
 /** Returns a callback that reports startup progress to the parent process, once per percentage point. */
-function tellProgress(nodeId: NodeId): (progress: StartProgress) => void {
-  let told = -1;
+function reportProgress(nodeId: NodeId): (progress: StartProgress) => void {
+  let reported = -1;
   return ({ doneBytes, totalBytes }) => {
     const percent = Math.floor((100 * doneBytes) / totalBytes);
-    if (percent === told) return;
-    told = percent;
-    tellParent({ nodeId, notice: { kind: 'starting', percent } });
+    if (percent === reported) return;
+    reported = percent;
+    notifyParent({ nodeId, notice: { kind: 'starting', percent } });
   };
 }
 

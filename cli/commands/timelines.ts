@@ -3,12 +3,12 @@
  * time, and set how much history they keep.
  */
 import type { Command } from 'commander';
-import { parseMoment, splitMoment } from '../../src/timeline/point-in-time.ts';
+import { parsePointInTime, splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { checkVolume, DEFAULT_URL, type Target, targetUrl, withVolume } from '../client/target.ts';
 import { TimelinesClient } from '../client/timelines.ts';
 import { isConfirmed } from '../terminal/confirm.ts';
 import type { CliContext } from '../terminal/context.ts';
-import { durationMs, momentText } from '../terminal/points-in-time.ts';
+import { durationMs, pointInTimeText } from '../terminal/points-in-time.ts';
 import { renderWindow } from '../reports/timelines-report.ts';
 import { addTargetOptions, type TargetFlags, targetOf } from './target-options.ts';
 
@@ -26,16 +26,16 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .argument('<NEW>', 'name of the clone')
     .option('--json', 'print JSON')
     .action(async (source: string, name: string, flags: TimelineFlags) => {
-      checkVolume(splitMoment(source).name);
+      checkVolume(splitPointInTime(source).name);
       checkVolume(name);
       const target = targetOf(flags, context);
       const clone = await new TimelinesClient(target).clone(source, name);
       const { from } = clone;
-      say(
+      print(
         context,
         flags,
         clone,
-        `Volume ${clone.name} is a clone of ${from.name} at ${momentText(from.point.lsn, from.committedAtMicros)}.\n` +
+        `Volume ${clone.name} is a clone of ${from.name} at ${pointInTimeText(from.point.lsn, from.committedAtMicros)}.\n` +
           `Its URL is ${targetUrl(withVolume(target, clone.name))}, and it shares unchanged data with ${from.name}.\n`,
       );
     });
@@ -61,7 +61,7 @@ export function addTimelineCommands(program: Command, context: CliContext): void
           return;
         }
         const dropped = await new TimelinesClient(target).drop(name, flags.force === true);
-        say(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
+        print(context, flags, dropped, `Dropped volume ${dropped.name}.\n`);
       },
     );
 
@@ -75,14 +75,14 @@ export function addTimelineCommands(program: Command, context: CliContext): void
     .option('--json', 'print JSON')
     .action(async (name: string, flags: TimelineFlags & { readonly to: string }) => {
       checkVolume(name);
-      parseMoment(flags.to);
+      parsePointInTime(flags.to);
       const target = targetOf(flags, context);
       const done = await new TimelinesClient(target).backtrack(name, flags.to);
-      say(
+      print(
         context,
         flags,
         done,
-        `Backtracked volume ${done.name} to ${momentText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
+        `Backtracked volume ${done.name} to ${pointInTimeText(done.to.point.lsn, done.to.committedAtMicros)}.\n` +
           `It was at ${done.undo}. To undo the backtrack:\n  tidemark backtrack ${done.name} --to ${done.undo}${urlOption(target)}\n`,
       );
     });
@@ -102,11 +102,11 @@ export function addTimelineCommands(program: Command, context: CliContext): void
         duration === undefined
           ? await client.window(name)
           : await client.setWindow(name, durationMs(duration));
-      say(context, flags, window, renderWindow(name, window));
+      print(context, flags, window, renderWindow(name, window));
     });
 }
 
-function say(context: CliContext, flags: TimelineFlags, result: object, text: string): void {
+function print(context: CliContext, flags: TimelineFlags, result: object, text: string): void {
   context.stdout.write(flags.json === true ? `${JSON.stringify(result)}\n` : text);
 }
 

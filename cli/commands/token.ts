@@ -97,7 +97,7 @@ export function addTokenCommand(program: Command, context: CliContext): void {
       const issuer = flags.issuer ?? context.env.TIDEMARK_AUTH_ISSUER;
       if (audience) claims.setAudience(audience);
       if (issuer) claims.setIssuer(issuer);
-      if (expires !== 'never') claims.setExpirationTime(nowSeconds + lifeSeconds(expires));
+      if (expires !== 'never') claims.setExpirationTime(nowSeconds + lifetimeSeconds(expires));
       context.stdout.write(`${await claims.sign(key)}\n`);
     });
 }
@@ -174,7 +174,7 @@ function grantOf(volumes: string, role: string): Grant {
   );
 }
 
-function lifeSeconds(text: string): number {
+function lifetimeSeconds(text: string): number {
   const seconds = Math.round(durationMs(text) / 1_000);
   if (seconds > 0) return seconds;
   throw bad(

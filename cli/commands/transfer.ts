@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { installDatabaseFile } from '../../src/adapters/durable-files.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { AdminClient } from '../client/admin.ts';
 import { DatabaseFile } from '../client/database-file.ts';
 import { checkVolume, DEFAULT_VOLUME } from '../client/target.ts';
@@ -71,7 +71,7 @@ export function addExportCommand(program: Command, context: CliContext): void {
     .option('--force', 'overwrite the file if it exists')
     .option('--json', 'print the summary as JSON')
     .action(async (volume: string, file: string, flags: TransferFlags) => {
-      checkVolume(splitMoment(volume).name);
+      checkVolume(splitPointInTime(volume).name);
       const path = resolve(file);
       if (flags.force !== true) await refuseExisting(path);
       const startedMs = performance.now();

@@ -4,7 +4,7 @@ import type { BackupStatus, VolumeBackupStatus } from '../../compute-node/backup
 import { DAY_MS } from '../../src/backup/limits.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
-import { momentText } from '../terminal/points-in-time.ts';
+import { pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatDuration } from '../terminal/progress.ts';
 import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';
@@ -29,7 +29,7 @@ export function backupStatusText({ url, keepMs, masterKey, volumes }: BackupStat
   return [
     `${style.bold('Backup')} ${printable(url)}   ${keepMs / DAY_MS} days   ${encryption}\n`,
     tableText(['volume', 'state', ...COLUMNS], rows, new Set([4]), style),
-    ...volumes.flatMap(({ backup }) => (backup === null ? [] : troubles(backup, style))),
+    ...volumes.flatMap(({ backup }) => (backup === null ? [] : problems(backup, style))),
     ...new Set(errors),
     isWaiting
       ? '  Volumes wait in a queue. If one keeps waiting, its primary is running without --backup.\n'
@@ -47,7 +47,7 @@ export function backupListText(backups: readonly BackupSummary[], style: Style):
     printable(backup.snapshots.join(' ')),
   ]);
   const table = tableText(['volume', 'id', ...COLUMNS, 'dropped', 'snapshots'], rows, new Set([4]), style);
-  return table + backups.flatMap((backup) => troubles(backup, style)).join('');
+  return table + backups.flatMap((backup) => problems(backup, style)).join('');
 }
 
 function stateText({ state, lagMs, copying }: VolumeBackupStatus, style: Style): string {
@@ -82,11 +82,11 @@ function cells(backup: BackupSummary | null, style: Style): readonly string[] {
 export function gapLines({ name, gaps }: BackupSummary): string[] {
   return gaps.map(
     ({ from, to }) =>
-      `${name} has a gap between ${momentText(from.lsn, from.micros)} and ${momentText(to.lsn, to.micros)}`,
+      `${name} has a gap between ${pointInTimeText(from.lsn, from.micros)} and ${pointInTimeText(to.lsn, to.micros)}`,
   );
 }
 
-function troubles(backup: BackupSummary, style: Style): readonly string[] {
+function problems(backup: BackupSummary, style: Style): readonly string[] {
   const { name, verified } = backup;
   const lines = gapLines(backup);
   if (verified?.problem != null)

@@ -8,12 +8,12 @@ import { shortageText } from '../../src/messages/shortages.ts';
  * Low disk space is reported only after this many consecutive readings, because a compaction can use extra
  * space for a few seconds.
  */
-const LASTING_READINGS = 3;
+const PERSISTENT_READINGS = 3;
 
 export class ClusterNotices {
   readonly #percents = new Map<string, number>();
   readonly #shortages = new Map<NodeId, { readonly disk: DiskSpace; readonly readings: number }>();
-  #isToldShort = false;
+  #isReportedShort = false;
 
   take(nodeId: string, notice: Notice): void {
     if (notice.kind === 'starting') {
@@ -34,18 +34,18 @@ export class ClusterNotices {
   /** Returns a message if the free-space state changed, or null. `isFirstLook` reports a shortage at once. */
   news(isFirstLook = false): { readonly isShort: boolean; readonly text: string } | null {
     const disks = [...this.#shortages].filter(
-      ([, { readings }]) => isFirstLook || readings >= LASTING_READINGS,
+      ([, { readings }]) => isFirstLook || readings >= PERSISTENT_READINGS,
     );
-    if (!this.#isToldShort && disks.length > 0) {
-      this.#isToldShort = true;
+    if (!this.#isReportedShort && disks.length > 0) {
+      this.#isReportedShort = true;
       const text = shortageText(new Map(disks.map(([node, { disk }]) => [node, disk])));
       return {
         isShort: true,
         text: `Not enough free space for writes: ${text}. Writes resume automatically when space is available.`,
       };
     }
-    if (!this.#isToldShort || this.#shortages.size > 0) return null;
-    this.#isToldShort = false;
+    if (!this.#isReportedShort || this.#shortages.size > 0) return null;
+    this.#isReportedShort = false;
     return { isShort: false, text: 'There is enough free space for writes again.' };
   }
 }

@@ -1,13 +1,13 @@
 /** Formats the results of diff, merge and restore-rows for display. */
-import type { ToldConflict, ToldMerge, ToldRestore } from '../../compute-node/server/admin/api.ts';
-import type { ToldDiffEvent, ToldNumber, ToldRow, ToldValue } from '../../compute-node/diff/json.ts';
+import type { ConflictJson, MergeJson, RestoreJson } from '../../compute-node/server/admin/api.ts';
+import type { DiffEventJson, NumberJson, RowJson, ValueJson } from '../../compute-node/diff/json.ts';
 import type { Style } from '../terminal/style.ts';
 import { printableLine } from '../terminal/width.ts';
 
 const MAX_VALUE_CHARS = 60;
 const MAX_KEYS_SHOWN = 20;
 
-type Shown = Exclude<ToldDiffEvent, { kind: 'end' }>;
+type Shown = Exclude<DiffEventJson, { kind: 'end' }>;
 interface Counts {
   insert: number;
   update: number;
@@ -66,13 +66,13 @@ export class DiffText {
     return this.#style.dim(text);
   }
 
-  #row(key: ToldRow, row: ToldRow | null): string {
+  #row(key: RowJson, row: RowJson | null): string {
     const cells = this.#columns.map((name, index) => `${name} ${valueText(row?.[index] ?? null)}`);
     const rowid = this.#keyColumns.length === 0 ? [`rowid ${valueText(key[0] ?? null)}`] : [];
     return [...rowid, ...cells].join(', ');
   }
 
-  #change(key: ToldRow, before: ToldRow, after: ToldRow): string {
+  #change(key: RowJson, before: RowJson, after: RowJson): string {
     const names = this.#keyColumns.length === 0 ? ['rowid'] : this.#keyColumns;
     const which = names.map((name, index) => `${name} ${valueText(key[index] ?? null)}`).join(', ');
     const changes = this.#columns.flatMap((name, index) => {
@@ -85,13 +85,13 @@ export class DiffText {
   }
 }
 
-function numberText({ name, table, before, after }: ToldNumber): string {
+function numberText({ name, table, before, after }: NumberJson): string {
   const what = table === null ? name : `highest key assigned in ${printableLine(table)}`;
   return `${what} ${before === null ? 'none' : valueText(before)} → ${after === null ? 'none' : valueText(after)}`;
 }
 
 export function mergeText(
-  merge: ToldMerge,
+  merge: MergeJson,
   from: string,
   into: string,
   isDryRun: boolean,
@@ -122,7 +122,7 @@ export function mergeText(
     .join('');
 }
 
-function outcomeText(merge: ToldMerge, into: string, isDryRun: boolean, { green, red }: Style): string {
+function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green, red }: Style): string {
   if (merge.applied) return green(`Merged into ${into} (LSN ${merge.lsn}).\n`);
   if (merge.unsettled === 0 && isDryRun)
     return `Dry run: the changes would be merged into ${into}; nothing was changed.\n`;
@@ -133,7 +133,7 @@ function outcomeText(merge: ToldMerge, into: string, isDryRun: boolean, { green,
   return `${red(`Nothing was merged: ${plural(merge.unsettled, 'conflict')}.`)}\n${hint}`;
 }
 
-function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, dim }: Style): string {
+function conflictText(conflict: ConflictJson, { policy }: MergeJson, { yellow, dim }: Style): string {
   if (conflict.parent !== undefined) {
     const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
     const parent = printableLine(conflict.parent);
@@ -168,7 +168,7 @@ function conflictText(conflict: ToldConflict, { policy }: ToldMerge, { yellow, d
   return `  ${yellow(printableLine(`${conflict.table} ${key.join(', ')}`))}  ${kind}${detail}${settled}\n`;
 }
 
-export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, red, dim }: Style): string {
+export function restoreText(restore: RestoreJson, isDryRun: boolean, { green, red, dim }: Style): string {
   const { inserted, overwritten, unchanged, different } = restore;
   const table = printableLine(restore.table);
   const there =
@@ -199,7 +199,7 @@ export function restoreText(restore: ToldRestore, isDryRun: boolean, { green, re
 }
 
 /** Formats a value as a SQL literal and truncates long values. */
-export function valueText(value: ToldValue): string {
+export function valueText(value: ValueJson): string {
   if (value === null) return 'NULL';
   if (typeof value === 'number') return String(value);
   if (typeof value === 'string') return `'${cut(value.replaceAll("'", "''"))}'`;

@@ -5,7 +5,7 @@ import { lineOf } from './statements-report.ts';
 import { tableText } from './status-report.ts';
 
 /** Waits below this share of a statement's time are not shown, because they do not explain slowness. */
-const WORTH_TELLING = 0.1;
+const WORTH_REPORTING = 0.1;
 
 export function insightsText({ statements }: InsightsReport, limit: number, style: Style): string {
   if (statements.length === 0) return 'No statements ran in that period.\n';
@@ -39,7 +39,7 @@ function waitsText({ totalMs, cpuMs, storageMs, lockMs, quorumMs, clientMs }: St
     ['client', clientMs],
   ] as const;
   return shares
-    .filter(([, ms]) => ms >= totalMs * WORTH_TELLING && ms > 0)
+    .filter(([, ms]) => ms >= totalMs * WORTH_REPORTING && ms > 0)
     .sort(([, a], [, b]) => b - a)
     .map(([name, ms]) => `${name} ${Math.min(100, Math.round((100 * ms) / totalMs))} %`)
     .join(', ');

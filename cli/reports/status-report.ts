@@ -1,6 +1,6 @@
 /** Formats the cluster status for display. */
 import type { ClusterReport, NodeReport, VolumeReport } from '../../compute-node/server/admin/api.ts';
-import { formatWindow, momentText } from '../terminal/points-in-time.ts';
+import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatBytes, percentOf } from '../../src/base/format-bytes.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { isShort, shortageText } from '../../src/messages/shortages.ts';
@@ -112,15 +112,15 @@ function stateText(node: NodeReport, style: Style): string {
   const segments = node.status?.segments ?? [];
   const hydrating = segments.filter((segment) => !segment.hydrated);
   const quarantined = segments.filter((segment) => segment.quarantined && segment.hydrated).length;
-  const doubted = segments.reduce((sum, { pagesInDoubt }) => sum + pagesInDoubt, 0);
+  const suspect = segments.reduce((sum, { pagesInDoubt }) => sum + pagesInDoubt, 0);
   const { disk } = node.status ?? {};
-  const troubles = [
+  const problems = [
     ...(disk != null && isShort(disk) ? ['its disk is nearly full'] : []),
     ...(quarantined > 0 ? [`${quarantined} quarantined`] : []),
-    ...(doubted > 0 ? [`${doubted} suspect pages`] : []),
+    ...(suspect > 0 ? [`${suspect} suspect pages`] : []),
     ...(hydrating.length > 0 ? [`${hydrating.length} hydrating${shareText(hydrating)}`] : []),
   ];
-  return troubles.length > 0 ? style.yellow(troubles.join(', ')) : style.green('up');
+  return problems.length > 0 ? style.yellow(problems.join(', ')) : style.green('up');
 }
 
 /** Returns the low-disk-space warning. It goes below the table, where the path fits. */
@@ -170,8 +170,8 @@ function volumeText(report: ClusterReport, volume: VolumeReport, style: Style): 
   ];
   if (engine !== null) {
     const { pageCache } = engine;
-    const asked = pageCache.hits + pageCache.misses;
-    const hitShare = asked === 0 ? '' : ` (${((100 * pageCache.hits) / asked).toFixed(1)} % hits)`;
+    const requested = pageCache.hits + pageCache.misses;
+    const hitShare = requested === 0 ? '' : ` (${((100 * pageCache.hits) / requested).toFixed(1)} % hits)`;
     lines.push(
       `  ${formatBytes(engine.databasePages * 4096)} database   ` +
         `page cache ${formatBytes(pageCache.bytes)} of ${formatBytes(pageCache.limitBytes)}${hitShare}   ` +
@@ -218,7 +218,7 @@ function historyText({ nodes, windows }: ClusterReport, { name, status, engine }
   const kept =
     window === undefined
       ? ''
-      : `window ${formatWindow(window.windowMs)}, back to ${momentText(window.floorLsn, window.oldestMicros)}   `;
+      : `window ${formatWindow(window.windowMs)}, back to ${pointInTimeText(window.floorLsn, window.oldestMicros)}   `;
   const stored = `stored on ${keepers.length} nodes: log ${formatBytes(logBytes)}, pages ${formatBytes(pageBytes)}`;
   return `${kept}${past}${stored}`;
 }

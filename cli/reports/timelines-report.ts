@@ -2,7 +2,7 @@
 import type { HistoryWindow, Snapshot, VolumeNode } from '../../compute-node/volumes/timelines/api.ts';
 import { formatTime } from '../../src/timeline/point-in-time.ts';
 import { tableText } from './status-report.ts';
-import { formatWindow, momentText } from '../terminal/points-in-time.ts';
+import { formatWindow, pointInTimeText } from '../terminal/points-in-time.ts';
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import type { Style } from '../terminal/style.ts';
 
@@ -47,7 +47,7 @@ export function renderWindow(volume: string, window: HistoryWindow): string {
     windowMs === 0
       ? `${volume} keeps no history except its snapshots.`
       : `${volume} keeps ${formatWindow(windowMs)} of history.`;
-  return `${kept}\nYou can read or backtrack to any point in time from ${momentText(floorLsn, oldestMicros)} to ${momentText(newestLsn, newestMicros)}.\n`;
+  return `${kept}\nYou can read or backtrack to any point in time from ${pointInTimeText(floorLsn, oldestMicros)} to ${pointInTimeText(newestLsn, newestMicros)}.\n`;
 }
 
 interface TreeRow {

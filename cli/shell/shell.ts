@@ -5,7 +5,7 @@
  * In scripts, consecutive statements are sent as one batch to avoid a round trip for each. They still run in
  * order and stop at the first error.
  */
-import type { ProgramEvent } from '../../compute-node/engine/api.ts';
+import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from '../client/target.ts';
@@ -373,7 +373,7 @@ class ResultView {
     this.#shell = shell;
   }
 
-  async take(event: ProgramEvent, statements: readonly SplitStatement[]): Promise<void> {
+  async take(event: BatchEvent, statements: readonly SplitStatement[]): Promise<void> {
     const { options, settings } = this.#shell;
     switch (event.kind) {
       case 'step-begin':

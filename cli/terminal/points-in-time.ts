@@ -1,9 +1,9 @@
 /** Formats and parses points in time and durations. */
 import { TidemarkError } from '../../src/base/errors.ts';
-import { formatTime, parseMoment } from '../../src/timeline/point-in-time.ts';
+import { formatTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 
 /** Formats a point in time as `lsn:12 (2026-11-21T10:00:00Z)`. */
-export function momentText(lsn: number, committedAtMicros: number | null): string {
+export function pointInTimeText(lsn: number, committedAtMicros: number | null): string {
   return committedAtMicros === null ? `lsn:${lsn}` : `lsn:${lsn} (${formatTime(committedAtMicros)})`;
 }
 
@@ -27,16 +27,16 @@ export function formatWindow(ms: number): string {
 /** Parses a duration, which is written like a relative point in time without the minus sign. */
 export function durationMs(text: string): number {
   if (text === '0') return 0;
-  const moment = /^\d/.test(text) && !text.includes(':') ? tryMoment(`-${text}`) : null;
-  if (moment?.kind === 'ago') return moment.micros / 1_000;
+  const pointInTime = /^\d/.test(text) && !text.includes(':') ? tryPointInTime(`-${text}`) : null;
+  if (pointInTime?.kind === 'ago') return pointInTime.micros / 1_000;
   throw new TidemarkError('BAD_REQUEST', `"${text}" is not a valid duration`, {
     nextStep: 'Use a duration such as 72h, 90m or 1d12h.',
   });
 }
 
-function tryMoment(text: string): ReturnType<typeof parseMoment> | null {
+function tryPointInTime(text: string): ReturnType<typeof parsePointInTime> | null {
   try {
-    return parseMoment(text);
+    return parsePointInTime(text);
   } catch {
     return null;
   }

@@ -63,13 +63,14 @@ const ICONV_NAMES: Readonly<Record<string, string>> = {
 export const COMMON_ENCODINGS =
   'windows-1252, windows-1250, windows-1251, cp850, shift_jis, gb18030, big5, euc-kr, utf-16le';
 
-export function encodingNamed(asked: string): Encoding {
-  const plain = asked
+export function encodingNamed(requested: string): Encoding {
+  const plain = requested
     .trim()
     .toLowerCase()
     .replaceAll('_', '-')
     .replace(/^(?:ibm|dos)-?(?=\d)/, 'cp');
-  const name = plain in PAGES ? plain : (platformName(ALIASES[plain] ?? asked.trim()) ?? platformName(plain));
+  const name =
+    plain in PAGES ? plain : (platformName(ALIASES[plain] ?? requested.trim()) ?? platformName(plain));
   if (name !== null) {
     const page = PAGES[name];
     return {
@@ -78,7 +79,7 @@ export function encodingNamed(asked: string): Encoding {
       decoder: () => (page === undefined ? new PlatformDecoder(name) : new PageDecoder(page)),
     };
   }
-  throw new TidemarkError('BAD_REQUEST', `"${asked}" is not a supported encoding`, {
+  throw new TidemarkError('BAD_REQUEST', `"${requested}" is not a supported encoding`, {
     nextStep: `Supported encodings include ${COMMON_ENCODINGS}.`,
   });
 }

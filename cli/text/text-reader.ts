@@ -133,9 +133,9 @@ export class TextReader {
         [],
       );
     }
-    const said = readings.map(({ encoding, word }) => `, in ${encoding.name} it reads "${word}"`).join('');
+    const output = readings.map(({ encoding, word }) => `, in ${encoding.name} it reads "${word}"`).join('');
     return this.#refusal(
-      `is not UTF-8 text: ${where}${said}`,
+      `is not UTF-8 text: ${where}${output}`,
       conversion(this.#source, best?.encoding.iconvName ?? null, best?.encoding.name),
       readings,
     );

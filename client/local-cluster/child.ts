@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { type ErrorBody, TidemarkError } from '../../src/base/errors.ts';
-import { AWAIT_PARENT, type NodeNotice, tellChild } from './notices.ts';
+import { AWAIT_PARENT, type NodeNotice, notifyChild } from './notices.ts';
 import { parseReadyLine, type ReadyLine } from './ready-line.ts';
 
 export interface ChildSpec {
@@ -63,7 +63,7 @@ export class Child {
     });
     closeSync(log);
     spec.startsAfter?.then(
-      () => tellChild(this.#process),
+      () => notifyChild(this.#process),
       () => undefined,
     );
     this.#process.on('message', (notice) => spec.onNotice(notice as NodeNotice));
@@ -88,7 +88,7 @@ export class Child {
   /** Sends SIGTERM, then SIGKILL after `graceMs`. `doAllEnd` announces that the whole cluster is stopping. */
   async stop(graceMs: number, doAllEnd = false): Promise<void> {
     if (this.hasEnded) return;
-    if (doAllEnd) tellChild(this.#process, 'all end');
+    if (doAllEnd) notifyChild(this.#process, 'all end');
     const timer = setTimeout(() => this.kill(), graceMs);
     this.#process.kill('SIGTERM');
     await this.ended;

@@ -11,7 +11,7 @@ import { formatNodeList } from '../../src/register/node-list.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { type ChildSpec, errorOf } from './child.ts';
-import { knock, readDoor, sayBye, UP } from './keeper-protocol.ts';
+import { knock, readEndpoint, sendGoodbye, UP } from './keeper-protocol.ts';
 import { checkDirectory, type Layout, prepareLayout } from './layout.ts';
 import { type DirectoryLock, lockDirectory } from './lock.ts';
 import type { NodeNotice, Notice } from './notices.ts';
@@ -309,11 +309,11 @@ export class LocalCluster {
  * Otherwise it keeps the directory lock.
  */
 async function dismissKeeper(directory: string): Promise<void> {
-  const door = readDoor(directory);
-  const keeper = door === null ? null : await knock(door);
+  const endpoint = readEndpoint(directory);
+  const keeper = endpoint === null ? null : await knock(endpoint);
   if (keeper === null) return;
   keeper.write(UP);
-  await sayBye(keeper);
+  await sendGoodbye(keeper);
 }
 
 /** Returns the ids of the storage nodes that started. Throws the first error if any failed. */

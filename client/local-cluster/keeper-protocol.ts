@@ -10,7 +10,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 
 const FILE = 'programs.json';
 
-export interface KeeperDoor {
+export interface KeeperEndpoint {
   readonly port: number;
   readonly token: string;
   readonly nodes: readonly ClusterNode[];
@@ -25,21 +25,21 @@ export const YIELDS = 'yields\n';
 /** `tidemark up` sends this before `BYE`. */
 export const UP = 'up\n';
 
-export function writeDoor(directory: string, door: KeeperDoor): void {
+export function writeEndpoint(directory: string, endpoint: KeeperEndpoint): void {
   const path = join(directory, FILE);
-  writeFileSync(`${path}.new`, `${JSON.stringify(door)}\n`, { mode: 0o600 });
+  writeFileSync(`${path}.new`, `${JSON.stringify(endpoint)}\n`, { mode: 0o600 });
   renameSync(`${path}.new`, path);
 }
 
-export function removeDoor(directory: string): void {
+export function removeEndpoint(directory: string): void {
   rmSync(join(directory, FILE), { force: true });
 }
 
 /** Reads the keeper's address. Returns null if there is no keeper or it is not listening yet. */
-export function readDoor(directory: string): KeeperDoor | null {
+export function readEndpoint(directory: string): KeeperEndpoint | null {
   try {
-    const door = JSON.parse(readFileSync(join(directory, FILE), 'utf8')) as Partial<KeeperDoor>;
-    const { port, token, nodes } = door;
+    const endpoint = JSON.parse(readFileSync(join(directory, FILE), 'utf8')) as Partial<KeeperEndpoint>;
+    const { port, token, nodes } = endpoint;
     if (typeof port !== 'number' || typeof token !== 'string' || !Array.isArray(nodes)) return null;
     return { port, token, nodes };
   } catch {
@@ -48,7 +48,7 @@ export function readDoor(directory: string): KeeperDoor | null {
 }
 
 /** Connects and authenticates to the keeper. Returns null if it is gone or rejects the connection. */
-export function knock({ port, token }: KeeperDoor): Promise<Socket | null> {
+export function knock({ port, token }: KeeperEndpoint): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port });
     socket.setEncoding('utf8');
@@ -65,7 +65,7 @@ export function knock({ port, token }: KeeperDoor): Promise<Socket | null> {
 }
 
 /** Sends `BYE`. Resolves when the storage nodes have stopped, or at once if others still use them. */
-export function sayBye(socket: Socket): Promise<void> {
+export function sendGoodbye(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     if (socket.destroyed) return resolve();
     socket.ref();

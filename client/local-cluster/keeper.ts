@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { LocalCluster, type LocalClusterOptions } from './cluster.ts';
-import { BYE, OTHERS, removeDoor, STOPPED, UP, writeDoor, YIELDS } from './keeper-protocol.ts';
+import { BYE, OTHERS, removeEndpoint, STOPPED, UP, writeEndpoint, YIELDS } from './keeper-protocol.ts';
 
 const HOST = '127.0.0.1';
 const TOKEN_BYTES = 16;
@@ -16,7 +16,7 @@ const TOKEN_BYTES = 16;
  */
 const LINGER_MS = 5_000;
 /** How long the keeper waits for its first connection. The application that started it may have died. */
-const FIRST_PROGRAM_MS = 10_000;
+const FIRST_APPLICATION_MS = 10_000;
 
 export type KeeperOptions = Pick<
   LocalClusterOptions,
@@ -27,7 +27,7 @@ export class Keeper {
   readonly #directory: string;
   readonly #cluster: LocalCluster;
   readonly #token = randomBytes(TOKEN_BYTES).toString('hex');
-  readonly #programs = new Set<Socket>();
+  readonly #applications = new Set<Socket>();
   readonly #yielding = new WeakSet<Socket>();
   readonly #server: Server;
   readonly ended: Promise<void>;
@@ -57,17 +57,17 @@ export class Keeper {
     this.ended = new Promise((resolve) => {
       this.#onEnded = resolve;
     });
-    this.#lingering = setTimeout(() => void this.stop(), FIRST_PROGRAM_MS);
+    this.#lingering = setTimeout(() => void this.stop(), FIRST_APPLICATION_MS);
   }
 
   async stop(): Promise<void> {
     if (this.#isStopping) return;
     this.#isStopping = true;
     clearTimeout(this.#lingering);
-    removeDoor(this.#directory);
+    removeEndpoint(this.#directory);
     this.#server.close();
     await this.#cluster.stop();
-    for (const program of this.#programs) program.end(STOPPED);
+    for (const application of this.#applications) application.end(STOPPED);
     this.#onEnded();
   }
 
@@ -77,7 +77,7 @@ export class Keeper {
       this.#server.listen(0, HOST, resolve);
     });
     const { port } = this.#server.address() as AddressInfo;
-    writeDoor(this.#directory, { port, token: this.#token, nodes: this.#cluster.nodes });
+    writeEndpoint(this.#directory, { port, token: this.#token, nodes: this.#cluster.nodes });
   }
 
   #accept(socket: Socket): void {
@@ -87,7 +87,7 @@ export class Keeper {
     socket.on('close', () => this.#onGone(socket));
     socket.on('data', (chunk: string) => {
       text += chunk;
-      if (!this.#programs.has(socket)) {
+      if (!this.#applications.has(socket)) {
         if (!text.includes('\n')) return;
         if (!text.startsWith(`${this.#token}\n`) || this.#isStopping) {
           socket.destroy();
@@ -95,7 +95,7 @@ export class Keeper {
         }
         text = text.slice(this.#token.length + 1);
         clearTimeout(this.#lingering);
-        this.#programs.add(socket);
+        this.#applications.add(socket);
         socket.write('welcome\n');
       }
       if (text.includes(YIELDS)) this.#yielding.add(socket);
@@ -104,17 +104,17 @@ export class Keeper {
   }
 
   #onBye(socket: Socket, isUp: boolean): void {
-    const others = [...this.#programs].filter((program) => program !== socket);
-    if (others.every((program) => isUp && this.#yielding.has(program))) {
+    const others = [...this.#applications].filter((application) => application !== socket);
+    if (others.every((application) => isUp && this.#yielding.has(application))) {
       void this.stop();
       return;
     }
-    this.#programs.delete(socket);
+    this.#applications.delete(socket);
     socket.end(OTHERS);
   }
 
   #onGone(socket: Socket): void {
-    if (!this.#programs.delete(socket) || this.#programs.size > 0 || this.#isStopping) return;
+    if (!this.#applications.delete(socket) || this.#applications.size > 0 || this.#isStopping) return;
     this.#lingering = setTimeout(() => void this.stop(), LINGER_MS);
   }
 }

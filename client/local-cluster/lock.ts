@@ -8,7 +8,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 
 const LOCK_FILE = 'up.lock';
 
-export interface Holder {
+export interface Owner {
   readonly pid: number;
   /** The process's start time in clock ticks since boot, or null if /proc does not provide it. */
   readonly startedAt: string | null;
@@ -23,26 +23,26 @@ export interface DirectoryLock {
 }
 
 /** Returns the live process that holds the lock, or null if there is none. */
-export function holderOf(directory: string): Holder | null {
-  const holder = readHolder(join(directory, LOCK_FILE));
-  return holder !== null && isAlive(holder) ? holder : null;
+export function ownerOf(directory: string): Owner | null {
+  const owner = readOwner(join(directory, LOCK_FILE));
+  return owner !== null && isAlive(owner) ? owner : null;
 }
 
 /** Takes the lock. Throws IN_USE, with the owner's process id, if it is held. */
 export function lockDirectory(directory: string, isForPrograms = false): DirectoryLock {
   const path = join(directory, LOCK_FILE);
   const own = `${path}.${process.pid}`;
-  const me: Holder = { pid: process.pid, startedAt: startTime(process.pid), isForPrograms };
+  const me: Owner = { pid: process.pid, startedAt: startTime(process.pid), isForPrograms };
   writeFileSync(own, `${JSON.stringify(me)}\n`);
   let wasStale = false;
   try {
     for (;;) {
       // link() creates the lock file and its content atomically.
       if (tryLink(own, path)) break;
-      const holder = readHolder(path);
-      if (holder !== null && isAlive(holder)) throw inUse(directory, holder);
+      const owner = readOwner(path);
+      if (owner !== null && isAlive(owner)) throw inUse(directory, owner);
       wasStale = true;
-      takeAway(path, holder);
+      takeAway(path, owner);
     }
   } finally {
     rmSync(own, { force: true });
@@ -50,7 +50,7 @@ export function lockDirectory(directory: string, isForPrograms = false): Directo
   return {
     wasStale,
     release: () => {
-      if (readHolder(path)?.pid === process.pid) rmSync(path, { force: true });
+      if (readOwner(path)?.pid === process.pid) rmSync(path, { force: true });
     },
   };
 }
@@ -69,7 +69,7 @@ function tryLink(from: string, to: string): boolean {
  * Removes a stale lock by first renaming it. If two processes find it stale, only one moves it, and a live
  * lock that was moved by mistake is put back.
  */
-function takeAway(path: string, stale: Holder | null): void {
+function takeAway(path: string, stale: Owner | null): void {
   const aside = `${path}.stale.${process.pid}`;
   try {
     renameSync(path, aside);
@@ -77,14 +77,14 @@ function takeAway(path: string, stale: Holder | null): void {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     throw error;
   }
-  const moved = readHolder(aside);
+  const moved = readOwner(aside);
   if (moved !== null && moved.pid !== stale?.pid && isAlive(moved)) tryLink(aside, path);
   rmSync(aside, { force: true });
 }
 
-function readHolder(path: string): Holder | null {
+function readOwner(path: string): Owner | null {
   try {
-    const parsed = JSON.parse(readFileSync(path, 'utf8')) as Partial<Holder>;
+    const parsed = JSON.parse(readFileSync(path, 'utf8')) as Partial<Owner>;
     const { pid, startedAt = null, isForPrograms = false } = parsed;
     return typeof pid === 'number' ? { pid, startedAt, isForPrograms } : null;
   } catch {
@@ -92,15 +92,15 @@ function readHolder(path: string): Holder | null {
   }
 }
 
-function isAlive(holder: Holder): boolean {
-  if (holder.pid === process.pid) return holder.startedAt === startTime(process.pid);
+function isAlive(owner: Owner): boolean {
+  if (owner.pid === process.pid) return owner.startedAt === startTime(process.pid);
   try {
-    process.kill(holder.pid, 0);
+    process.kill(owner.pid, 0);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return false;
   }
-  const startedAt = startTime(holder.pid);
-  return holder.startedAt === null || startedAt === null || startedAt === holder.startedAt;
+  const startedAt = startTime(owner.pid);
+  return owner.startedAt === null || startedAt === null || startedAt === owner.startedAt;
 }
 
 function startTime(pid: number): string | null {
@@ -113,10 +113,10 @@ function startTime(pid: number): string | null {
   }
 }
 
-function inUse(directory: string, holder: Holder): TidemarkError {
-  const by = holder.isForPrograms
-    ? `applications that have it open (process ${holder.pid} runs its storage nodes)`
-    : `another \`tidemark up\` (process ${holder.pid})`;
+function inUse(directory: string, owner: Owner): TidemarkError {
+  const by = owner.isForPrograms
+    ? `applications that have it open (process ${owner.pid} runs its storage nodes)`
+    : `another \`tidemark up\` (process ${owner.pid})`;
   return new TidemarkError('IN_USE', `${directory} is used by ${by}`, {
     nextStep: 'Use the running cluster, stop it first, or choose another directory with --data DIR.',
   });

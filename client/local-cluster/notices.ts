@@ -27,7 +27,7 @@ export interface NodeNotice {
 }
 
 /** Sends a notice to the parent. Does nothing if the process has no IPC channel. */
-export function tellParent(notice: NodeNotice): void {
+export function notifyParent(notice: NodeNotice): void {
   // Send errors are ignored: if the parent is gone, this process is about to exit.
   process.send?.(notice, undefined, undefined, () => undefined);
 }
@@ -38,7 +38,7 @@ const GO = 'go';
 const ALL_END = 'all end';
 
 /** Sends `go`, or `all end` if the whole cluster is stopping and no node is left to fail over to. */
-export function tellChild(child: ChildProcess, word: typeof GO | typeof ALL_END = GO): void {
+export function notifyChild(child: ChildProcess, word: typeof GO | typeof ALL_END = GO): void {
   // Send errors are ignored, because a child's exit is reported to its waiters separately.
   if (child.connected) child.send(word, () => undefined);
 }
@@ -53,7 +53,7 @@ export function listenForAllEnd(): () => boolean {
 }
 
 /** Resolves when the parent sends `go`, or immediately if this process need not wait. */
-export async function parentsWord(env: Readonly<Record<string, string | undefined>>): Promise<void> {
+export async function parentMessage(env: Readonly<Record<string, string | undefined>>): Promise<void> {
   if (env[AWAIT_PARENT] === undefined || process.send === undefined) return;
   await new Promise<void>((resolve) => {
     process.on('message', (message) => {

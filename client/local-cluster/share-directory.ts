@@ -11,9 +11,9 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
 import { errorOf } from './child.ts';
-import { knock, readDoor, sayBye, YIELDS } from './keeper-protocol.ts';
+import { knock, readEndpoint, sendGoodbye, YIELDS } from './keeper-protocol.ts';
 import { readNodes } from './layout.ts';
-import { holderOf } from './lock.ts';
+import { ownerOf } from './lock.ts';
 import { parseReadyLine } from './ready-line.ts';
 
 /**
@@ -72,7 +72,7 @@ class KeptDirectory implements SharedDirectory {
   async leave(): Promise<void> {
     this.#isLeaving = true;
     await this.#joining;
-    if (this.#keeper !== null) await sayBye(this.#keeper);
+    if (this.#keeper !== null) await sendGoodbye(this.#keeper);
   }
 
   #stayWith(keeper: Socket | null): void {
@@ -102,18 +102,18 @@ async function join(options: SharedDirectoryOptions): Promise<Joined> {
   const directory = resolvePath(options.directory);
   const untilMs = performance.now() + OTHERS_TIMEOUT_MS;
   for (;;) {
-    const door = readDoor(directory);
-    const keeper = door === null ? null : await knock(door);
-    if (door !== null && keeper !== null) return { nodes: door.nodes, keeper };
-    const holder = holderOf(directory);
-    if (holder === null) {
+    const endpoint = readEndpoint(directory);
+    const keeper = endpoint === null ? null : await knock(endpoint);
+    if (endpoint !== null && keeper !== null) return { nodes: endpoint.nodes, keeper };
+    const primary = ownerOf(directory);
+    if (primary === null) {
       await startKeeper({ ...options, directory });
-    } else if (!holder.isForPrograms) {
+    } else if (!primary.isForPrograms) {
       return { nodes: nodesOf(directory), keeper: null };
     } else if (performance.now() >= untilMs) {
       throw new TidemarkError(
         'IN_USE',
-        `timed out waiting for process ${holder.pid} to start or stop the cluster in ${directory}`,
+        `timed out waiting for process ${primary.pid} to start or stop the cluster in ${directory}`,
         {
           nextStep: 'Check the logs in logs/, or stop that process.',
         },
@@ -161,10 +161,10 @@ async function startKeeper({
     child.once('exit', () => resolve(null));
   });
   child.stdout.destroy();
-  const said = line === null ? null : parseReadyLine(line);
-  if (said?.ready === true) return;
-  if (said?.ready === false && said.error.code === 'IN_USE') return;
-  if (said?.ready === false) throw errorOf(said.error);
+  const output = line === null ? null : parseReadyLine(line);
+  if (output?.ready === true) return;
+  if (output?.ready === false && output.error.code === 'IN_USE') return;
+  if (output?.ready === false) throw errorOf(output.error);
   throw new TidemarkError(
     'UNAVAILABLE',
     `the process that runs the storage nodes of ${directory} exited during startup`,

@@ -11,22 +11,22 @@ import { pause } from '../cluster/io/pause.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import type { OpenVolumes, VolumeWatcher } from '../volumes/open.ts';
 import type { BackupHooks } from '../volumes/timelines/context.ts';
-import type { HolderAccess } from '../volumes/timelines/primary-access.ts';
+import type { PrimaryAccess } from '../volumes/timelines/primary-access.ts';
 import { readManifest } from '../volumes/timelines/volume-registers.ts';
 import { type BackupLabel, isVerificationDue, type Verification } from './archive/label.ts';
 import { type BackupSummary, summaryOf } from './archive/summary.ts';
 import type { ArchiveSurvey } from './archive/volume-archive.ts';
-import { tendDropped } from './dropped.ts';
+import { maintainDropped } from './dropped.ts';
 import { RetentionClock } from './retention-clock.ts';
 import { statusOfClosed, type VolumeBackupStatus } from './status.ts';
-import { Chore } from './upload/background-task.ts';
+import { BackgroundTask } from './upload/background-task.ts';
 import type { BackupContext } from './upload/context.ts';
 import { VolumeBackup } from './upload/volume-backup.ts';
 import { readFacts } from './upload/volume-facts.ts';
 
 export interface BackupsOptions extends Omit<BackupContext, 'retention'> {
   readonly volumes: OpenVolumes;
-  readonly holders: HolderAccess;
+  readonly primaries: PrimaryAccess;
   readonly isIncluded: (name: string) => boolean;
 }
 
@@ -46,13 +46,15 @@ export class Backups implements VolumeWatcher, BackupHooks {
   /** All running backups, including those that are still uploading after their epoch ended. */
   readonly #unfinished = new Set<VolumeBackup>();
   readonly #seen = new Map<string, Seen>();
-  readonly #sweeping: Chore;
+  readonly #sweeping: BackgroundTask;
   #surveyedAtMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   constructor(options: BackupsOptions) {
     this.#options = { ...options, retention: new RetentionClock(options) };
-    this.#sweeping = new Chore(options, 'checking the backups of closed volumes', () => this.#sweep());
+    this.#sweeping = new BackgroundTask(options, 'checking the backups of closed volumes', () =>
+      this.#sweep(),
+    );
     this.#sweeping.within(options.limits.retryMs);
     options.volumes.watch(this);
   }
@@ -118,7 +120,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
   afterDrop(name: string): Promise<void> {
     const mark = async (): Promise<void> => {
       await this.#held.get(name)?.finished;
-      await tendDropped(this.#options, name);
+      await maintainDropped(this.#options, name);
     };
     const marking = mark().catch((error: unknown) => {
       if (!isTidemarkError(error)) throw error;
@@ -139,24 +141,24 @@ export class Backups implements VolumeWatcher, BackupHooks {
         const named = await volumes.lookup(name);
         if (await this.#hasAll(named, await this.#see(named))) return true;
       }
-      return (await this.#open(name)).catchUp(limits.patienceMs);
+      return (await this.#open(name)).catchUp(limits.timeoutMs);
     };
-    return this.#within(limits.patienceMs, work(), false);
+    return this.#within(limits.timeoutMs, work(), false);
   }
 
   /** Runs `catchUp` on the volume's primary, whichever node that is. Returns true for a missing volume. */
   catchUpAnywhere(name: string): Promise<boolean> {
-    const { holders, limits } = this.#options;
+    const { primaries, limits } = this.#options;
     const work = this.catchUp(name)
       .catch((error: unknown) => {
-        if (error instanceof VolumeHeld) return holders.flushBackup(error.holder, name);
+        if (error instanceof VolumeHeld) return primaries.flushBackup(error.holder, name);
         throw error;
       })
       .catch((error: unknown) => {
         if (!isTidemarkError(error)) throw error;
         return error.code === 'VOLUME_NOT_FOUND';
       });
-    return this.#within(limits.patienceMs, work, false);
+    return this.#within(limits.timeoutMs, work, false);
   }
 
   /** Runs a trial restore. Rejects with VOLUME_HELD, NO_BACKUP or the error that prevented the trial. */
@@ -203,7 +205,7 @@ export class Backups implements VolumeWatcher, BackupHooks {
       });
     }
     if (isSurveyDue) {
-      await tendDropped(this.#options, null);
+      await maintainDropped(this.#options, null);
       // Take a clock reading, so that time counts towards expiry even while no volume is open.
       await this.#options.retention.horizon();
       this.#surveyedAtMs = nowMs;
@@ -211,13 +213,13 @@ export class Backups implements VolumeWatcher, BackupHooks {
     this.#sweeping.within(limits.sweepMs);
   }
 
-  /** Opens the volume if its backup needs work. `isRemembered` means that the cached state is valid. */
-  async #lookAfter(named: NamedVolume, isRemembered: boolean): Promise<void> {
+  /** Opens the volume if its backup needs work. `isCached` means that the cached state is valid. */
+  async #lookAfter(named: NamedVolume, isCached: boolean): Promise<void> {
     const { volumes } = this.#options;
     const { name, volume } = named;
     if (this.#held.has(name)) return;
-    if (isRemembered && (await this.#isSettled(named, this.#seen.get(volume) ?? UNSEEN))) return;
-    if ((await volumes.holderElsewhere(named)) !== null) {
+    if (isCached && (await this.#isSettled(named, this.#seen.get(volume) ?? UNSEEN))) return;
+    if ((await volumes.primaryElsewhere(named)) !== null) {
       this.#seen.delete(volume);
       return;
     }

@@ -10,7 +10,7 @@ import type { ArchivePlace } from './archive/volume-archive.ts';
 import { Backups, type BackupsOptions } from './backups.ts';
 import { type BackupConfig, limitsOf } from './config.ts';
 import { unlessStorageEncrypts } from './plaintext-check.ts';
-import type { RestoreWish } from './restore/choose.ts';
+import type { RestoreSelection } from './restore/choose.ts';
 import { type RebuildOptions, tryRebuild } from './restore/rebuild.ts';
 import type { BackupStatus } from './status.ts';
 import type { TrialOutcome } from './upload/context.ts';
@@ -70,8 +70,8 @@ export class BackupDestination {
     });
   }
 
-  rebuildOf(wish: RestoreWish, signal: AbortSignal = this.#closed.signal): RebuildOptions {
-    return { url: this.archive.store.url, masters: this.#keys.masters, wish, signal };
+  rebuildOf(selection: RestoreSelection, signal: AbortSignal = this.#closed.signal): RebuildOptions {
+    return { url: this.archive.store.url, masters: this.#keys.masters, selection, signal };
   }
 
   /** Rejects with IN_USE while the backup needs one of the `old` master keys. */
@@ -93,8 +93,8 @@ export class BackupDestination {
   }
 
   #tryRestore(place: ArchivePlace, readsAll: boolean): Promise<TrialOutcome> {
-    const wish = { name: place.name, id: this.archive.at(place).id, moment: null };
-    const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(wish), readsAll }));
+    const selection = { name: place.name, id: this.archive.at(place).id, pointInTime: null };
+    const trial = this.#trials.then(() => tryRebuild({ ...this.rebuildOf(selection), readsAll }));
     this.#trials = trial.catch(() => undefined);
     return trial;
   }

@@ -4,17 +4,17 @@ import type { VolumeArchive } from './archive/volume-archive.ts';
 import type { BackupContext } from './upload/context.ts';
 
 /** Handles the backups named `only`, or all if it is null. Never touches other clusters' backups. */
-export async function tendDropped(context: BackupContext, only: string | null): Promise<void> {
+export async function maintainDropped(context: BackupContext, only: string | null): Promise<void> {
   const { archive, directory } = context;
   for (const name of only === null ? await archive.names() : [only]) {
     const backups = await archive.named(name);
     // The lookup must follow the listing, because a volume gets its name before it gets a backup.
     const living = (await directory.lookup(name))?.volume;
-    for (const backup of backups) if (backup.place.volume !== living) await tendOne(context, backup);
+    for (const backup of backups) if (backup.place.volume !== living) await maintainOne(context, backup);
   }
 }
 
-async function tendOne(
+async function maintainOne(
   { archive, links, clock, retention, logger }: BackupContext,
   backup: VolumeArchive,
 ): Promise<void> {

@@ -17,13 +17,13 @@ export function unlessStorageEncrypts({ store, codec }: Archive, clients: Storag
 }
 
 async function requirePlainStorage(clients: StorageNodeClients): Promise<void> {
-  const answers = await Promise.allSettled(
+  const responses = await Promise.allSettled(
     [...clients.values()].map((client) =>
       client.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
     ),
   );
-  const heard = answers.flatMap((answer) =>
-    answer.status === 'fulfilled' && answer.value.refusal === null ? answer.value : [],
+  const heard = responses.flatMap((response) =>
+    response.status === 'fulfilled' && response.value.refusal === null ? response.value : [],
   );
   if (heard.length === 0)
     throw new TidemarkError(

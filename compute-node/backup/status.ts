@@ -36,7 +36,7 @@ export function statusOfHeld({ log, survey, lagMs, copying, error }: VolumeBacku
     state: error === null ? 'running' : 'failing',
     lagMs: Math.round(lagMs),
     copying,
-    error: told(error),
+    error: toJson(error),
     backup: survey === null ? null : summaryOf(survey),
   };
 }
@@ -47,10 +47,10 @@ export function statusOfClosed(
   backup: BackupSummary | null = null,
   error: TidemarkError | null = null,
 ): VolumeBackupStatus {
-  return { name, state, lagMs: state === 'complete' ? 0 : null, copying: null, error: told(error), backup };
+  return { name, state, lagMs: state === 'complete' ? 0 : null, copying: null, error: toJson(error), backup };
 }
 
-function told(error: TidemarkError | null): ErrorBody | null {
+function toJson(error: TidemarkError | null): ErrorBody | null {
   return error === null
     ? null
     : { code: error.code, message: error.message, nextStep: error.nextStep ?? null };

@@ -26,7 +26,7 @@ export interface HowToFill {
   readonly foreignKeys?: boolean;
 }
 
-export interface VolumeFiller {
+export interface BulkLoader {
   /**
    * False until `tidemark upgrade` has confirmed that every process in the cluster supports bulk loads. Until
    * then, new volumes are loaded through the log.
@@ -36,11 +36,11 @@ export interface VolumeFiller {
    * Starts a bulk load under a name that must not exist. Until `finish`, the volume is invisible and the name
    * is not reserved. Rejects with BAD_NAME, VOLUME_EXISTS, NOT_UPGRADED or NO_QUORUM.
    */
-  open(name: string, how?: HowToFill): Promise<Filling>;
+  open(name: string, how?: HowToFill): Promise<BulkLoad>;
 }
 
 /** A bulk load in progress. Its methods must be called one at a time. */
-export interface Filling {
+export interface BulkLoad {
   readonly name: string;
   readonly volume: VolumeId;
   /**
@@ -57,12 +57,12 @@ export interface Filling {
    * every PG are on disk, read back and verified, and the name refers to the volume. Rejects with
    * VOLUME_EXISTS if the name was taken meanwhile, NO_QUORUM or CORRUPT. The caller must then call `abort`.
    */
-  finish(pageCount: number): Promise<FilledVolume>;
+  finish(pageCount: number): Promise<BulkLoadedVolume>;
   /** Deletes what was loaded so far. Never rejects, and does nothing after `finish` has resolved. */
   abort(): Promise<void>;
 }
 
-export interface FilledVolume {
+export interface BulkLoadedVolume {
   readonly name: string;
   readonly volume: VolumeId;
   readonly pages: number;

@@ -15,18 +15,18 @@ import {
   type VolumeId,
 } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeManifest } from '../../src/register/codec.ts';
-import { FILLED_LSN } from '../../src/register/bulk-loaded.ts';
+import { BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
 import { placeOf } from '../../src/register/place.ts';
 import { FIRST_CONFIG_VERSION } from '../../src/register/values.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { makingTooSlow } from '../cluster/io/volume-records.ts';
 import { checkPgFits, planPgs } from '../log/write/writer-growth.ts';
-import type { FilledVolume, Filling } from './api.ts';
-import { FilledCopy } from './copy-loader.ts';
-import { FilledGroup } from './group-loader.ts';
-import { filledManifest } from './first-values.ts';
-import type { SignOfLife } from './keepalive.ts';
+import type { BulkLoadedVolume, BulkLoad } from './api.ts';
+import { CopyLoader } from './copy-loader.ts';
+import { GroupLoader } from './group-loader.ts';
+import { bulkLoadedManifest } from './first-values.ts';
+import type { Keepalive } from './keepalive.ts';
 
 /**
  * The pages in one message. Each message is copied twice for each of six nodes, and 64 MiB of such copies
@@ -34,7 +34,7 @@ import type { SignOfLife } from './keepalive.ts';
  */
 const BATCH_PAGES = (256 * KIB) / PAGE_SIZE_BYTES;
 
-export interface FillingOptions {
+export interface BulkLoadOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly crc32: Crc32;
@@ -45,26 +45,26 @@ export interface FillingOptions {
   readonly pgPages: number;
   readonly committedAtMicros: number;
   readonly foreignKeys: boolean;
-  readonly signOfLife: SignOfLife;
-  /** See FillerOptions. */
+  readonly keepalive: Keepalive;
+  /** See BulkLoaderOptions. */
   readonly maxCallMs?: number;
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
   readonly onEnded: () => void;
 }
 
-export class FillingOfVolume implements Filling {
-  readonly #options: FillingOptions;
-  readonly #groups: FilledGroup[] = [];
+export class VolumeBulkLoad implements BulkLoad {
+  readonly #options: BulkLoadOptions;
+  readonly #groups: GroupLoader[] = [];
   /** Consecutive pages of one protection group that have not been sent yet. */
   #batch = new Uint8Array(0);
   #batchFirst = 1 as PageNumber;
   #batchPages = 0;
   #lastPage = 0;
   #isGivenUp = false;
-  #finishing: Promise<FilledVolume> | null = null;
+  #finishing: Promise<BulkLoadedVolume> | null = null;
   #ending: Promise<void> | null = null;
 
-  constructor(options: FillingOptions) {
+  constructor(options: BulkLoadOptions) {
     this.#options = options;
   }
 
@@ -100,7 +100,7 @@ export class FillingOfVolume implements Filling {
     this.#lastPage = end - 1;
   }
 
-  finish(pageCount: number): Promise<FilledVolume> {
+  finish(pageCount: number): Promise<BulkLoadedVolume> {
     assert(
       this.#finishing === null && pageCount >= Math.max(1, this.#lastPage),
       'a bulk load must end only once',
@@ -118,20 +118,20 @@ export class FillingOfVolume implements Filling {
     await this.#ending;
   }
 
-  async #finish(lastPage: PageNumber): Promise<FilledVolume> {
+  async #finish(lastPage: PageNumber): Promise<BulkLoadedVolume> {
     const { named, logger, clock, committedAtMicros } = this.#options;
     await this.#send();
     await this.#groupOf(lastPage);
     for (const group of this.#groups) await group.check(committedAtMicros);
     await this.#commit(clock.now().wallMicros);
-    await this.#options.signOfLife.end();
+    await this.#options.keepalive.end();
     this.#options.onEnded();
     logger.log('info', 'bulk-loaded a new volume', {
       name: named.name,
       volume: named.volume,
       pages: lastPage,
     });
-    return { name: named.name, volume: named.volume, pages: lastPage, lsn: FILLED_LSN };
+    return { name: named.name, volume: named.volume, pages: lastPage, lsn: BULK_LOADED_LSN };
   }
 
   /** Commits the registers and installs the manifest, and only then assigns the name. */
@@ -141,7 +141,7 @@ export class FillingOfVolume implements Filling {
     const { volume } = named;
     const members = this.#groups.map((group) => group.members);
     const fields = { volume, epoch, pgPages, members, committedAtMicros, madeAtMicros };
-    const manifest = encodeManifest(filledManifest(fields));
+    const manifest = encodeManifest(bulkLoadedManifest(fields));
     this.#refuseIfGivenUp();
     await Promise.all([
       registers.createVolume('manifest', volume, placeOf(named), manifest),
@@ -185,7 +185,7 @@ export class FillingOfVolume implements Filling {
   }
 
   /** Returns the page's group. Creates it and all earlier groups if needed, even those without pages. */
-  async #groupOf(page: PageNumber): Promise<FilledGroup> {
+  async #groupOf(page: PageNumber): Promise<GroupLoader> {
     const wanted = pgOfPage(page, this.#options.pgPages);
     checkPgFits(wanted);
     while (this.#groups.length <= wanted) {
@@ -194,7 +194,7 @@ export class FillingOfVolume implements Filling {
       await group.begin();
       this.#groups.push(group);
     }
-    return this.#groups[wanted] as FilledGroup;
+    return this.#groups[wanted] as GroupLoader;
   }
 
   #membersOf(pg: PgIndex): readonly NodeId[] {
@@ -211,18 +211,18 @@ export class FillingOfVolume implements Filling {
     return planned.members;
   }
 
-  #newGroup(pg: PgIndex, members: readonly NodeId[]): FilledGroup {
+  #newGroup(pg: PgIndex, members: readonly NodeId[]): GroupLoader {
     const { clients, crc32, directory, epoch, named, maxCallMs } = this.#options;
     const { clusterId } = directory.cluster;
     const of = { clusterId, volume: named.volume, pg, epoch };
     const copies = members.map(
-      (member) => [member, new FilledCopy(member, clients.get(member), of, maxCallMs)] as const,
+      (member) => [member, new CopyLoader(member, clients.get(member), of, maxCallMs)] as const,
     );
-    return new FilledGroup(of, new Map(copies), crc32);
+    return new GroupLoader(of, new Map(copies), crc32);
   }
 
   #refuseIfGivenUp(): void {
-    if (this.#options.signOfLife.isGivenUp) throw makingTooSlow(this.name);
+    if (this.#options.keepalive.isGivenUp) throw makingTooSlow(this.name);
     if (!this.#isGivenUp) return;
     throw new TidemarkError('INTERRUPTED', `the bulk load of volume '${this.name}' was aborted`, {
       nextStep: 'Retry from the start; no partial data is left behind.',
@@ -230,9 +230,9 @@ export class FillingOfVolume implements Filling {
   }
 
   async #clearAway(): Promise<void> {
-    const { named, signOfLife, giveUp, logger, onEnded } = this.#options;
+    const { named, keepalive, giveUp, logger, onEnded } = this.#options;
     // Wait for requests in flight. One that arrived after the deletion would recreate the volume.
-    await Promise.all([signOfLife.end(), ...this.#groups.map((group) => group.settle())]);
+    await Promise.all([keepalive.end(), ...this.#groups.map((group) => group.settle())]);
     try {
       await giveUp(named);
     } catch (error) {

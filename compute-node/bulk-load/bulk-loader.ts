@@ -27,16 +27,16 @@ import {
 } from '../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import { placeSix } from '../cluster/placement.ts';
-import type { Filling, HowToFill, VolumeFiller } from './api.ts';
-import { FillingOfVolume } from './bulk-load.ts';
-import { filledRetention } from './first-values.ts';
-import { SignOfLife } from './keepalive.ts';
+import type { BulkLoad, HowToFill, BulkLoader } from './api.ts';
+import { VolumeBulkLoad } from './bulk-load.ts';
+import { bulkLoadedRetention } from './first-values.ts';
+import { Keepalive } from './keepalive.ts';
 
 const ID_CHARS = 16;
 /** The keepalive interval. An unnamed volume is deleted after two minutes without a keepalive. */
-const SIGN_OF_LIFE_MS = 20_000;
+const KEEPALIVE_MS = 20_000;
 
-export interface FillerOptions {
+export interface BulkLoaderOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly crc32: Crc32;
@@ -49,16 +49,16 @@ export interface FillerOptions {
   readonly windowMs?: number;
   /** Deletes what was created for an aborted volume. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
-  readonly signOfLifeMs?: number;
+  readonly keepaliveMs?: number;
   /** The longest wait for a storage node. The default allows time for gigabytes to reach a disk. */
   readonly maxCallMs?: number;
 }
 
-export class VolumeFillerOnNode implements VolumeFiller {
-  readonly #options: FillerOptions;
-  readonly #open = new Set<FillingOfVolume>();
+export class NodeBulkLoader implements BulkLoader {
+  readonly #options: BulkLoaderOptions;
+  readonly #open = new Set<VolumeBulkLoad>();
 
-  constructor(options: FillerOptions) {
+  constructor(options: BulkLoaderOptions) {
     this.#options = options;
   }
 
@@ -66,8 +66,8 @@ export class VolumeFillerOnNode implements VolumeFiller {
     return this.#options.directory.level.inForce >= LEVELS.filling;
   }
 
-  async open(name: string, how: HowToFill = {}): Promise<Filling> {
-    const { directory, random, clock, timers, signOfLifeMs = SIGN_OF_LIFE_MS } = this.#options;
+  async open(name: string, how: HowToFill = {}): Promise<BulkLoad> {
+    const { directory, random, clock, timers, keepaliveMs = KEEPALIVE_MS } = this.#options;
     checkVolumeName(name);
     if (!this.isPossible) throw notUpgraded();
     if ((await directory.lookup(name)) !== null) throw volumeExists(name);
@@ -79,37 +79,37 @@ export class VolumeFillerOnNode implements VolumeFiller {
       registerMembers: placeSix(nodes, await directory.loads()),
       registerGeneration: 0,
     };
-    const retention = filledRetention(
+    const retention = bulkLoadedRetention(
       named.volume,
       how.windowMs ?? this.#options.windowMs ?? DEFAULT_WINDOW_MS,
     );
     const { registers } = directory;
     await directory.records.enter(named);
-    const signOfLife = new SignOfLife(registers, timers, named, signOfLifeMs);
-    const filling = new FillingOfVolume({
+    const keepalive = new Keepalive(registers, timers, named, keepaliveMs);
+    const bulkLoad = new VolumeBulkLoad({
       ...this.#options,
       named,
       epoch: { number: 1, writerId: random.id(ID_CHARS) },
       pgPages: this.#options.pgPages ?? directory.cluster.constants.defaultPgPages,
       committedAtMicros: how.committedAtMicros ?? clock.now().wallMicros,
       foreignKeys: how.foreignKeys ?? true,
-      signOfLife,
-      onEnded: () => this.#open.delete(filling),
+      keepalive,
+      onEnded: () => this.#open.delete(bulkLoad),
     });
-    this.#open.add(filling);
+    this.#open.add(bulkLoad);
     try {
       await registers.createVolume('retention', named.volume, placeOf(named), encodeRetention(retention));
-      await filling.begin();
+      await bulkLoad.begin();
     } catch (error) {
-      await filling.abort();
+      await bulkLoad.abort();
       throw error;
     }
-    return filling;
+    return bulkLoad;
   }
 
   /** Aborts all bulk loads in progress. */
   async close(): Promise<void> {
-    await Promise.all([...this.#open].map((filling) => filling.abort()));
+    await Promise.all([...this.#open].map((bulkLoad) => bulkLoad.abort()));
   }
 }
 

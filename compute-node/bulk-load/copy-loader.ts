@@ -9,7 +9,7 @@ import type { Refusal } from '../../src/messages/refusal.ts';
 import type { StorageNodeClient } from '../../src/messages/transport.ts';
 
 /** The limit on batches in flight. It lets five nodes continue while the sixth syncs a LevelDB table. */
-const MAX_UNDER_WAY = 10;
+const MAX_IN_FLIGHT = 10;
 /** These requests wait only for the journal's next sync. */
 const BEGIN_TIMEOUT_MS = 5_000;
 /** This is long so that a compaction or a slow disk does not force a node to copy everything again. */
@@ -17,8 +17,8 @@ const PAGES_TIMEOUT_MS = 30_000;
 /** The first check request waits until all received pages are flushed. */
 const CHECK_TIMEOUT_MS = 120_000;
 
-type FillingMethod = 'beginFilling' | 'fillPages' | 'checkFilling' | 'install';
-export type RequestOf<M extends FillingMethod> = StorageNodeMethods[M]['request'];
+type BulkLoadMethod = 'beginFilling' | 'fillPages' | 'checkFilling' | 'install';
+export type RequestOf<M extends BulkLoadMethod> = StorageNodeMethods[M]['request'];
 
 /** A range of pages that is read back and verified in one request. */
 export interface Stretch {
@@ -27,12 +27,12 @@ export interface Stretch {
   readonly digest: number;
 }
 
-export class FilledCopy {
+export class CopyLoader {
   readonly #node: NodeId;
   readonly #client: StorageNodeClient | undefined;
   readonly #of: RequestOf<'beginFilling'>;
   readonly #maxCallMs: number;
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #failure: TidemarkError | null = null;
 
   /** `client` is undefined if the node belongs to the cluster but this process does not know it yet. */
@@ -61,19 +61,19 @@ export class FilledCopy {
   send(batch: RequestOf<'fillPages'>): void {
     if (this.#failure !== null) return;
     const sent = this.#attempt('fillPages', batch, PAGES_TIMEOUT_MS).finally(() =>
-      this.#underWay.delete(sent),
+      this.#inFlight.delete(sent),
     );
-    this.#underWay.add(sent);
+    this.#inFlight.add(sent);
   }
 
   /** Resolves when the copy can accept another batch or has been abandoned. */
   async whenReady(): Promise<void> {
-    while (this.#underWay.size >= MAX_UNDER_WAY) await Promise.race(this.#underWay);
+    while (this.#inFlight.size >= MAX_IN_FLIGHT) await Promise.race(this.#inFlight);
   }
 
   /** Resolves when no batch is in flight. */
   async whenIdle(): Promise<void> {
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
   }
 
   /** Makes the node flush all received pages and read them back, and compares the digests. */
@@ -104,7 +104,7 @@ export class FilledCopy {
   }
 
   /** Sends one request. A TidemarkError is recorded as the copy's failure instead of being thrown. */
-  async #attempt<M extends FillingMethod>(
+  async #attempt<M extends BulkLoadMethod>(
     method: M,
     request: RequestOf<M>,
     timeoutMs: number,

@@ -2,10 +2,10 @@
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId, type VolumeId } from '../../src/log/lsn.ts';
-import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../src/register/bulk-loaded.ts';
+import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 
-export interface FilledVolumeFields {
+export interface BulkLoadedVolumeFields {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
   readonly pgPages: number;
@@ -16,7 +16,7 @@ export interface FilledVolumeFields {
   readonly madeAtMicros: number;
 }
 
-export function filledManifest(fields: FilledVolumeFields): ManifestValue {
+export function bulkLoadedManifest(fields: BulkLoadedVolumeFields): ManifestValue {
   const { volume, epoch, pgPages, members, committedAtMicros, madeAtMicros } = fields;
   const openedAtMicros = Math.max(committedAtMicros + 1, madeAtMicros);
   return {
@@ -27,7 +27,7 @@ export function filledManifest(fields: FilledVolumeFields): ManifestValue {
     pgPages,
     pgs: members.map((six, pg) => ({
       pg: toPgIndex(pg),
-      configVersion: FILLED_CONFIG_VERSION,
+      configVersion: BULK_LOADED_CONFIG_VERSION,
       members: six,
       proposed: null,
     })),
@@ -36,19 +36,19 @@ export function filledManifest(fields: FilledVolumeFields): ManifestValue {
       {
         id: toRunId(0),
         epoch,
-        firstLsn: FILLED_LSN,
-        lastLsn: FILLED_LSN,
+        firstLsn: BULK_LOADED_LSN,
+        lastLsn: BULK_LOADED_LSN,
         parent: null,
-        closingTails: members.map(() => FILLED_LSN),
+        closingTails: members.map(() => BULK_LOADED_LSN),
         openedAtMicros: committedAtMicros,
         lastCommitTimeMicros: committedAtMicros,
       },
       {
         id: toRunId(1),
         epoch,
-        firstLsn: toLsn(FILLED_LSN + 1),
+        firstLsn: toLsn(BULK_LOADED_LSN + 1),
         lastLsn: null,
-        parent: { volume, run: toRunId(0), lsn: FILLED_LSN },
+        parent: { volume, run: toRunId(0), lsn: BULK_LOADED_LSN },
         closingTails: null,
         openedAtMicros,
         lastCommitTimeMicros: openedAtMicros,
@@ -57,6 +57,6 @@ export function filledManifest(fields: FilledVolumeFields): ManifestValue {
   };
 }
 
-export function filledRetention(volume: VolumeId, windowMs: number): RetentionValue {
-  return { format: REGISTER_FORMAT, volume, floor: FILLED_LSN, windowMs, dropped: false, pins: [] };
+export function bulkLoadedRetention(volume: VolumeId, windowMs: number): RetentionValue {
+  return { format: REGISTER_FORMAT, volume, floor: BULK_LOADED_LSN, windowMs, dropped: false, pins: [] };
 }

@@ -8,18 +8,18 @@ import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { NodeId, PageNumber, PgIndex } from '../../src/log/lsn.ts';
 import { digestWith } from '../../src/log/page-digest.ts';
 import { COPIES, WRITE_QUORUM } from '../../src/quorum/quorum.ts';
-import type { FilledCopy, RequestOf, Stretch } from './copy-loader.ts';
+import type { CopyLoader, RequestOf, Stretch } from './copy-loader.ts';
 
 /** A storage node reads back these 16 MiB in a fraction of a second. */
 const STRETCH_PAGES = 4_096;
 
-export class FilledGroup {
+export class GroupLoader {
   readonly #of: RequestOf<'beginFilling'>;
-  readonly #copies: ReadonlyMap<NodeId, FilledCopy>;
+  readonly #copies: ReadonlyMap<NodeId, CopyLoader>;
   readonly #crc32: Crc32;
   readonly #stretches: { -readonly [Field in keyof Stretch]: Stretch[Field] }[] = [];
 
-  constructor(of: RequestOf<'beginFilling'>, copies: ReadonlyMap<NodeId, FilledCopy>, crc32: Crc32) {
+  constructor(of: RequestOf<'beginFilling'>, copies: ReadonlyMap<NodeId, CopyLoader>, crc32: Crc32) {
     this.#of = of;
     this.#copies = copies;
     this.#crc32 = crc32;
@@ -54,7 +54,7 @@ export class FilledGroup {
     await this.#each((copy) => copy.check(this.#stretches, committedAtMicros));
   }
 
-  install(values: Parameters<FilledCopy['install']>[0]): Promise<void> {
+  install(values: Parameters<CopyLoader['install']>[0]): Promise<void> {
     return this.#each((copy) => copy.install(values));
   }
 
@@ -78,7 +78,7 @@ export class FilledGroup {
     }
   }
 
-  async #each(act: (copy: FilledCopy) => Promise<void>): Promise<void> {
+  async #each(act: (copy: CopyLoader) => Promise<void>): Promise<void> {
     await Promise.all([...this.#copies.values()].map(act));
     const failures = [...this.#copies.values()].flatMap(({ failure }) => failure ?? []);
     if (COPIES - failures.length < WRITE_QUORUM) throw tooFew(failures);

@@ -9,7 +9,7 @@ import { placeOf } from '../../src/register/place.ts';
 import type { NamedVolume } from '../cluster/io/directory.ts';
 import type { Registers } from '../cluster/io/registers.ts';
 
-export class SignOfLife {
+export class Keepalive {
   readonly #registers: Registers;
   readonly #named: NamedVolume;
   readonly #timer: Timer;

@@ -17,7 +17,7 @@ export interface LevelReport {
 }
 
 /** The levels that a storage node reported, or null if it did not respond. */
-export type ToldLevels = Pick<StatusReply, 'version' | 'highestLevel' | 'olderProcesses'> | null;
+export type ReportedLevels = Pick<StatusReply, 'version' | 'highestLevel' | 'olderProcesses'> | null;
 
 /**
  * A level is possible once every process supports it. An unresponsive node may run any release, so it blocks
@@ -26,7 +26,7 @@ export type ToldLevels = Pick<StatusReply, 'version' | 'highestLevel' | 'olderPr
 export function reportLevel(
   { inForce, highest }: Pick<ProcessLevel, 'inForce' | 'highest'>,
   { nodes, draining }: Pick<ClusterValue, 'nodes' | 'draining'>,
-  told: ReadonlyMap<NodeId, ToldLevels>,
+  reported: ReadonlyMap<NodeId, ReportedLevels>,
 ): LevelReport {
   let possible = highest;
   const hindrances = new Set<string>();
@@ -35,7 +35,7 @@ export function reportLevel(
     if (known < highest) hindrances.add(`${who} supports only level ${known}`);
   };
   for (const { nodeId } of nodes) {
-    const levels = told.get(nodeId) ?? null;
+    const levels = reported.get(nodeId) ?? null;
     if (levels === null) {
       if (draining.includes(nodeId) || highest === inForce) continue;
       possible = FIRST_LEVEL;
@@ -51,6 +51,6 @@ export function reportLevel(
 }
 
 /** A release that reports no level supports only the first. */
-function knownLevel(told: number): number {
-  return Math.max(FIRST_LEVEL, told);
+function knownLevel(reported: number): number {
+  return Math.max(FIRST_LEVEL, reported);
 }

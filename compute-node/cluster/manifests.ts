@@ -125,7 +125,7 @@ export interface FoundLog {
 }
 
 /** The parameters of the epoch that begins with the new manifest. */
-export interface NewTerm {
+export interface NewEpoch {
   readonly epoch: Epoch;
   readonly lal: number;
   /** The new writer's clock. */
@@ -141,15 +141,15 @@ export interface NewTerm {
  * Builds the manifest for step 5 of a takeover: closes the head run at the recovered VDL, and opens a new run
  * under the new epoch.
  */
-export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTerm): ManifestValue {
-  const { epoch, lal } = term;
+export function nextManifest(before: ManifestValue, found: FoundLog, tenure: NewEpoch): ManifestValue {
+  const { epoch, lal } = tenure;
   const head = headRun(before.runs);
   assert(
     compareEpochs(epoch, head.epoch) > 0,
     `a run of epoch ${head.epoch.number} cannot be followed by epoch ${epoch.number}`,
   );
   const lastStamp = Math.max(head.lastCommitTimeMicros, found.lastCommitTimeMicros);
-  const openedAtMicros = Math.max(lastStamp + 1, term.wallMicros);
+  const openedAtMicros = Math.max(lastStamp + 1, tenure.wallMicros);
   const opening = {
     epoch,
     lastLsn: null,
@@ -174,7 +174,7 @@ export function nextManifest(before: ManifestValue, found: FoundLog, term: NewTe
     lastCommitTimeMicros: lastStamp,
   };
   const runs = [...before.runs.slice(0, -1), closed];
-  const from = term.rewindTo === null ? { run: head.id, lsn: found.vdl } : onRun(runs, term.rewindTo);
+  const from = tenure.rewindTo === null ? { run: head.id, lsn: found.vdl } : onRun(runs, tenure.rewindTo);
   const opened: Run = {
     ...opening,
     id: toRunId(Math.max(...before.runs.map((run) => run.id)) + 1),

@@ -245,10 +245,10 @@ class Search {
         if (key !== null) questions.push({ table, tree, page, key });
       }
     }
-    const answers = await this.#readers[side].onTheWay(questions);
+    const responses = await this.#readers[side].onTheWay(questions);
     for (const [index, { table, tree, page }] of questions.entries()) {
       const bytes = data.get(page);
-      if (!answers.has(index) || bytes === undefined) continue;
+      if (!responses.has(index) || bytes === undefined) continue;
       const node = await this.#readers[side].parse(tree, page, bytes);
       this.#unexplained[side].delete(page);
       for (const child of node?.children ?? []) table.children[side].add(child);

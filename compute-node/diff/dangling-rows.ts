@@ -9,12 +9,12 @@ export interface DanglingRow {
   readonly parent: string;
 }
 
-const MAX_TOLD = 1_000;
+const MAX_REPORTED = 1_000;
 
 export async function danglingRows(side: DiffSide): Promise<readonly DanglingRow[]> {
   const rows = await queryOne(
     side,
-    `SELECT "table", rowid, parent FROM pragma_foreign_key_check LIMIT ${MAX_TOLD}`,
+    `SELECT "table", rowid, parent FROM pragma_foreign_key_check LIMIT ${MAX_REPORTED}`,
   );
   return rows.map(([table, rowid, parent]) => ({
     table: String(table),

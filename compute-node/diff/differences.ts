@@ -3,7 +3,7 @@
  * merges (merge.ts) and row restores (restore-rows.ts).
  */
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
@@ -15,7 +15,7 @@ import { type MergeOutcome, type MergeRequest, merge } from './merge.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 
 /** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
-export interface DiffWish {
+export interface DiffOptions {
   readonly from: string;
   readonly to: string;
   /** The only table to compare, or null for all tables. */
@@ -32,14 +32,14 @@ export class Differences {
   }
 
   /** Yields the changes that turn `from` into `to`. Rejects with the same errors as Timelines.resolve. */
-  async *compare({ from, to, table }: DiffWish): AsyncGenerator<DiffEvent> {
+  async *compare({ from, to, table }: DiffOptions): AsyncGenerator<DiffEvent> {
     const [left, right] = await Promise.all([this.resolve(from), this.resolve(to)]);
     yield* this.comparePoints(new Lineage(this.context.directory), left, right, table);
   }
 
   async resolve(text: string): Promise<ResolvedPoint> {
-    const { name, moment } = splitMoment(text);
-    return this.#timelines.resolve(name, moment);
+    const { name, pointInTime } = splitPointInTime(text);
+    return this.#timelines.resolve(name, pointInTime);
   }
 
   async *comparePoints(
@@ -84,7 +84,9 @@ export class Differences {
   }
 
   async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {
-    return this.context.volumes.keepOpen(splitMoment(request.from).name, () => restoreRows(this, request));
+    return this.context.volumes.keepOpen(splitPointInTime(request.from).name, () =>
+      restoreRows(this, request),
+    );
   }
 
   /** Returns the pages that have a record visible at only one of the two read points. */

@@ -5,13 +5,7 @@
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
-import {
-  type Engine,
-  type EngineConnection,
-  type ProgramEvent,
-  SqlFailure,
-  type Step,
-} from '../engine/api.ts';
+import { type Engine, type EngineConnection, type BatchEvent, SqlFailure, type Step } from '../engine/api.ts';
 import type { DiffSide, Query, Row } from './side.ts';
 
 /** The part of a volume's log that is needed to read pages at a fixed read point. */
@@ -55,7 +49,7 @@ export async function runQueries(
   const results: Row[][] = statements.map(() => []);
   let failure: SqlFailure | null = null;
   let current = 0;
-  const onEvent = (event: ProgramEvent): void => {
+  const onEvent = (event: BatchEvent): void => {
     if (event.kind === 'step-begin') current = event.step;
     else if (event.kind === 'rows') results[current]?.push(...event.rows);
     else if (event.kind === 'step-error') failure ??= new SqlFailure(event.error);

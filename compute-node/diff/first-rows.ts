@@ -15,18 +15,18 @@ export async function* firstRows(
   rowsPerTable: number,
 ): AsyncGenerator<DiffEvent | RestOfTable> {
   let table = '';
-  let told = 0;
+  let reported = 0;
   let counts = { inserts: 0, updates: 0, deletes: 0 };
   for await (const event of events) {
     if (event.kind === 'row') {
-      if (told < rowsPerTable) {
-        told += 1;
+      if (reported < rowsPerTable) {
+        reported += 1;
         yield event;
       } else counts[`${event.change.kind}s`] += 1;
       continue;
     }
     if (counts.inserts + counts.updates + counts.deletes > 0) yield { kind: 'rest', table, ...counts };
-    told = 0;
+    reported = 0;
     counts = { inserts: 0, updates: 0, deletes: 0 };
     if (event.kind === 'table') table = event.table.name;
     yield event;

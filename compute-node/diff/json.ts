@@ -10,7 +10,7 @@ import type { DiffEvent } from './diff.ts';
 import type { NumberChange } from './numbers.ts';
 import type { Row } from './side.ts';
 
-export type ToldValue =
+export type ValueJson =
   | null
   | number
   | string
@@ -18,15 +18,15 @@ export type ToldValue =
   | { readonly real: string }
   | { readonly blob: string; readonly isText?: true };
 
-export type ToldRow = readonly ToldValue[];
+export type RowJson = readonly ValueJson[];
 
 /** A change of `user_version`, `application_id` or a table's `autoincrement` counter. */
-export interface ToldNumber extends Pick<NumberChange, 'name' | 'table'> {
-  readonly before: ToldValue;
-  readonly after: ToldValue;
+export interface NumberJson extends Pick<NumberChange, 'name' | 'table'> {
+  readonly before: ValueJson;
+  readonly after: ValueJson;
 }
 
-export type ToldDiffEvent =
+export type DiffEventJson =
   | {
       readonly kind: 'schema';
       readonly change: 'created' | 'dropped' | 'altered';
@@ -36,7 +36,7 @@ export type ToldDiffEvent =
       /** The previous SQL of an altered object, otherwise null. */
       readonly before: string | null;
     }
-  | ({ readonly kind: 'number' } & ToldNumber)
+  | ({ readonly kind: 'number' } & NumberJson)
   | {
       readonly kind: 'table';
       readonly table: string;
@@ -47,13 +47,13 @@ export type ToldDiffEvent =
   | {
       readonly kind: 'insert' | 'update' | 'delete';
       readonly table: string;
-      readonly key: ToldRow;
-      readonly before: ToldRow | null;
-      readonly after: ToldRow | null;
+      readonly key: RowJson;
+      readonly before: RowJson | null;
+      readonly after: RowJson | null;
     }
   | Extract<DiffEvent, { kind: 'end' }>;
 
-export function toldDiffEvent(event: DiffEvent): ToldDiffEvent {
+export function diffEventToJson(event: DiffEvent): DiffEventJson {
   switch (event.kind) {
     case 'schema': {
       const { kind, object } = event.change;
@@ -68,7 +68,7 @@ export function toldDiffEvent(event: DiffEvent): ToldDiffEvent {
       };
     }
     case 'number':
-      return { kind: 'number', ...toldNumber(event.change) };
+      return { kind: 'number', ...numberToJson(event.change) };
     case 'table': {
       const { name, columns, keyColumns } = event.table;
       return { kind: 'table', table: name, columns, keyColumns };
@@ -79,9 +79,9 @@ export function toldDiffEvent(event: DiffEvent): ToldDiffEvent {
       return {
         kind,
         table,
-        key: toldRow(key),
-        before: before && toldRow(before),
-        after: after && toldRow(after),
+        key: rowToJson(key),
+        before: before && rowToJson(before),
+        after: after && rowToJson(after),
       };
     }
     case 'end':
@@ -89,15 +89,15 @@ export function toldDiffEvent(event: DiffEvent): ToldDiffEvent {
   }
 }
 
-export function toldNumber({ name, table, before, after }: NumberChange): ToldNumber {
-  return { name, table, before: toldValue(before), after: toldValue(after) };
+export function numberToJson({ name, table, before, after }: NumberChange): NumberJson {
+  return { name, table, before: valueToJson(before), after: valueToJson(after) };
 }
 
-export function toldRow(row: Row): ToldRow {
-  return row.map(toldValue);
+export function rowToJson(row: Row): RowJson {
+  return row.map(valueToJson);
 }
 
-function toldValue(value: SqlValue): ToldValue {
+function valueToJson(value: SqlValue): ValueJson {
   if (typeof value === 'bigint') {
     const number = Number(value);
     return Number.isSafeInteger(number) ? number : { integer: String(value) };

@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, PgIndex, VolumeId } from '../../src/log/lsn.ts';
 import type { LsnStretch } from '../../src/timeline/ancestry.ts';
-import { isKept } from '../../src/timeline/retained.ts';
+import { isRetained } from '../../src/timeline/retained.ts';
 import type { ReadPoint, Run } from '../../src/log/run.ts';
 import {
   type VisibleStretch,
@@ -64,7 +64,7 @@ export class Lineage {
         nextStep: 'Their common history can no longer be opened.',
       });
     }
-    if (!isKept(manifest.runs, retention, point)) throw gone(point);
+    if (!isRetained(manifest.runs, retention, point)) throw gone(point);
     const run = runById(manifest.runs, point.run);
     const requiredScls = manifest.pgs.map(({ pg }) => {
       const tail = run === null ? null : closingTail(run, pg);
@@ -91,7 +91,7 @@ export class Lineage {
         run: first.id,
         lsn: (first.firstLsn - 1) as Lsn,
       };
-      if (!isKept(clone.manifest.runs, clone.retention, start)) continue;
+      if (!isRetained(clone.manifest.runs, clone.retention, start)) continue;
       const requiredScls = clone.manifest.pgs.map(() => start.lsn);
       return { ...clone, point: start, requiredScls, committedAtMicros: null };
     }

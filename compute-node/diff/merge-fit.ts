@@ -50,9 +50,9 @@ export function refuseMisfits(
 function conflictClause(sql: string): string | null {
   const words = tokensOf(sql).map(({ kind, text }) => (kind === 'word' ? text.toUpperCase() : ''));
   for (const [index, word] of words.entries()) {
-    const answer = words[index + 2];
-    if (word === 'ON' && words[index + 1] === 'CONFLICT' && answer !== undefined && answer !== 'ABORT')
-      return answer;
+    const response = words[index + 2];
+    if (word === 'ON' && words[index + 1] === 'CONFLICT' && response !== undefined && response !== 'ABORT')
+      return response;
   }
   return null;
 }

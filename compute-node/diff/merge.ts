@@ -398,15 +398,15 @@ async function applyChanges(
   policy: ConflictPolicy,
 ): Promise<Pick<MergeOutcome, 'conflicts' | 'conflictCount' | 'unsettled'>> {
   if (writer.sizeBytes === 0) return { conflicts: [], conflictCount: 0, unsettled: 0 };
-  const told = await connection.applyChangeset(writer.bytes(), policy);
+  const reported = await connection.applyChangeset(writer.bytes(), policy);
   const byName = new Map([...tables.keys()].map((table) => [table.name, table]));
-  let { conflictCount } = told;
-  let unsettled = policy === 'abort' ? conflictCount : count(told.conflicts, UNSETTLED[policy]);
+  let { conflictCount } = reported;
+  let unsettled = policy === 'abort' ? conflictCount : count(reported.conflicts, UNSETTLED[policy]);
   // The kinds of conflicts beyond the reported list are unknown, so all conflicts count as unresolved.
-  if (policy !== 'abort' && conflictCount > told.conflicts.length) unsettled = conflictCount;
+  if (policy !== 'abort' && conflictCount > reported.conflicts.length) unsettled = conflictCount;
   if (policy === 'theirs' && unsettled === 0) {
     const again = new ChangesetWriter();
-    for (const conflict of told.conflicts) {
+    for (const conflict of reported.conflicts) {
       if (conflict.kind !== 'gone' || conflict.table === null) continue;
       const row = updated.get(rowName(conflict.table, conflict.key));
       if (row !== undefined) again.add(row.table, { ...row.change, kind: 'insert', before: null });
@@ -417,7 +417,7 @@ async function applyChanges(
       unsettled += more.conflictCount;
     }
   }
-  const conflicts = told.conflicts.map((conflict): MergeConflict => {
+  const conflicts = reported.conflicts.map((conflict): MergeConflict => {
     const table = conflict.table === null ? undefined : byName.get(conflict.table);
     if (table === undefined) return { ...conflict, keyColumns: [], columns: [] };
     const columns = changesetColumns(table);

@@ -129,11 +129,11 @@ async function parentsOf(
 ): Promise<readonly (string | null)[]> {
   const where = keyOf(reference.child).map((name) => `child.${quoted(name)} IS ?`);
   const sql = `SELECT ${keyList('parent', reference.parent)} ${joined(reference)} WHERE ${where.join(' AND ')} LIMIT 1`;
-  const answers = await queryIfPresent(
+  const responses = await queryIfPresent(
     side,
     childKeys.map((args) => ({ sql, args })),
   );
-  return answers.map(([row]) => (row === undefined ? null : textOfRow(row)));
+  return responses.map(([row]) => (row === undefined ? null : textOfRow(row)));
 }
 
 /** Runs the queries, and returns no rows if a table or a column exists only on the other side. */

@@ -6,7 +6,7 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { MIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { splitMoment } from '../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../engine/api.ts';
 import type { Differences } from './differences.ts';
 import { runQueries } from './engine-side.ts';
@@ -46,7 +46,7 @@ export interface RestoreOutcome {
 
 const MAX_ROWS = 100_000;
 const MAX_BYTES = 128 * MIB;
-const MAX_TOLD = 1_000;
+const MAX_REPORTED = 1_000;
 const ROWS_PER_BATCH = 200;
 const STRONG = { consistency: 'strong' } as const;
 
@@ -54,8 +54,8 @@ export async function restoreRows(
   differences: Differences,
   request: RestoreRequest,
 ): Promise<RestoreOutcome> {
-  const { name, moment } = splitMoment(request.from);
-  if (moment === null) {
+  const { name, pointInTime } = splitPointInTime(request.from);
+  if (pointInTime === null) {
     throw new TidemarkError('BAD_REQUEST', `'${request.from}' does not specify a point in time`, {
       nextStep: `Add one, as in ${name}@-15m.`,
     });
@@ -214,7 +214,7 @@ async function restore(
           counts.unchanged += 1;
         } else {
           counts.different += 1;
-          if (differentKeys.length < MAX_TOLD) differentKeys.push(keyOf(row));
+          if (differentKeys.length < MAX_REPORTED) differentKeys.push(keyOf(row));
           if (!overwrite) continue;
           counts.overwritten += 1;
           writes.push(updateQuery(plan, row, keyOf(row)));

@@ -234,8 +234,8 @@ async function fetchByKey(
     const values = (key as readonly RawValue[]).map(toSqlValue);
     return { sql: `${select} ${where}`, args: [...defaults, ...values] };
   });
-  const answers = await side.query(queries);
-  return answers.map((rows) => (rows[0] === undefined ? null : fetchedRow(rows[0])));
+  const responses = await side.query(queries);
+  return responses.map((rows) => (rows[0] === undefined ? null : fetchedRow(rows[0])));
 }
 
 /** Scans both sides in b-tree order and merge-joins them. */

@@ -111,7 +111,7 @@ async function readShapes(
   isWithoutRowid: (name: string) => boolean,
 ): Promise<ReadonlyMap<string, Shape>> {
   const shapes = new Map<string, Shape>();
-  const answers = await side.query(
+  const responses = await side.query(
     names.flatMap((name): Query[] => [
       { sql: `PRAGMA table_xinfo(${quoted(name)})`, args: [] },
       {
@@ -121,8 +121,8 @@ async function readShapes(
     ]),
   );
   for (const [index, name] of names.entries()) {
-    const info = answers[2 * index] ?? [];
-    const key = answers[2 * index + 1] ?? [];
+    const info = responses[2 * index] ?? [];
+    const key = responses[2 * index + 1] ?? [];
     const columns = info
       // Skip generated columns and the hidden columns of virtual tables.
       .filter((row) => row[6] === 0n)

@@ -130,7 +130,7 @@ class Dumper {
     /** The virtual tables that are dumped with their shadow tables. */
     const copied = new Set(
       tables.flatMap(({ name, sql, kind, isWanted }) =>
-        kind === 'virtual' && isWanted && !canBeAsked(sql) ? [name] : [],
+        kind === 'virtual' && isWanted && !canBeQueried(sql) ? [name] : [],
       ),
     );
     for (const { name, sql, kind, isWanted } of tables) {
@@ -237,7 +237,7 @@ class Dumper {
 }
 
 /** Returns true if a query returns all of the virtual table's content, or if it stores nothing itself. */
-function canBeAsked(sql: string): boolean {
+function canBeQueried(sql: string): boolean {
   const { module, options } = usingOf(sql);
   if (module === 'fts5') return !options.includes('content') && !options.includes('locale');
   return ['rtree', 'rtree_i32', 'fts5vocab', 'dbstat'].includes(module);

@@ -2,14 +2,14 @@
  * Defines the connection that the shell and the dump use. It is implemented by the Hrana client, by a server
  * stream, and by plain SQLite in tests.
  */
-import type { ProgramEvent, SqlError, SqlValue } from '../engine/api.ts';
+import type { BatchEvent, SqlError, SqlValue } from '../engine/api.ts';
 
 export interface SqlStatement {
   readonly sql: string;
   readonly args?: readonly SqlValue[];
 }
 
-export type OnEvent = (event: ProgramEvent) => void | Promise<void>;
+export type OnEvent = (event: BatchEvent) => void | Promise<void>;
 
 export interface SqlRunOptions {
   /** If true, an interrupt waits for the run to end. It is for short runs whose outcome must be known. */

@@ -7,7 +7,7 @@ import type { ScratchKey } from '../../src/adapters/encryption/scratch-file.ts';
 import type { Role } from '../../src/access/roles.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import type { RunningPrograms } from './running-batches.ts';
+import type { RunningBatches } from './running-batches.ts';
 import type { ThreadUse } from './statement-use.ts';
 
 /** bigint: INTEGER, number: REAL, string: TEXT, Uint8Array: BLOB. */
@@ -60,7 +60,7 @@ export interface SqlError {
 }
 
 /** One event of a batch's ordered output. `rows` chunks have a byte limit, so a large result streams. */
-export type ProgramEvent =
+export type BatchEvent =
   | { readonly kind: 'step-begin'; readonly step: number; readonly columns: readonly Column[] }
   | { readonly kind: 'rows'; readonly rows: readonly (readonly SqlValue[])[] }
   | {
@@ -85,7 +85,7 @@ export type ProgramEvent =
     }
   | { readonly kind: 'step-skipped'; readonly step: number };
 
-export type StepEnd = Extract<ProgramEvent, { kind: 'step-end' }>;
+export type StepEnd = Extract<BatchEvent, { kind: 'step-end' }>;
 
 /** The end event of a step that had nothing to do. */
 export const NOTHING_DONE: StepEnd = {
@@ -99,7 +99,7 @@ export const NOTHING_DONE: StepEnd = {
 };
 
 /** The state that a batch's output depends on. The engine releases output only once that state is durable. */
-export interface ProgramResult {
+export interface BatchResult {
   /** The highest CPL written or seen. VDL covers it by the time the result is returned. */
   readonly lsn: Lsn;
   readonly isAutocommit: boolean;
@@ -110,7 +110,7 @@ export interface RunOptions {
    * Receives each event once the client may see it. If it returns a promise, the engine waits for it
    * (backpressure).
    */
-  readonly onEvent: (event: ProgramEvent) => void | Promise<void>;
+  readonly onEvent: (event: BatchEvent) => void | Promise<void>;
   readonly signal?: AbortSignal;
   /** `strong` is linearizable, `session` sees at least `minLsn`, `snapshot` sees what is durable here. */
   readonly consistency: 'strong' | 'session' | 'snapshot';
@@ -148,12 +148,12 @@ export interface EngineConnection {
    * Runs a batch and resolves after its last event was delivered. Step errors arrive as events; it rejects
    * only for other failures (DEPOSED, OUTCOME_UNKNOWN, INTERRUPTED, a closed connection).
    */
-  run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult>;
+  run(steps: readonly Step[], options: RunOptions): Promise<BatchResult>;
   /**
    * Runs a script of several statements and discards their rows. Stops at the first error and rejects with it
    * as a SqlFailure.
    */
-  runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult>;
+  runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult>;
   describe(sql: string): Promise<StatementDescription>;
   /**
    * True outside a transaction, as last reported. A transaction that the engine rolled back on its own, or
@@ -266,7 +266,7 @@ export interface ConnectOptions {
 
 /** The SQL engine of one open volume. */
 export interface Engine {
-  readonly running: RunningPrograms;
+  readonly running: RunningBatches;
   connect(options: ConnectOptions): Promise<EngineConnection>;
   connectToMerge(): Promise<MergeConnection>;
   /**

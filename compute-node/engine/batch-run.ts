@@ -14,16 +14,16 @@
 import type { TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
-import type { ProgramEvent } from './api.ts';
+import type { BatchEvent } from './api.ts';
 import { outcomeUnknown } from './outcome.ts';
-import type { ProgramUse } from './statement-use.ts';
-import type { FromWorker, ProgramDone } from './worker-messages.ts';
+import type { BatchUse } from './statement-use.ts';
+import type { FromWorker, BatchDone } from './worker-messages.ts';
 
 export type OutputMessage = Extract<FromWorker, { readonly kind: 'output' }>;
 
 export interface FinishedRun {
   readonly lsn: Lsn;
-  readonly done: ProgramDone;
+  readonly done: BatchDone;
 }
 
 interface Piece {
@@ -32,23 +32,23 @@ interface Piece {
   readonly credit: (bytes: number) => void;
 }
 
-export interface ProgramRunOptions {
+export interface BatchRunOptions {
   readonly volume: VolumeLog;
   readonly isStrong: boolean;
-  readonly onEvent: ((event: ProgramEvent) => void | Promise<void>) | null;
+  readonly onEvent: ((event: BatchEvent) => void | Promise<void>) | null;
   /** Reports, for flow control, that `bytes` of output were delivered. */
   readonly credit: (bytes: number) => void;
   /** Cancels the rest of the batch. */
   readonly cancel: () => void;
   /** Collects the batch's metrics. If absent, none are collected. */
-  readonly use?: ProgramUse;
+  readonly use?: BatchUse;
   /** Called when the worker has finished the batch, whether or not the result can be delivered. */
-  readonly onDone: (done: ProgramDone) => void;
+  readonly onDone: (done: BatchDone) => void;
 }
 
-export class ProgramRun {
+export class BatchRun {
   readonly finished: Promise<FinishedRun>;
-  readonly #options: ProgramRunOptions;
+  readonly #options: BatchRunOptions;
   /** The queued output. The first piece is being released. */
   readonly #pieces: Piece[] = [];
   #resolve!: (result: FinishedRun) => void;
@@ -59,7 +59,7 @@ export class ProgramRun {
   #hasCommitted = false;
   #failure: { readonly error: unknown } | null = null;
 
-  constructor(options: ProgramRunOptions) {
+  constructor(options: BatchRunOptions) {
     this.#options = options;
     this.finished = new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -162,7 +162,7 @@ export class ProgramRun {
    * Ends the batch. The client gets an LSN for later session reads: it is durable, never lower than the
    * previous one, and a commit boundary. The data that the client saw is the same there as at `seenLsn`.
    */
-  #end(seenLsn: Lsn, done: ProgramDone): void {
+  #end(seenLsn: Lsn, done: BatchDone): void {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#options.onDone(done);

@@ -1,6 +1,6 @@
 /**
  * Implements EngineConnection on the main thread. It sends batches to the worker in order and receives their
- * results through ProgramRun.
+ * results through BatchRun.
  */
 import { assert } from '../../src/base/assert.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -10,22 +10,22 @@ import {
   type ChangesetOutcome,
   type ConflictPolicy,
   type MergeConnection,
-  type ProgramResult,
+  type BatchResult,
   type RunOptions,
   SqlFailure,
   type StatementDescription,
   type Step,
 } from './api.ts';
 import { interrupted } from './outcome.ts';
-import { type FinishedRun, type OutputMessage, ProgramRun } from './batch-run.ts';
-import type { RunningPrograms } from './running-batches.ts';
+import { type FinishedRun, type OutputMessage, BatchRun } from './batch-run.ts';
+import type { RunningBatches } from './running-batches.ts';
 import { EVERY_RUN } from './shared-state.ts';
-import { ProgramUse, type StatementMeter } from './statement-use.ts';
-import type { ProgramSource, ToWorker } from './worker-messages.ts';
+import { BatchUse, type StatementMeter } from './statement-use.ts';
+import type { BatchSource, ToWorker } from './worker-messages.ts';
 
 export interface ConnectionLink {
   readonly volume: VolumeLog;
-  readonly running: RunningPrograms;
+  readonly running: RunningBatches;
   /** Receives statement metrics. If absent, none are collected. */
   readonly meter?: StatementMeter;
   send(message: ToWorker): void;
@@ -52,7 +52,7 @@ export class ClientConnection implements MergeConnection {
   readonly slot: number;
   readonly #link: ConnectionLink;
   /** The unfinished batches in the order sent. The first one is running. */
-  readonly #runs = new Map<number, ProgramRun>();
+  readonly #runs = new Map<number, BatchRun>();
   /** The ids in `#runs` that were cancelled. */
   readonly #cancelled = new Set<number>();
   /** The tail of a promise chain that makes each call wait until the previous one was sent. */
@@ -97,12 +97,12 @@ export class ClientConnection implements MergeConnection {
     return this.#holdsWriterLock && this.#link.isWriterLockWanted();
   }
 
-  async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const { lsn } = await this.#run({ kind: 'steps', steps }, options, options.onEvent);
     return { lsn, isAutocommit: this.isAutocommit };
   }
 
-  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
+  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     const { lsn, done } = await this.#run({ kind: 'script', sql }, options, null);
     if (done.error !== null) throw new SqlFailure(done.error);
     return { lsn, isAutocommit: this.isAutocommit };
@@ -116,7 +116,7 @@ export class ClientConnection implements MergeConnection {
   }
 
   async applyChangeset(changeset: Uint8Array, policy: ConflictPolicy): Promise<ChangesetOutcome> {
-    const source: ProgramSource = { kind: 'changeset', changeset, policy };
+    const source: BatchSource = { kind: 'changeset', changeset, policy };
     const { done } = await this.#run(source, { consistency: 'strong' }, null);
     if (done.error !== null) throw new SqlFailure(done.error);
     assert(done.changeset !== null, 'applying a changeset returned no outcome');
@@ -184,7 +184,7 @@ export class ClientConnection implements MergeConnection {
   }
 
   async #run(
-    source: ProgramSource,
+    source: BatchSource,
     options: Consistency,
     onEvent: RunOptions['onEvent'] | null,
   ): Promise<FinishedRun> {
@@ -202,8 +202,8 @@ export class ClientConnection implements MergeConnection {
 
     const id = this.#link.nextRun();
     const { meter } = this.#link;
-    const use = meter?.isMeasuring === true ? new ProgramUse(meter) : null;
-    const run = new ProgramRun({
+    const use = meter?.isMeasuring === true ? new BatchUse(meter) : null;
+    const run = new BatchRun({
       volume: this.#link.volume,
       isStrong: consistency === 'strong',
       onEvent,
@@ -235,7 +235,7 @@ export class ClientConnection implements MergeConnection {
       this.#runs.delete(id);
       if (this.#cancelled.delete(id)) this.#interruptFirst();
       this.#link.running.end(listed);
-      use?.tell(source);
+      use?.report(source);
     }
   }
 

@@ -73,7 +73,7 @@ export class EngineThread {
     if (this.#isOver) return;
     this.#isOver = true;
     this.shared.setFlag('closed', 1);
-    this.shared.announcePageAnswer();
+    this.shared.announcePageResponse();
     this.#stopListening();
     if (this.#flushHandle !== null) clearImmediate(this.#flushHandle);
     this.#pagePort.close();

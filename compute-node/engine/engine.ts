@@ -32,7 +32,7 @@ import { exportPages } from './export-database.ts';
 import { processMemoryBudget } from './wasm/memory-budget.ts';
 import { closedError, MtrIntake } from './mtr-intake.ts';
 import { ReaderPool } from './reader-pool.ts';
-import { RunningPrograms } from './running-batches.ts';
+import { RunningBatches } from './running-batches.ts';
 import { SharedPages } from './shared-pages.ts';
 import { SharedState, type WideCell } from './shared-state.ts';
 import { internalMeter, type StatementMeter } from './statement-use.ts';
@@ -82,7 +82,7 @@ export async function openEngine(options: OpenEngineOptions): Promise<Engine> {
 
 class VolumeEngine implements Engine {
   readonly ready: Promise<void>;
-  readonly running: RunningPrograms;
+  readonly running: RunningBatches;
   readonly #options: OpenEngineOptions;
   readonly #volume: VolumeLog;
   readonly #pages: SharedPages;
@@ -115,7 +115,7 @@ class VolumeEngine implements Engine {
     const { volume, workerUrl, worker, limits } = options;
     this.#options = options;
     this.#volume = volume;
-    this.running = new RunningPrograms(volume.name);
+    this.running = new RunningBatches(volume.name);
     this.#enforcesForeignKeys = options.enforcesForeignKeys ?? true;
     processMemoryBudget.setLimit(limits.sqlMemoryBytes);
     this.#pages = SharedPages.create(limits.pageCacheBytes);
@@ -146,7 +146,7 @@ class VolumeEngine implements Engine {
       },
     });
     this.#intake = new MtrIntake(volume, shared, {
-      onNews: () => this.#tellNews(),
+      onUpdates: () => this.#reportUpdates(),
       onObstacle: (obstacle) => this.#send({ kind: 'obstacle', obstacle }),
       onRefused: (error) => this.#end(error),
     });
@@ -237,13 +237,13 @@ class VolumeEngine implements Engine {
   ): AsyncGenerator<Uint8Array> {
     this.#refuseEnded();
     const at = this.#volume.vdl;
-    const underWay = { at };
-    this.#exports.add(underWay);
+    const inFlight = { at };
+    this.#exports.add(inFlight);
     try {
       await this.#volume.confirmReadable();
       yield* exportPages(this.#volume, at, onProgress);
     } finally {
-      this.#exports.delete(underWay);
+      this.#exports.delete(inFlight);
     }
   }
 
@@ -271,7 +271,7 @@ class VolumeEngine implements Engine {
       readers.reduce((sum, thread) => sum + thread.shared.get(cell), shared.get(cell));
     return {
       connections: this.#connections.size,
-      transfers: this.#exports.size + (this.#import.isUnderWay ? 1 : 0),
+      transfers: this.#exports.size + (this.#import.isInFlight ? 1 : 0),
       openTransactions: shared.get('openTransactions'),
       readerThreads: readers.length,
       pageCache: {
@@ -288,7 +288,7 @@ class VolumeEngine implements Engine {
   }
 
   get isAtRest(): boolean {
-    const isTransferring = this.#exports.size > 0 || this.#import.isUnderWay;
+    const isTransferring = this.#exports.size > 0 || this.#import.isInFlight;
     return !isTransferring && [...this.#connections.values()].every((c) => c.isAtRest && !c.hasState);
   }
 
@@ -315,12 +315,12 @@ class VolumeEngine implements Engine {
   async #leaveWith(reason: TidemarkError): Promise<void> {
     this.#leaving = reason;
     this.#draining?.end();
-    await untilClosed(this.#handedOverIsDurable());
+    await untilClosed(this.#submittedIsDurable());
     this.#end(reason);
   }
 
   /** Waits until all submitted MTRs are durable and their clients have been notified. */
-  async #handedOverIsDurable(): Promise<void> {
+  async #submittedIsDurable(): Promise<void> {
     await this.#volume.whenDurable(this.#volume.headLsn).catch(() => undefined);
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -391,7 +391,7 @@ class VolumeEngine implements Engine {
     }
     if (!hasMtrs) return;
     this.#intake.updateWritable();
-    this.#tellNewsIfWanted();
+    this.#reportUpdatesIfWanted();
   }
 
   #handle(message: FromWorker, confirm: () => Promise<void>): void {
@@ -452,14 +452,14 @@ class VolumeEngine implements Engine {
   #onVdl(vdl: Lsn): void {
     this.#writer.shared.vdl = vdl;
     this.#intake.updateWritable();
-    this.#tellNewsIfWanted();
+    this.#reportUpdatesIfWanted();
   }
 
-  #tellNewsIfWanted(): void {
-    if (this.#writer.shared.flag('wantsNews') === 1) this.#tellNews();
+  #reportUpdatesIfWanted(): void {
+    if (this.#writer.shared.flag('wantsNews') === 1) this.#reportUpdates();
   }
 
-  #tellNews(): void {
+  #reportUpdates(): void {
     if (this.#ended !== null) return;
     this.#writer.shared.setFlag('wantsNews', 0);
     this.#send({ kind: 'news' });
@@ -476,7 +476,7 @@ class VolumeEngine implements Engine {
       this.#volume.reportReadPoint(toLsn(lowest));
     } else if (inWorker < vdl) {
       // An idle worker does not update its read point, so wake it up.
-      this.#tellNews();
+      this.#reportUpdates();
     }
   }
 
@@ -494,7 +494,7 @@ class VolumeEngine implements Engine {
       this.#closing !== null &&
       this.#connections.size === 0 &&
       this.#exports.size === 0 &&
-      !this.#import.isUnderWay;
+      !this.#import.isInFlight;
     for (const leave of this.#leave) leave();
     for (const connection of [...this.#connections.values()]) connection.end(reason);
     this.#import.abandon(reason);

@@ -10,7 +10,7 @@ import type { TransferProgress } from './api.ts';
 import { databasePages } from './database-file/sqlite-header.ts';
 
 const PAGES_PER_READ = 64;
-const READS_UNDER_WAY = 4;
+const READS_IN_FLIGHT = 4;
 
 /**
  * Yields the file in chunks. An empty database is an empty file, as in SQLite. The lock-byte page is never
@@ -26,19 +26,19 @@ export async function* exportPages(
   const pages = databasePages(first.data);
   const totalBytes = pages * PAGE_SIZE_BYTES;
   const reads: Promise<readonly PageVersion[]>[] = [];
-  let asked = 0;
+  let requested = 0;
   let given = 0;
-  const ask = (): void => {
-    const count = Math.min(PAGES_PER_READ, pages - asked);
-    const wanted = Array.from({ length: count }, (_, i) => toPageNumber(asked + i + 1));
-    asked += count;
+  const request = (): void => {
+    const count = Math.min(PAGES_PER_READ, pages - requested);
+    const wanted = Array.from({ length: count }, (_, i) => toPageNumber(requested + i + 1));
+    requested += count;
     const read = volume.readPages(at, wanted);
     // Avoid an unhandled rejection. The error is thrown when the read is awaited.
     read.catch(() => {});
     reads.push(read);
   };
   while (given < pages) {
-    while (asked < pages && reads.length < READS_UNDER_WAY) ask();
+    while (requested < pages && reads.length < READS_IN_FLIGHT) request();
     const versions = await (reads.shift() as Promise<readonly PageVersion[]>);
     const chunk = new Uint8Array(versions.length * PAGE_SIZE_BYTES);
     versions.forEach(({ data }, i) => {

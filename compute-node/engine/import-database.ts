@@ -36,7 +36,7 @@ import type { CheckResult, CheckSetup } from './worker-messages.ts';
  */
 const PAGES_PER_MTR = 256;
 /** The limit on pages that are submitted but not yet durable. */
-const MAX_PAGES_UNDER_WAY = 4_096;
+const MAX_PAGES_IN_FLIGHT = 4_096;
 /** SQLite's quick check reads the whole file, so it is skipped for files larger than this. */
 const MAX_CHECKED_BYTES = 256 * MIB;
 const WRITABLE_TIMEOUT_MS = 30_000;
@@ -118,24 +118,24 @@ export async function openPages(
 }
 
 /** Submits all pages to the volume. Returns the last CPL, before which none of the import is visible. */
-export async function handOverPages(
+export async function submitPages(
   volume: VolumeLog,
   source: ImportSource,
   present: PresentHeader,
   onProgress: (progress: TransferProgress) => void,
 ): Promise<Lsn> {
   const totalBytes = source.pages * PAGE_SIZE_BYTES;
-  const underWay: { readonly cpl: Lsn; readonly pages: number }[] = [];
-  let pagesUnderWay = 0;
+  const inFlight: { readonly cpl: Lsn; readonly pages: number }[] = [];
+  let pagesInFlight = 0;
   let cpl = volume.headLsn;
   let end = source.pages;
   while (end > 0) {
     // Wait before the next MTR rather than after the previous one: once page 1 is submitted, a failure no
     // longer guarantees that nothing was imported.
-    while (pagesUnderWay > MAX_PAGES_UNDER_WAY) {
-      const oldest = underWay.shift() as { readonly cpl: Lsn; readonly pages: number };
+    while (pagesInFlight > MAX_PAGES_IN_FLIGHT) {
+      const oldest = inFlight.shift() as { readonly cpl: Lsn; readonly pages: number };
       await volume.whenDurable(oldest.cpl);
-      pagesUnderWay -= oldest.pages;
+      pagesInFlight -= oldest.pages;
     }
     const first = Math.max(1, end - PAGES_PER_MTR + 1);
     const bytes = await source.read(first, end - first + 1);
@@ -143,8 +143,8 @@ export async function handOverPages(
     const changes = imagesOf(bytes, first);
     if (changes.length > 0) {
       cpl = await submit(volume, changes);
-      underWay.push({ cpl, pages: changes.length });
-      pagesUnderWay += changes.length;
+      inFlight.push({ cpl, pages: changes.length });
+      pagesInFlight += changes.length;
     }
     end = first - 1;
     onProgress({ doneBytes: totalBytes - end * PAGE_SIZE_BYTES, totalBytes });

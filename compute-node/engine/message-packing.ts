@@ -8,7 +8,7 @@ import { isNativeAccelerationEnabled, Packr, RESET_BUFFER_MODE } from 'msgpackr'
 import type { Statement } from './api.ts';
 import { hasEscapedBytes } from './exact-text.ts';
 import { MESSAGE_SHAPES } from './message-shapes.ts';
-import type { FromWorker, ProgramSource, ToWorker } from './worker-messages.ts';
+import type { FromWorker, BatchSource, ToWorker } from './worker-messages.ts';
 
 type Message = ToWorker | FromWorker;
 
@@ -67,7 +67,7 @@ function goesAsItIs(message: Message): boolean {
   }
 }
 
-function isLargeSource(source: ProgramSource): boolean {
+function isLargeSource(source: BatchSource): boolean {
   if (source.kind === 'changeset') return source.changeset.length > MAX_PACKED_BYTES;
   if (source.kind !== 'steps') return source.sql.length > MAX_PACKED_BYTES;
   let length = 0;

@@ -25,11 +25,11 @@ interface WaitingMtr {
 export class MtrIntake {
   readonly #volume: VolumeLog;
   readonly #shared: SharedState;
-  readonly #onNews: () => void;
+  readonly #onUpdates: () => void;
   readonly #onObstacle: (obstacle: WriteObstacle | null) => void;
   readonly #onRefused: (error: TidemarkError) => void;
   readonly #waiting: WaitingMtr[] = [];
-  #told: WriteObstacle | null = null;
+  #reported: WriteObstacle | null = null;
   #isWatching = false;
   #isClosed = false;
 
@@ -37,14 +37,14 @@ export class MtrIntake {
     volume: VolumeLog,
     shared: SharedState,
     handlers: {
-      readonly onNews: () => void;
+      readonly onUpdates: () => void;
       readonly onObstacle: (obstacle: WriteObstacle | null) => void;
       readonly onRefused: (error: TidemarkError) => void;
     },
   ) {
     this.#volume = volume;
     this.#shared = shared;
-    this.#onNews = handlers.onNews;
+    this.#onUpdates = handlers.onUpdates;
     this.#onObstacle = handlers.onObstacle;
     this.#onRefused = handlers.onRefused;
   }
@@ -65,16 +65,16 @@ export class MtrIntake {
     const isWritable = this.#volume.writable && this.isEmpty;
     if (isWritable !== (this.#shared.flag('writable') === 1)) {
       this.#shared.setFlag('writable', isWritable ? 1 : 0);
-      if (isWritable) this.#onNews();
+      if (isWritable) this.#onUpdates();
     }
-    this.#tellObstacle(isWritable ? null : this.#volume.obstacle);
+    this.#reportObstacle(isWritable ? null : this.#volume.obstacle);
     if (!isWritable) void this.#watch();
   }
 
-  #tellObstacle(obstacle: WriteObstacle | null): void {
-    const { why, isLasting } = this.#told ?? {};
+  #reportObstacle(obstacle: WriteObstacle | null): void {
+    const { why, isLasting } = this.#reported ?? {};
     if (obstacle?.why === why && obstacle?.isLasting === isLasting) return;
-    this.#told = obstacle;
+    this.#reported = obstacle;
     this.#onObstacle(obstacle);
   }
 

@@ -9,7 +9,7 @@ import { type Lsn, toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { SharedState } from './shared-state.ts';
-import type { PageAnswer } from './worker-messages.ts';
+import type { PageResponse } from './worker-messages.ts';
 
 export class PageService {
   readonly #volume: VolumeLog;
@@ -23,16 +23,16 @@ export class PageService {
   }
 
   async serve(request: number, at: Lsn, pages: readonly number[]): Promise<void> {
-    let answer: PageAnswer;
+    let response: PageResponse;
     try {
-      answer = pack(request, at, pages, await this.#volume.readPages(at, pages.map(toPageNumber)));
+      response = pack(request, at, pages, await this.#volume.readPages(at, pages.map(toPageNumber)));
     } catch (error) {
       const code = isTidemarkError(error) ? error.code : 'INTERNAL';
       const message = error instanceof Error ? error.message : String(error);
-      answer = { request, error: { code, message: `a page could not be read from storage: ${message}` } };
+      response = { request, error: { code, message: `a page could not be read from storage: ${message}` } };
     }
-    this.#port.postMessage(answer, answer.error === null ? [answer.data.buffer] : []);
-    this.#shared.announcePageAnswer();
+    this.#port.postMessage(response, response.error === null ? [response.data.buffer] : []);
+    this.#shared.announcePageResponse();
   }
 }
 
@@ -41,7 +41,7 @@ function pack(
   at: Lsn,
   pages: readonly number[],
   versions: readonly PageVersion[],
-): PageAnswer {
+): PageResponse {
   const lsns: number[] = [];
   const data = new Uint8Array(versions.reduce((sum, v) => sum + (v.lsn === 0 ? 0 : PAGE_SIZE_BYTES), 0));
   let offset = 0;

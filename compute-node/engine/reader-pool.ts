@@ -84,7 +84,7 @@ export class ReaderPool {
     const { volume } = this.#options;
     const job: Job = { read, sinceMs: performance.now(), onEnd, ungivenBytes: 0, timer: null };
     if (this.#options.isInterrupted(read)) {
-      this.#answer(job, INTERRUPTED);
+      this.#respond(job, INTERRUPTED);
       return;
     }
     // Pages above VDL exist only in the writer thread, and the result could not be released earlier anyway.
@@ -93,7 +93,7 @@ export class ReaderPool {
       const error = await volume.whenDurable(read.readPoint).then(() => null, asSqlError);
       if (!this.#early.delete(job)) return;
       if (error !== null) {
-        this.#answer(job, error);
+        this.#respond(job, error);
         return;
       }
     }
@@ -113,8 +113,8 @@ export class ReaderPool {
       read.connection === connection && (run === null || read.run === run);
     const waiting = [...this.#early, ...this.#waiting].find(isMeant);
     if (waiting !== undefined) this.#refuse(waiting, INTERRUPTED);
-    for (const [program, untaken] of this.#untaken) {
-      if (untaken.connection === connection && (run === null || run === program)) untaken.goOn?.();
+    for (const [batch, untaken] of this.#untaken) {
+      if (untaken.connection === connection && (run === null || run === batch)) untaken.goOn?.();
     }
     for (const { thread, jobs } of this.#readers) {
       const job = jobs.get(connection);
@@ -266,10 +266,10 @@ export class ReaderPool {
   /** Fails a read that has not started. */
   #refuse(job: Job, why: Pick<SqlError, 'code' | 'message' | 'nextStep'>): void {
     this.#leaveLine(job);
-    this.#answer(job, why);
+    this.#respond(job, why);
   }
 
-  #answer(job: Job, why: Pick<SqlError, 'code' | 'message' | 'nextStep'>): void {
+  #respond(job: Job, why: Pick<SqlError, 'code' | 'message' | 'nextStep'>): void {
     const { connection, run, step, readPoint } = job.read;
     const error: SqlError = { ...why, extendedCode: null, offset: null };
     this.#options.onOutput(

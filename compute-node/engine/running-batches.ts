@@ -4,14 +4,14 @@
  */
 import { randomInt } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { ProgramSource } from './worker-messages.ts';
+import type { BatchSource } from './worker-messages.ts';
 
 /** Listings truncate SQL text to this length. */
 const MAX_SHOWN_CHARACTERS = 1_024;
 /** Characters that are easy to distinguish, read aloud and type. */
 const ID_LETTERS = '23456789abcdefghjkmnpqrstuvwxyz';
 /** The random id of this process's incarnation, one of 31^8. */
-const LIFE = Array.from({ length: 8 }, () => ID_LETTERS[randomInt(ID_LETTERS.length)]).join('');
+const INCARNATION = Array.from({ length: 8 }, () => ID_LETTERS[randomInt(ID_LETTERS.length)]).join('');
 let lastNumber = 0;
 
 export interface RunningStatement {
@@ -33,33 +33,33 @@ export interface ListedRun {
   fail(error: unknown): void;
 }
 
-interface Program {
+interface RunningBatch {
   readonly number: number;
   readonly startMs: number;
-  readonly source: ProgramSource;
+  readonly source: BatchSource;
   readonly run: ListedRun;
-  previous: Program | null;
-  next: Program | null;
+  previous: RunningBatch | null;
+  next: RunningBatch | null;
 }
 
-export class RunningPrograms {
+export class RunningBatches {
   readonly #volume: string;
   /**
    * The head of a linked list. A Map would produce garbage for each of these short-lived entries, which V8
    * keeps until its next full collection.
    */
-  #first: Program | null = null;
-  #last: Program | null = null;
+  #first: RunningBatch | null = null;
+  #last: RunningBatch | null = null;
 
   constructor(volume: string) {
     this.#volume = volume;
   }
 
   /** Registers a batch and returns the entry to pass to `end`. */
-  begin(source: ProgramSource, run: ListedRun): Program {
+  begin(source: BatchSource, run: ListedRun): RunningBatch {
     lastNumber += 1;
     const previous = this.#last;
-    const program: Program = {
+    const batch: RunningBatch = {
       number: lastNumber,
       startMs: performance.now(),
       source,
@@ -67,36 +67,36 @@ export class RunningPrograms {
       previous,
       next: null,
     };
-    if (previous === null) this.#first = program;
-    else previous.next = program;
-    this.#last = program;
-    return program;
+    if (previous === null) this.#first = batch;
+    else previous.next = batch;
+    this.#last = batch;
+    return batch;
   }
 
-  end(program: Program): void {
-    const { previous, next } = program;
+  end(batch: RunningBatch): void {
+    const { previous, next } = batch;
     if (previous === null) this.#first = next;
     else previous.next = next;
     if (next === null) this.#last = previous;
     else next.previous = previous;
-    program.previous = null;
-    program.next = null;
+    batch.previous = null;
+    batch.next = null;
   }
 
   /** Returns the running batches, oldest first. */
   list(): readonly RunningStatement[] {
-    return [...this.#all()].map((program) => this.#statement(program));
+    return [...this.#all()].map((batch) => this.#statement(batch));
   }
 
   /** Kills a batch, or returns null if it is not running here. `ended` resolves once it has stopped. */
   kill(id: string): { readonly statement: RunningStatement; readonly ended: Promise<void> } | null {
     const number = numberOf(id);
-    const program = [...this.#all()].find((other) => other.number === number);
-    if (program === undefined) return null;
-    const statement = this.#statement(program);
+    const batch = [...this.#all()].find((other) => other.number === number);
+    if (batch === undefined) return null;
+    const statement = this.#statement(batch);
     const over = (): void => {};
-    const ended = program.run.finished.then(over, over);
-    program.run.fail(
+    const ended = batch.run.finished.then(over, over);
+    batch.run.fail(
       new TidemarkError('KILLED', 'the statement was cancelled by an operator of the compute node', {
         nextStep: 'Check with the operator before you retry. If a transaction is open, send ROLLBACK.',
       }),
@@ -104,13 +104,13 @@ export class RunningPrograms {
     return { statement, ended };
   }
 
-  *#all(): Generator<Program> {
-    for (let program = this.#first; program !== null; program = program.next) yield program;
+  *#all(): Generator<RunningBatch> {
+    for (let batch = this.#first; batch !== null; batch = batch.next) yield batch;
   }
 
-  #statement({ number, startMs, source, run }: Program): RunningStatement {
+  #statement({ number, startMs, source, run }: RunningBatch): RunningStatement {
     return {
-      id: `${LIFE}-${number}`,
+      id: `${INCARNATION}-${number}`,
       volume: this.#volume,
       ageMs: Math.round(performance.now() - startMs),
       waitsFor: run.waitsFor,
@@ -126,11 +126,13 @@ export function wasRunningHere(id: string): boolean {
 }
 
 function numberOf(id: string): number | null {
-  const [life, digits = '', ...rest] = id.split('-');
-  return life === LIFE && rest.length === 0 && /^[1-9]\d{0,15}$/.test(digits) ? Number(digits) : null;
+  const [incarnation, digits = '', ...rest] = id.split('-');
+  return incarnation === INCARNATION && rest.length === 0 && /^[1-9]\d{0,15}$/.test(digits)
+    ? Number(digits)
+    : null;
 }
 
-function textOf(source: ProgramSource): string {
+function textOf(source: BatchSource): string {
   switch (source.kind) {
     case 'steps': {
       let text = '';

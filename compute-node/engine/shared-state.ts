@@ -114,13 +114,13 @@ export class SharedState {
   }
 
   /** Wakes the worker. The main thread calls this after it posts a response on the page port. */
-  announcePageAnswer(): void {
+  announcePageResponse(): void {
     Atomics.add(this.#flags, FLAG.pageAnswers, 1);
     Atomics.notify(this.#flags, FLAG.pageAnswers);
   }
 
   /** Blocks the worker until pageAnswers differs from `seen` or the timeout expires. */
-  waitForPageAnswer(seen: number, timeoutMs: number): void {
+  waitForPageResponse(seen: number, timeoutMs: number): void {
     Atomics.wait(this.#flags, FLAG.pageAnswers, seen, timeoutMs);
   }
 
@@ -133,8 +133,8 @@ export class SharedState {
   }
 
   isInterrupted(slot: number, run: number): boolean {
-    const asked = Atomics.load(this.#interrupts, this.#cellOf(slot));
-    return asked === run || asked === EVERY_RUN;
+    const requested = Atomics.load(this.#interrupts, this.#cellOf(slot));
+    return requested === run || requested === EVERY_RUN;
   }
 
   #cellOf(slot: number): number {

@@ -2,8 +2,8 @@
  * Collects each statement's resource use and wait times for a StatementMeter. A batch's waits for the quorum
  * and for its client are attributed to its last statement, which is usually the one that commits.
  */
-import type { Column, ProgramEvent } from './api.ts';
-import type { ProgramDone, ProgramSource } from './worker-messages.ts';
+import type { Column, BatchEvent } from './api.ts';
+import type { BatchDone, BatchSource } from './worker-messages.ts';
 
 /** A statement's resource use, as measured by the thread that ran it. */
 export interface ThreadUse {
@@ -60,20 +60,20 @@ interface Step {
   readonly index: number;
   columns: readonly Column[];
   rowsReturned: number;
-  end: Extract<ProgramEvent, { readonly kind: 'step-end' | 'step-error' }> | null;
+  end: Extract<BatchEvent, { readonly kind: 'step-end' | 'step-error' }> | null;
 }
 
 const NO_COLUMNS: readonly Column[] = [];
 const NO_USE: ThreadUse = { pagesRead: 0, pagesFetched: 0, storageMs: 0, lockMs: 0, unwritableMs: 0 };
 
 /** Collects the metrics of one batch. */
-export class ProgramUse {
+export class BatchUse {
   readonly #startMs = this.nowMs();
   readonly #steps: Step[] = [];
   #quorumMs = 0;
   #clientMs = 0;
   #redoBytes = 0;
-  #done: ProgramDone | null = null;
+  #done: BatchDone | null = null;
   readonly #meter: StatementMeter;
 
   constructor(meter: StatementMeter) {
@@ -96,7 +96,7 @@ export class ProgramUse {
     this.#clientMs += this.nowMs() - sinceMs;
   }
 
-  note(event: ProgramEvent): void {
+  note(event: BatchEvent): void {
     switch (event.kind) {
       case 'step-begin':
         this.#steps.push({ index: event.step, columns: event.columns, rowsReturned: 0, end: null });
@@ -119,18 +119,18 @@ export class ProgramUse {
   }
 
   /** Records that the worker has finished the batch. */
-  end(done: ProgramDone): void {
+  end(done: BatchDone): void {
     this.#done = done;
   }
 
-  tell(source: ProgramSource): void {
+  report(source: BatchSource): void {
     const done = this.#done;
     const elapsedMs = this.nowMs() - this.#startMs;
     if (source.kind === 'script') {
       // SQLite never parsed the text after the failed statement.
       const outcome = done === null || done.error !== null ? 'not-understood' : 'ok';
       const step = { columns: NO_COLUMNS, rowsReturned: 0, rowsRead: 0, rowsWritten: 0 };
-      this.#tellOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true);
+      this.#reportOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true);
       return;
     }
     if (source.kind !== 'steps') return;
@@ -148,11 +148,11 @@ export class ProgramUse {
       // An error without usage data means that SQLite never started the statement.
       const isKnown = end?.kind !== 'step-error' || end.use !== undefined;
       const outcome = end?.kind === 'step-end' ? 'ok' : isKnown ? 'failed' : 'not-understood';
-      this.#tellOne(sql, outcome, takenMs, end?.use ?? NO_USE, counts, isLast);
+      this.#reportOne(sql, outcome, takenMs, end?.use ?? NO_USE, counts, isLast);
     }
   }
 
-  #tellOne(
+  #reportOne(
     sql: string,
     outcome: StatementUse['outcome'],
     elapsedMs: number,

@@ -7,7 +7,7 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 import type { ImportSource, TransferProgress } from './api.ts';
 import { brokenError } from './engine-thread.ts';
-import { handOverPages, type PresentHeader } from './import-database.ts';
+import { submitPages, type PresentHeader } from './import-database.ts';
 import type { MtrIntake } from './mtr-intake.ts';
 import { outcomeUnknown } from './outcome.ts';
 import type { FromWorker, ToWorker } from './worker-messages.ts';
@@ -32,14 +32,14 @@ export interface ImportingEngine {
 
 export class VolumeImport {
   readonly #engine: ImportingEngine;
-  #underWay: Import | null = null;
+  #inFlight: Import | null = null;
 
   constructor(engine: ImportingEngine) {
     this.#engine = engine;
   }
 
-  get isUnderWay(): boolean {
-    return this.#underWay !== null;
+  get isInFlight(): boolean {
+    return this.#inFlight !== null;
   }
 
   async run(
@@ -47,7 +47,7 @@ export class VolumeImport {
     onProgress: (progress: TransferProgress) => void,
   ): Promise<{ readonly pages: number; readonly lsn: Lsn }> {
     const { volume, intake } = this.#engine;
-    if (this.#underWay !== null) {
+    if (this.#inFlight !== null) {
       throw new TidemarkError('OVERLOADED', `an import into volume '${volume.name}' is in progress`, {
         nextStep: 'Wait for it to finish.',
       });
@@ -56,7 +56,7 @@ export class VolumeImport {
       const present = await this.#begin();
       try {
         await intake.drain(DRAIN_TIMEOUT_MS);
-        const lsn = await handOverPages(volume, source, present, onProgress);
+        const lsn = await submitPages(volume, source, present, onProgress);
         await volume.whenDurable(lsn).catch((error: unknown) => {
           throw outcomeUnknown(error);
         });
@@ -65,26 +65,26 @@ export class VolumeImport {
         await this.#end();
       }
     } finally {
-      this.#underWay = null;
+      this.#inFlight = null;
     }
   }
 
   /** Handles a message from the writer thread. */
   receive(message: Extract<FromWorker, { readonly kind: 'import-ready' | 'import-ended' }>): void {
-    if (message.kind === 'import-ended') this.#underWay?.onEnded();
-    else if (message.error === null) this.#underWay?.onReady(message);
-    else this.#underWay?.onRefused(new TidemarkError(message.error.code, message.error.message));
+    if (message.kind === 'import-ended') this.#inFlight?.onEnded();
+    else if (message.error === null) this.#inFlight?.onReady(message);
+    else this.#inFlight?.onRefused(new TidemarkError(message.error.code, message.error.message));
   }
 
   /** Fails the current import because the engine has ended. */
   abandon(reason: TidemarkError): void {
-    this.#underWay?.onRefused(reason);
-    this.#underWay?.onEnded();
+    this.#inFlight?.onRefused(reason);
+    this.#inFlight?.onEnded();
   }
 
   #begin(): Promise<PresentHeader> {
     return new Promise((resolve, reject) => {
-      this.#underWay = { onReady: resolve, onRefused: reject, onEnded: () => {} };
+      this.#inFlight = { onReady: resolve, onRefused: reject, onEnded: () => {} };
       this.#engine.send({ kind: 'import-begin' });
     });
   }
@@ -102,7 +102,7 @@ export class VolumeImport {
       }
       if (engine.hasEnded()) break;
       const ended = new Promise<void>((resolve) => {
-        if (this.#underWay !== null) this.#underWay.onEnded = resolve;
+        if (this.#inFlight !== null) this.#inFlight.onEnded = resolve;
       });
       engine.send({ kind: 'import-end', headLsn: head });
       await ended;

@@ -13,7 +13,7 @@ import type {
   ChangesetOutcome,
   ConflictPolicy,
   EngineLimits,
-  ProgramEvent,
+  BatchEvent,
   SqlError,
   SqlRole,
   StatementDescription,
@@ -107,7 +107,7 @@ export type CheckResult =
       readonly nextStep: string;
     };
 
-export type ProgramSource =
+export type BatchSource =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string }
@@ -162,7 +162,7 @@ export type ToWorker =
       readonly kind: 'run';
       readonly connection: number;
       readonly run: number;
-      readonly source: ProgramSource;
+      readonly source: BatchSource;
     }
   /**
    * Cancels a batch: a queued one is dropped, and a running one is interrupted. In both cases the worker
@@ -194,7 +194,7 @@ export type ToWorker =
   /** The volume was closed. This is the last message about it. */
   | { readonly kind: 'retire' };
 
-export interface ProgramDone {
+export interface BatchDone {
   readonly isAutocommit: boolean;
   readonly holdsWriterLock: boolean;
   /** True if the connection has temporary tables or its own settings. False if absent. */
@@ -228,7 +228,7 @@ export type FromWorker =
       readonly kind: 'output';
       readonly connection: number;
       readonly run: number;
-      readonly events: readonly ProgramEvent[];
+      readonly events: readonly BatchEvent[];
       /** The data in this output is durable once this LSN is. */
       readonly lsn: Lsn;
       /** The highest CPL that the client has written or seen. If absent, it equals `lsn`. */
@@ -240,7 +240,7 @@ export type FromWorker =
       /** True if the rows have a negative zero or exact text, which packing would change. */
       readonly hasUnpackableValue?: boolean;
       /** Set only on the batch's last output. */
-      readonly done: ProgramDone | null;
+      readonly done: BatchDone | null;
     }
   /** Requests that a reader thread run this read and send its output. The batch waits until it ends. */
   | { readonly kind: 'offload'; readonly read: OffloadedRead }
@@ -266,7 +266,7 @@ export type FromWorker =
   | { readonly kind: 'failed'; readonly message: string; readonly stack: string | null };
 
 /** A response on the page port. */
-export type PageAnswer =
+export type PageResponse =
   | {
       readonly request: number;
       readonly error: null;

@@ -1,6 +1,6 @@
 /** The insights for a time range, both as compute nodes exchange them and as merged into a report. */
 import { type Insights, MINUTE_MS, SLOT_MS, type Slot } from './insights.ts';
-import { SUMMED, type Sums, Totals, type ToldTotals } from './totals.ts';
+import { SUMMED, type Sums, Totals, type TotalsJson } from './totals.ts';
 
 export interface InsightsSpan {
   /** The volume's name, or null for all volumes. */
@@ -10,11 +10,11 @@ export interface InsightsSpan {
   readonly toMs: number;
 }
 
-export interface ToldInsights {
+export interface InsightsJson {
   readonly statements: readonly {
     readonly volume: string;
     readonly sql: string;
-    readonly totals: ToldTotals;
+    readonly totals: TotalsJson;
   }[];
   readonly slots: readonly Slot[];
 }
@@ -52,7 +52,7 @@ export interface InsightsReport {
 
 const MAX_STATEMENTS = 200;
 
-export function toldInsights(insights: Insights, { volume, fromMs, toMs }: InsightsSpan): ToldInsights {
+export function insightsToJson(insights: Insights, { volume, fromMs, toMs }: InsightsSpan): InsightsJson {
   const wanted = insights.volumes().filter(({ name }) => volume === null || name === volume);
   const found = wanted.map((one) => ({ name: one.name, ...one.between(fromMs, toMs) }));
   return {
@@ -68,12 +68,12 @@ export function toldInsights(insights: Insights, { volume, fromMs, toMs }: Insig
 }
 
 export function reportOf(
-  told: readonly ToldInsights[],
+  reported: readonly InsightsJson[],
   { fromMs, toMs }: Pick<InsightsSpan, 'fromMs' | 'toMs'>,
   nowMs: number,
 ): InsightsReport {
   const sums = new Map<string, Totals>();
-  for (const { statements } of told) {
+  for (const { statements } of reported) {
     for (const { volume, sql, totals } of statements) sumOf(sums, `${volume} ${sql}`).addTotals(totals);
   }
   const statements = [...sums].map(([key, totals]): StatementReport => {
@@ -87,7 +87,7 @@ export function reportOf(
       p99Ms: totals.percentileMs(99),
     };
   });
-  const slots = slotsOf(told, fromMs, Math.min(toMs, nowMs));
+  const slots = slotsOf(reported, fromMs, Math.min(toMs, nowMs));
   const lengthOf = ({ number }: Slot): number => Math.max(1_000, Math.min(SLOT_MS, nowMs - number * SLOT_MS));
   return {
     load: slots.map((slot) => {
@@ -112,7 +112,7 @@ export function reportOf(
 }
 
 /** Returns every slot in the range, summed over all reports, including slots in which nothing ran. */
-function slotsOf(told: readonly ToldInsights[], fromMs: number, toMs: number): readonly Slot[] {
+function slotsOf(reported: readonly InsightsJson[], fromMs: number, toMs: number): readonly Slot[] {
   const byNumber = new Map<number, Record<keyof Slot, number>>();
   const first = Math.floor(Math.max(fromMs, toMs - 61 * MINUTE_MS) / SLOT_MS);
   for (let number = first; number * SLOT_MS < toMs; number += 1) {
@@ -122,7 +122,7 @@ function slotsOf(told: readonly ToldInsights[], fromMs: number, toMs: number): r
       ...{ commits: 0, commitWaitMs: 0, pagesRead: 0, pagesFetched: 0 },
     });
   }
-  for (const slot of told.flatMap(({ slots }) => slots)) {
+  for (const slot of reported.flatMap(({ slots }) => slots)) {
     const sum = byNumber.get(slot.number);
     if (sum === undefined) continue;
     for (const name of Object.keys(slot) as (keyof Slot)[]) if (name !== 'number') sum[name] += slot[name];

@@ -28,7 +28,7 @@ export const SUMMED = [
 export type Sums = Readonly<Record<(typeof SUMMED)[number], number>>;
 
 /** The totals in the form that one compute node sends to another. */
-export interface ToldTotals extends Sums {
+export interface TotalsJson extends Sums {
   /** The histogram of call durations, without trailing zeros. */
   readonly buckets: readonly number[];
 }
@@ -69,12 +69,12 @@ export class Totals implements Sums {
     this.#buckets[bucketOf(use.elapsedMs)]! += 1;
   }
 
-  addTotals(others: ToldTotals): void {
+  addTotals(others: TotalsJson): void {
     for (const name of SUMMED) this[name] += others[name];
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }
 
-  get told(): ToldTotals {
+  get told(): TotalsJson {
     const sums = Object.fromEntries(SUMMED.map((name) => [name, this[name]])) as unknown as Sums;
     const end = this.#buckets.findLastIndex((count) => count > 0) + 1;
     return { ...sums, buckets: [...this.#buckets.subarray(0, end)] };

@@ -129,10 +129,10 @@ export interface VolumePast {
   /** Returns an SCL that guarantees that a segment can serve a read at `at` (≤ VDL). */
   requiredScl(pg: PgIndex, at: Lsn): Lsn;
   /**
-   * Keeps the GC horizon at or below `lsn` for `forMs`, on behalf of the reader `holder`. Another call
+   * Keeps the GC horizon at or below `lsn` for `forMs`, on behalf of the reader `primary`. Another call
    * restarts the period, and 0 releases the hold.
    */
-  holdReadPoint(holder: string, lsn: Lsn, forMs: number): void;
+  holdReadPoint(primary: string, lsn: Lsn, forMs: number): void;
   /** Resolves when a write quorum of every PG has the current VDL on disk, or after a timeout. */
   announce(): Promise<void>;
   /** Notifies the writer that another component has changed the retention register. */

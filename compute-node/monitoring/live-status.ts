@@ -7,7 +7,7 @@ import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, type NodeId } from '../../src/log/lsn.ts';
 import type { ClusterValue } from '../../src/register/values.ts';
-import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
+import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
@@ -15,9 +15,9 @@ import type { WriteObstacle } from '../log/write-obstacle.ts';
 import type { Peer } from '../peers/messages.ts';
 
 /** For a client that polls every second, an incomplete response is better than a late one. */
-const ASK_TIMEOUT_MS = 400;
+const REQUEST_TIMEOUT_MS = 400;
 
-export interface Pulse {
+export interface LiveStatus {
   readonly volume: string;
   /** The compute node that produced this status. */
   readonly computeId: string;
@@ -40,24 +40,24 @@ export interface Pulse {
   }[];
 }
 
-export interface PulseSources {
+export interface LiveStatusSources {
   readonly computeId: string;
   readonly cluster: Pick<ClusterValue, 'nodes'>;
   readonly isConnected: (node: NodeId) => boolean;
   /** The volume's log if this node is the primary, otherwise null. */
   readonly held: VolumeLog | null;
   /** The volume's log if this node is a read replica, otherwise null. */
-  readonly followed: VolumeLog | null;
+  readonly replicaLog: VolumeLog | null;
 }
 
-export function ownPulse(volume: string, sources: PulseSources): Pulse {
-  const { computeId, cluster, isConnected, held, followed } = sources;
+export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveStatus {
+  const { computeId, cluster, isConnected, held, replicaLog } = sources;
   if (held === null) {
-    const vdl = followed?.vdl ?? NO_LSN;
+    const vdl = replicaLog?.vdl ?? NO_LSN;
     return {
       volume,
       computeId,
-      role: followed === null ? null : 'follower',
+      role: replicaLog === null ? null : 'follower',
       vdl,
       headLsn: vdl,
       readLease: false,
@@ -84,7 +84,7 @@ export function ownPulse(volume: string, sources: PulseSources): Pulse {
   };
 }
 
-export interface HolderSearch {
+export interface PrimarySearch {
   /** The last known primary, or null if none is known. */
   readonly holder: Peer | null;
   readonly others: Pick<ComputeNodes, 'others'>;
@@ -92,28 +92,30 @@ export interface HolderSearch {
 }
 
 /** Returns the primary's status, or null if no primary responds in time. */
-export async function pulseOfHolder(
+export async function liveStatusOfPrimary(
   volume: string,
-  { holder, others, credentials }: HolderSearch,
-): Promise<Pulse | null> {
+  { holder: primary, others, credentials }: PrimarySearch,
+): Promise<LiveStatus | null> {
   const path = `/-/pulse?own=true&volume=${encodeURIComponent(volume)}`;
-  const ask = async (peer: Peer): Promise<Pulse | null> => {
+  const request = async (peer: Peer): Promise<LiveStatus | null> => {
     try {
-      const question = { path, body: null, credentials, timeoutMs: ASK_TIMEOUT_MS };
-      const pulse = (await askComputeNode(peer, question)) as Pulse;
-      return pulse.role === 'holder' ? pulse : null;
+      const question = { path, body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
+      const liveStatus = (await callComputeNode(peer, question)) as LiveStatus;
+      return liveStatus.role === 'holder' ? liveStatus : null;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       return null;
     }
   };
-  const search = async (): Promise<Pulse | null> => {
-    const known = holder === null ? null : await ask(holder);
+  const search = async (): Promise<LiveStatus | null> => {
+    const known = primary === null ? null : await request(primary);
     if (known !== null) return known;
     // The list of compute nodes is in a register, which may be unreachable.
     const listed = await others.others().catch(() => []);
-    const told = await Promise.all(listed.map(({ life, url }) => ask({ computeId: life, url })));
-    return told.find((pulse) => pulse !== null) ?? null;
+    const reported = await Promise.all(
+      listed.map(({ incarnation, url }) => request({ computeId: incarnation, url })),
+    );
+    return reported.find((liveStatus) => liveStatus !== null) ?? null;
   };
-  return Promise.race([search(), pause(nodeTimers, ASK_TIMEOUT_MS).then(() => null)]);
+  return Promise.race([search(), pause(nodeTimers, REQUEST_TIMEOUT_MS).then(() => null)]);
 }

@@ -9,16 +9,16 @@ import { pause } from '../cluster/io/pause.ts';
 /** Chosen so that a whole status request finishes within 100 ms. */
 const SOON_MS = 60;
 
-interface Question {
+interface NodeRequest {
   asking: Promise<unknown> | null;
   last: { readonly answer: unknown } | null;
   wasLate: boolean;
 }
 
-export class Remembered {
+export class StaleCache {
   readonly #clock: Clock;
   readonly #timers: Timers;
-  readonly #questions = new Map<string, Question>();
+  readonly #questions = new Map<string, NodeRequest>();
 
   constructor(clock: Clock, timers: Timers) {
     this.#clock = clock;
@@ -26,26 +26,26 @@ export class Remembered {
   }
 
   /** `key` must always identify the same request. Rejects as `ask` does, unless a cached response is used. */
-  async ask<T>(key: string, ask: () => Promise<T>): Promise<T> {
+  async ask<T>(key: string, request: () => Promise<T>): Promise<T> {
     let question = this.#questions.get(key);
     if (question === undefined) {
       question = { asking: null, last: null, wasLate: false };
       this.#questions.set(key, question);
     }
-    const asking = (question.asking ?? this.#begin(question, ask)) as Promise<T>;
+    const requesting = (question.asking ?? this.#begin(question, request)) as Promise<T>;
     const { last, wasLate } = question;
-    if (last === null || !wasLate) return asking;
+    if (last === null || !wasLate) return requesting;
     const known = last.answer as T;
-    return Promise.race([asking.catch(() => known), pause(this.#timers, SOON_MS).then(() => known)]);
+    return Promise.race([requesting.catch(() => known), pause(this.#timers, SOON_MS).then(() => known)]);
   }
 
-  #begin<T>(question: Question, ask: () => Promise<T>): Promise<T> {
+  #begin<T>(question: NodeRequest, request: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.now().monotonicMs;
     const isOver = (): void => {
       question.asking = null;
       question.wasLate = this.#clock.now().monotonicMs - startMs > SOON_MS;
     };
-    const asking = ask().then(
+    const requesting = request().then(
       (answer) => {
         isOver();
         question.last = { answer };
@@ -56,9 +56,9 @@ export class Remembered {
         throw error;
       },
     );
-    question.asking = asking;
+    question.asking = requesting;
     // The callers may have stopped waiting.
-    asking.catch(() => undefined);
-    return asking;
+    requesting.catch(() => undefined);
+    return requesting;
   }
 }

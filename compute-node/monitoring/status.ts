@@ -9,7 +9,7 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { LevelReport } from '../cluster/level-report.ts';
 import type { EngineStatus } from '../engine/api.ts';
 import type { VolumeLogStatus } from '../log/volume-log.ts';
-import type { Remembered } from './stale-cache.ts';
+import type { StaleCache } from './stale-cache.ts';
 import type { OpenedVolume } from '../volumes/registry.ts';
 
 export interface ComputeNodeStatus {
@@ -42,15 +42,15 @@ export async function readStatus(
   directory: VolumeDirectory,
   clients: StorageNodeClients,
   openVolumes: readonly OpenedVolume[],
-  remembered: Remembered,
+  cached: StaleCache,
 ): Promise<ComputeNodeStatus> {
   const opened = new Map(openVolumes.map((volume) => [volume.name, volume]));
   const { clusterId, nodes: members } = directory.cluster;
   const [nodes, listed] = await Promise.all([
     Promise.all(
-      members.map((node) => remembered.ask(`storage ${node.nodeId}`, () => askStorageNode(clients, node))),
+      members.map((node) => cached.ask(`storage ${node.nodeId}`, () => queryStorageNode(clients, node))),
     ),
-    remembered.ask('volumes', () => directory.list().catch(() => null)),
+    cached.ask('volumes', () => directory.list().catch(() => null)),
   ]);
   const names = listed?.map(({ name }) => name) ?? [...opened.keys()];
   return {
@@ -69,7 +69,7 @@ export async function readStatus(
   };
 }
 
-async function askStorageNode(
+async function queryStorageNode(
   clients: StorageNodeClients,
   { nodeId, az, address }: ClusterNode,
 ): Promise<StorageNodeStatus> {

@@ -21,12 +21,12 @@ export class StorageProbe {
 
   constructor(clients: StorageNodeClients, clusterId: string, members: readonly NodeId[], timers: Timers) {
     this.#failures = new Map(members.map((node) => [node, 0]));
-    const ask = async (node: NodeId) =>
+    const request = async (node: NodeId) =>
       clients
         .get(node)
         ?.call('status', { clusterId, onlyVolume: NO_VOLUME }, { timeoutMs: PROBE_INTERVAL_MS });
     const probe = async (node: NodeId): Promise<void> => {
-      const reply = await ask(node).catch(() => undefined);
+      const reply = await request(node).catch(() => undefined);
       this.#failures.set(node, reply?.refusal === null ? 0 : (this.#failures.get(node) ?? 0) + 1);
     };
     this.#timer = timers.every(PROBE_INTERVAL_MS, () => {

@@ -2,12 +2,12 @@
 import { nodeTimers } from '../../src/adapters/timers.ts';
 import { isTidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
-import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
-import { nameOfLife } from '../cluster/incarnation.ts';
+import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
+import { nameOfIncarnation } from '../cluster/incarnation.ts';
 import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
 import { pause } from '../cluster/io/pause.ts';
 
-const ASK_TIMEOUT_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 
 export interface VolumeAtNode {
   readonly name: string;
@@ -40,20 +40,20 @@ export async function readTopology(
   credentials: Credentials,
 ): Promise<Topology> {
   // Without a quorum this node can still report on itself, and the caller needs a quick response.
-  const late = pause(nodeTimers, ASK_TIMEOUT_MS).then(() => []);
+  const late = pause(nodeTimers, REQUEST_TIMEOUT_MS).then(() => []);
   const listed = await Promise.race([others.others(), late]).catch((error: unknown) => {
     if (!isTidemarkError(error)) throw error;
     return [];
   });
-  const asked = listed.map(async ({ life, url, label }): Promise<TopologyNode> => {
-    const question = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: ASK_TIMEOUT_MS };
+  const requested = listed.map(async ({ incarnation, url, label }): Promise<TopologyNode> => {
+    const question = { path: '/-/topology?own=true', body: null, credentials, timeoutMs: REQUEST_TIMEOUT_MS };
     try {
-      const said = (await askComputeNode({ computeId: life, url }, question)) as OwnTopology;
-      return { ...said, reachable: true };
+      const message = (await callComputeNode({ computeId: incarnation, url }, question)) as OwnTopology;
+      return { ...message, reachable: true };
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      return { computeId: nameOfLife(life), url, label, volumes: [], reachable: false };
+      return { computeId: nameOfIncarnation(incarnation), url, label, volumes: [], reachable: false };
     }
   });
-  return { nodes: [{ ...own, reachable: true }, ...(await Promise.all(asked))] };
+  return { nodes: [{ ...own, reachable: true }, ...(await Promise.all(requested))] };
 }

@@ -4,9 +4,9 @@
  */
 import type { NodeId, PgIndex } from '../../src/log/lsn.ts';
 import type { RegisterPlace } from '../../src/register/place.ts';
-import { askComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
+import { callComputeNode, type Credentials } from '../cluster/io/compute-node-request.ts';
 import type { MembersAccess } from './segment-mover.ts';
-import type { VolumeHolder } from '../cluster/io/primary-survey.ts';
+import type { VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { VolumeMembers } from '../log/volume-log.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -27,10 +27,14 @@ export function localMembers(
   };
 }
 
-export function remoteMembers(holder: VolumeHolder, volume: string, credentials: Credentials): MembersAccess {
+export function remoteMembers(
+  primary: VolumePrimary,
+  volume: string,
+  credentials: Credentials,
+): MembersAccess {
   const path = `/-/volumes/${encodeURIComponent(volume)}/members`;
   const send = (body: object | null) =>
-    askComputeNode(holder, { path, body, credentials, timeoutMs: REQUEST_TIMEOUT_MS });
+    callComputeNode(primary, { path, body, credentials, timeoutMs: REQUEST_TIMEOUT_MS });
   return {
     read: async () => (await send(null)) as Awaited<ReturnType<MembersAccess['read']>>,
     propose: async (pg: PgIndex, members: readonly NodeId[]) => void (await send({ pg, members })),

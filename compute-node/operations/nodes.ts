@@ -78,7 +78,7 @@ const STATUS_TIMEOUT_MS = 1_500;
  */
 const SETTLE_PAUSE_MS = 3_000;
 /** How long to wait for the background deletion of moved segments. */
-const CLEAR_PATIENCE_MS = 20_000;
+const CLEAR_TIMEOUT_MS = 20_000;
 const CLEAR_POLL_MS = 500;
 
 export class NodeOperations {
@@ -191,7 +191,7 @@ export class NodeOperations {
   /** Waits for the node to delete the segments that it has left, and returns how many it still has. */
   async *#awaitClear(nodeId: NodeId, isAbandoned: () => boolean): AsyncGenerator<OperationProgress, number> {
     const { clock, timers } = this.#options;
-    const untilMs = clock.now().monotonicMs + CLEAR_PATIENCE_MS;
+    const untilMs = clock.now().monotonicMs + CLEAR_TIMEOUT_MS;
     for (;;) {
       const segments = (await this.#statusOf(nodeId))?.segments.length ?? 0;
       if (segments === 0 || isAbandoned() || clock.now().monotonicMs >= untilMs) return segments;

@@ -28,7 +28,7 @@ const KEPT_MICROS = 10 * 60_000_000;
 /** The maximum number of finished operations that stay listed. */
 const MAX_ENDED = 100;
 
-export class OperationUnderWay {
+export class RunningOperation {
   readonly #clock: Clock;
   #status: OperationStatus;
 
@@ -63,34 +63,39 @@ export class OperationUnderWay {
   }
 }
 
-export class OperationsUnderWay {
+export class RunningOperations {
   readonly #clock: Clock;
   /** The id of this compute node's incarnation. */
-  readonly #life: string;
-  #operations: readonly OperationUnderWay[] = [];
+  readonly #incarnation: string;
+  #operations: readonly RunningOperation[] = [];
   #lastNumber = 0;
 
-  constructor(clock: Clock, life: string) {
+  constructor(clock: Clock, incarnation: string) {
     this.#clock = clock;
-    this.#life = life;
+    this.#incarnation = incarnation;
   }
 
   /** Registers a new operation. The caller must call `end` on it, even on failure. */
-  begin(kind: OperationKind, target: string): OperationUnderWay {
+  begin(kind: OperationKind, target: string): RunningOperation {
     this.#lastNumber += 1;
-    const operation = new OperationUnderWay(this.#clock, `${this.#life}-${this.#lastNumber}`, kind, target);
-    this.#operations = [...this.#worthTelling(), operation];
+    const operation = new RunningOperation(
+      this.#clock,
+      `${this.#incarnation}-${this.#lastNumber}`,
+      kind,
+      target,
+    );
+    this.#operations = [...this.#worthReporting(), operation];
     return operation;
   }
 
   /** Returns the operations, newest first. */
   list(): readonly OperationStatus[] {
-    return this.#worthTelling()
+    return this.#worthReporting()
       .map(({ status }) => status)
       .reverse();
   }
 
-  #worthTelling(): readonly OperationUnderWay[] {
+  #worthReporting(): readonly RunningOperation[] {
     const sinceMicros = this.#clock.now().wallMicros - KEPT_MICROS;
     const ended = this.#operations.filter(({ status }) => status.endedAtMicros !== null);
     const forgotten = new Set(ended.slice(0, Math.max(0, ended.length - MAX_ENDED)));

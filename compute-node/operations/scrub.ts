@@ -12,7 +12,7 @@ import type { StorageNodeClients } from '../cluster/io/registers.ts';
 const CALL_TIMEOUT_MS = 3_000;
 const POLL_MS = 500;
 /** How long to wait for an unresponsive or repairing node before reporting its last known state. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 export interface NodeScrub {
   readonly nodeId: NodeId;
@@ -27,7 +27,7 @@ export interface ScrubProgress {
   readonly nodes: readonly NodeScrub[];
 }
 
-export interface ScrubWishes {
+export interface ScrubOptions {
   readonly clusterId: string;
   readonly nodeIds: readonly NodeId[];
   readonly onlyVolume: VolumeId | null;
@@ -38,10 +38,10 @@ export interface ScrubWishes {
 
 /** Yields progress, ending with `done: true`. Rejects with UNAVAILABLE if no node can be reached. */
 export async function* scrubNodes(
-  wishes: ScrubWishes,
+  options: ScrubOptions,
   isAbandoned: () => boolean,
 ): AsyncGenerator<ScrubProgress> {
-  const watches = wishes.nodeIds.map((nodeId) => new Watch(wishes, nodeId));
+  const watches = options.nodeIds.map((nodeId) => new Watch(options, nodeId));
   await Promise.all(watches.map((watch) => watch.ask()));
   if (watches.every(({ isSilent }) => isSilent)) {
     throw new TidemarkError('UNAVAILABLE', 'no storage node is available to scrub', {
@@ -51,7 +51,7 @@ export async function* scrubNodes(
   while (!watches.every(({ isOver }) => isOver)) {
     yield { done: false, nodes: watches.map((watch) => watch.told) };
     if (isAbandoned()) return;
-    await pause(wishes.timers, POLL_MS);
+    await pause(options.timers, POLL_MS);
     await Promise.all(watches.map((watch) => watch.ask()));
   }
   yield { done: true, nodes: watches.map((watch) => watch.told) };
@@ -59,15 +59,15 @@ export async function* scrubNodes(
 
 /** Tracks the scrub of one node. */
 class Watch {
-  readonly #wishes: ScrubWishes;
+  readonly #options: ScrubOptions;
   readonly #nodeId: NodeId;
   #error: string | null = null;
   #scrub: ScrubReply | null = null;
   /** The time since which the watch has only been waiting for a response or for repairs. */
   #waitingSinceMs: number | null = null;
 
-  constructor(wishes: ScrubWishes, nodeId: NodeId) {
-    this.#wishes = wishes;
+  constructor(options: ScrubOptions, nodeId: NodeId) {
+    this.#options = options;
     this.#nodeId = nodeId;
   }
 
@@ -87,16 +87,16 @@ class Watch {
       this.#waitingSinceMs = null;
       return false;
     }
-    const nowMs = this.#wishes.clock.now().monotonicMs;
+    const nowMs = this.#options.clock.now().monotonicMs;
     this.#waitingSinceMs ??= nowMs;
-    return nowMs - this.#waitingSinceMs >= PATIENCE_MS;
+    return nowMs - this.#waitingSinceMs >= TIMEOUT_MS;
   }
 
   async ask(): Promise<void> {
     // Until the node has responded, it may have missed the start and would report an earlier scrub's result.
     const start = this.#scrub === null;
     if (!start && this.isOver) return;
-    const { clients, clusterId, onlyVolume } = this.#wishes;
+    const { clients, clusterId, onlyVolume } = this.#options;
     try {
       const client = clients.get(this.#nodeId);
       if (client === undefined) throw new TidemarkError('UNAVAILABLE', 'it is not connected');

@@ -60,7 +60,7 @@ const POLL_PAUSE_MS = 100;
 /** Progress is reported at least this often, so that the client knows that the move is still running. */
 const REPORT_INTERVAL_MS = 1_000;
 /** How long to retry while a volume has no responsive writer, as during a failover. */
-const ACCESS_PATIENCE_MS = 60_000;
+const ACCESS_TIMEOUT_MS = 60_000;
 
 interface VolumePg {
   readonly volume: string;
@@ -91,7 +91,7 @@ export async function* moveRegistersOff(
 ): AsyncGenerator<string> {
   const { leaving } = options;
   for (const volume of options.volumes) {
-    const hasMoved = await askUnlessDropped(options, volume, async (access) => {
+    const hasMoved = await requestUnlessDropped(options, volume, async (access) => {
       const { members } = (await access.read()).registers;
       if (!members.includes(leaving)) return false;
       const taker = await options.choose(members);
@@ -113,7 +113,7 @@ export async function revertMoves(
     const { changes } = await read(options, volume);
     for (const change of changes) {
       if (change.to.includes(leaving) || !change.from.includes(leaving)) continue;
-      const outcome = await askUnlessDropped(options, volume, (access) => access.revert(change.pg));
+      const outcome = await requestUnlessDropped(options, volume, (access) => access.revert(change.pg));
       if (outcome !== 'dropped') reverted += 1;
     }
   }
@@ -127,11 +127,11 @@ async function* movePiece(options: MoveOptions, { volume, pg }: VolumePg): Async
   let last: MoveStep | null = null;
   let reportedMs = Number.NEGATIVE_INFINITY;
   for (;;) {
-    const step = await askUnlessDropped(options, volume, (access) => advance(options, access, pg));
+    const step = await requestUnlessDropped(options, volume, (access) => advance(options, access, pg));
     if (step === 'dropped') return;
     const nowMs = clock.now().monotonicMs;
-    const isNews = step.phase !== last?.phase || step.to !== last.to;
-    if (isNews || nowMs - reportedMs >= REPORT_INTERVAL_MS) {
+    const isNew = step.phase !== last?.phase || step.to !== last.to;
+    if (isNew || nowMs - reportedMs >= REPORT_INTERVAL_MS) {
       reportedMs = nowMs;
       yield step;
     }
@@ -172,18 +172,18 @@ async function read(
   options: AccessOptions,
   volume: string,
 ): Promise<Pick<MembersReading, 'pgs' | 'changes'>> {
-  const reading = await askUnlessDropped(options, volume, (access) => access.read());
+  const reading = await requestUnlessDropped(options, volume, (access) => access.read());
   return reading === 'dropped' ? { pgs: [], changes: [] } : reading;
 }
 
-/** Like `ask`, but returns 'dropped' if the volume no longer exists. */
-async function askUnlessDropped<T>(
+/** Like `request`, but returns 'dropped' if the volume no longer exists. */
+async function requestUnlessDropped<T>(
   options: AccessOptions,
   volume: string,
   question: (access: MembersAccess) => Promise<T>,
 ): Promise<T | 'dropped'> {
   try {
-    return await ask(options, volume, question);
+    return await request(options, volume, question);
   } catch (error) {
     const isGone = isTidemarkError(error, 'VOLUME_NOT_FOUND') || isTidemarkError(error, 'VOLUME_DROPPED');
     if (!isGone) throw error;
@@ -192,13 +192,13 @@ async function askUnlessDropped<T>(
 }
 
 /** Runs `question` against the volume's current primary, and retries transient errors such as a failover. */
-async function ask<T>(
+async function request<T>(
   options: AccessOptions,
   volume: string,
   question: (access: MembersAccess) => Promise<T>,
 ): Promise<T> {
   const { clock, timers } = options;
-  const untilMs = clock.now().monotonicMs + ACCESS_PATIENCE_MS;
+  const untilMs = clock.now().monotonicMs + ACCESS_TIMEOUT_MS;
   for (;;) {
     try {
       return await question(await options.access(volume));

@@ -13,7 +13,7 @@ const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 const ENDS_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 const ONLY_ENDS = /^\s*(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?[\s;]*$/i;
 
-export type ProgramText =
+export type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string };
@@ -42,7 +42,7 @@ export function isReadBatch(steps: readonly Step[]): boolean {
 }
 
 /** Returns true if the batch, sent outside a transaction, only reads and leaves no transaction open. */
-export function isReadProgram(steps: readonly Step[]): boolean {
+export function isReadRequest(steps: readonly Step[]): boolean {
   // `POST /` ends each batch with a ROLLBACK, in case a transaction was left open.
   const reads = (step: Step, i: number): boolean => isPlainRead(step.statement.sql) || (i > 0 && isEnd(step));
   return steps.every(reads) || isReadBatch(steps);
@@ -61,12 +61,12 @@ function isEnd({ statement }: Step): boolean {
 }
 
 /** Returns true if the batch may commit. `wasAutocommit` means that it began outside a transaction. */
-export function mayCommit(program: ProgramText, wasAutocommit: boolean): boolean {
-  if (program.kind === 'describe') return false;
-  if (program.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(program.sql);
-  if (wasAutocommit && isReadProgram(program.steps)) return false;
+export function mayCommit(batch: BatchText, wasAutocommit: boolean): boolean {
+  if (batch.kind === 'describe') return false;
+  if (batch.kind === 'script') return wasAutocommit || ENDS_TRANSACTION.test(batch.sql);
+  if (wasAutocommit && isReadRequest(batch.steps)) return false;
   let isInTransaction = !wasAutocommit;
-  for (const { statement, condition } of program.steps) {
+  for (const { statement, condition } of batch.steps) {
     const { sql } = statement;
     const kind = kindOf(sql);
     if (isPlainRead(sql)) continue;

@@ -1,11 +1,11 @@
 /** What a server needs to accept links on behalf of a compute node. */
 import type { Logger } from '../../src/adapters/logger.ts';
-import type { FromHolder, PeerChannel, ToHolder } from './messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 
-export interface PeerDoor {
+export interface LinkAcceptor {
   /** This compute node's incarnation. */
-  readonly life: string;
+  readonly incarnation: string;
   readonly secret: () => Promise<string>;
-  readonly serve: (channel: PeerChannel<FromHolder, ToHolder>) => void;
+  readonly serve: (channel: PeerChannel<FromPrimary, ToPrimary>) => void;
   readonly logger: Logger;
 }

@@ -9,13 +9,13 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { decodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import type { EngineConnection } from '../engine/api.ts';
-import type { RunningPrograms } from '../engine/running-batches.ts';
-import type { FollowedStart } from '../log/replica/io/replica-log.ts';
+import type { RunningBatches } from '../engine/running-batches.ts';
+import type { ReplicaStart } from '../log/replica/io/replica-log.ts';
 import type { PagesChanged } from '../log/pages-changed.ts';
-import type { FromHolder, PeerChannel, ToHolder } from './messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from './messages.ts';
 import { RemoteConnection, type RemoteEnd } from './remote-connection.ts';
-import { SilenceMeter } from './liveness.ts';
-import { errorTold } from './serialized-errors.ts';
+import { LivenessMeter } from './liveness.ts';
+import { deserializeError } from './serialized-errors.ts';
 
 /** The interval between keep-alive messages. */
 export const ALIVE_INTERVAL_MS = 250;
@@ -23,18 +23,18 @@ export const ALIVE_INTERVAL_MS = 250;
 export const SILENT_AFTER_MS = 1_500;
 
 /** The callbacks through which a read replica receives its feed. */
-export interface FollowerHandlers {
-  readonly onBegin: (start: FollowedStart) => void;
+export interface ReplicaHandlers {
+  readonly onBegin: (start: ReplicaStart) => void;
   readonly onChanged: (changed: PagesChanged) => void;
   readonly onManifest: (manifest: ManifestValue) => void;
   /** Called once, when the feed ends. */
   readonly onEnd: (reason: TidemarkError) => void;
 }
 
-export interface FollowedFeed {
-  tellReadPoint(lsn: Lsn): void;
+export interface ReplicaFeed {
+  reportReadPoint(lsn: Lsn): void;
   /** Requests the VDL with a message sent after this call. Returns null if the primary cannot confirm it. */
-  askNewest(): Promise<Lsn | null>;
+  requestNewest(): Promise<Lsn | null>;
   end(): void;
 }
 
@@ -46,7 +46,7 @@ export interface Taking {
 }
 
 export interface PeerLinkOptions {
-  readonly channel: PeerChannel<ToHolder, FromHolder>;
+  readonly channel: PeerChannel<ToPrimary, FromPrimary>;
   readonly timers: Timers;
   readonly onClosed: () => void;
 }
@@ -54,20 +54,20 @@ export interface PeerLinkOptions {
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #connections = new Map<number, RemoteConnection>();
-  readonly #feeds = new Map<number, FollowerHandlers>();
+  readonly #feeds = new Map<number, ReplicaHandlers>();
   readonly #questions = new Map<number, (lsn: Lsn | null) => void>();
   readonly #takings = new Map<number, PendingTaking>();
   readonly #end: RemoteEnd;
   readonly #aliveTimer: Timer;
   readonly #watchers = new Set<() => void>();
   #lastNumber = 0;
-  readonly #silence: SilenceMeter;
+  readonly #liveness: LivenessMeter;
   #lost: TidemarkError | null = null;
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
     const { channel, timers } = options;
-    this.#silence = new SilenceMeter(channel);
+    this.#liveness = new LivenessMeter(channel);
     channel.onMessages = (messages) => this.#receive(messages);
     channel.onClosed = (why) => this.#onLost(why);
     this.#end = {
@@ -84,7 +84,7 @@ export class PeerLink {
   }
 
   /** The batches that are being forwarded over this link, per connection. */
-  get running(): readonly RunningPrograms[] {
+  get running(): readonly RunningBatches[] {
     return [...this.#connections.values()].map(({ running }) => running);
   }
 
@@ -100,7 +100,7 @@ export class PeerLink {
     return connection;
   }
 
-  follow(volume: string, handlers: FollowerHandlers): FollowedFeed {
+  follow(volume: string, handlers: ReplicaHandlers): ReplicaFeed {
     const { channel } = this.#options;
     const feed = this.#nextNumber();
     if (this.#lost !== null) {
@@ -111,8 +111,8 @@ export class PeerLink {
       channel.send({ kind: 'follow', feed, volume });
     }
     return {
-      tellReadPoint: (lsn) => this.#feeds.has(feed) && channel.send({ kind: 'read-point', feed, lsn }),
-      askNewest: () => this.#ask(feed),
+      reportReadPoint: (lsn) => this.#feeds.has(feed) && channel.send({ kind: 'read-point', feed, lsn }),
+      requestNewest: () => this.#request(feed),
       end: () => {
         if (this.#feeds.delete(feed)) channel.send({ kind: 'unfollow', feed });
       },
@@ -138,7 +138,7 @@ export class PeerLink {
     this.#onLost('the link was closed');
   }
 
-  #ask(feed: number): Promise<Lsn | null> {
+  #request(feed: number): Promise<Lsn | null> {
     if (!this.#feeds.has(feed)) return Promise.resolve(null);
     const question = this.#nextNumber();
     return new Promise((resolve) => {
@@ -152,12 +152,12 @@ export class PeerLink {
     return this.#lastNumber;
   }
 
-  #receive(messages: readonly FromHolder[]): void {
-    this.#silence.reset();
+  #receive(messages: readonly FromPrimary[]): void {
+    this.#liveness.reset();
     for (const message of messages) this.#handle(message);
   }
 
-  #handle(message: FromHolder): void {
+  #handle(message: FromPrimary): void {
     switch (message.kind) {
       case 'events':
       case 'ended':
@@ -166,7 +166,7 @@ export class PeerLink {
         this.#connections.get(message.connection)?.onMessage(message);
         return;
       case 'given-up':
-        this.#connections.get(message.connection)?.onLinkLost(asTidemark(errorTold(message.error)));
+        this.#connections.get(message.connection)?.onLinkLost(asTidemark(deserializeError(message.error)));
         return;
       case 'feed-begins': {
         const { feed, manifest, vdl, requiredScls } = message;
@@ -182,7 +182,7 @@ export class PeerLink {
       case 'feed-ends': {
         const handlers = this.#feeds.get(message.feed);
         this.#feeds.delete(message.feed);
-        handlers?.onEnd(asTidemark(errorTold(message.error)));
+        handlers?.onEnd(asTidemark(deserializeError(message.error)));
         return;
       }
       case 'newest':
@@ -196,7 +196,7 @@ export class PeerLink {
         const taking = this.#takings.get(message.question);
         this.#takings.delete(message.question);
         if (message.error === null) taking?.isOver.resolve();
-        else failTaking(taking, errorTold(message.error));
+        else failTaking(taking, deserializeError(message.error));
         return;
       }
       case 'alive':
@@ -208,7 +208,7 @@ export class PeerLink {
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    if (this.#silence.tick(ALIVE_INTERVAL_MS) < SILENT_AFTER_MS) return;
+    if (this.#liveness.tick(ALIVE_INTERVAL_MS) < SILENT_AFTER_MS) return;
     this.#options.channel.close();
     this.#onLost(`it sent nothing for ${SILENT_AFTER_MS} ms`);
   }
@@ -221,7 +221,7 @@ export class PeerLink {
     this.#lost = reason;
     this.#aliveTimer.cancel();
     for (const connection of [...this.#connections.values()]) connection.onLinkLost(reason);
-    for (const tell of this.#questions.values()) tell(null);
+    for (const notify of this.#questions.values()) notify(null);
     for (const taking of this.#takings.values()) failTaking(taking, reason);
     this.#takings.clear();
     const feeds = [...this.#feeds.values()];

@@ -1,9 +1,9 @@
 /** The links to other compute nodes: one per node, opened on demand. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timers } from '../../src/env/env.ts';
-import type { RunningPrograms } from '../engine/running-batches.ts';
+import type { RunningBatches } from '../engine/running-batches.ts';
 import { PeerLink } from './link.ts';
-import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
+import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 
 /** The error for a compute node that could not be reached. */
 export class PeerUnreachable extends TidemarkError {
@@ -21,7 +21,7 @@ export class PeerUnreachable extends TidemarkError {
 }
 
 /** Opens a channel to a compute node. Rejects with PeerUnreachable. */
-export type Dial = (peer: Peer) => Promise<PeerChannel<ToHolder, FromHolder>>;
+export type Dial = (peer: Peer) => Promise<PeerChannel<ToPrimary, FromPrimary>>;
 
 export class PeerLinks {
   readonly #dial: Dial;
@@ -36,7 +36,7 @@ export class PeerLinks {
   }
 
   /** The batches that this node's clients are running on other compute nodes. */
-  get running(): readonly RunningPrograms[] {
+  get running(): readonly RunningBatches[] {
     return [...this.#opened].flatMap(({ running }) => running);
   }
 

@@ -3,7 +3,7 @@
  */
 import type { PeerChannel } from './messages.ts';
 
-export class SilenceMeter {
+export class LivenessMeter {
   readonly #channel: Pick<PeerChannel<never, never>, 'receivedBytes'>;
   #receivedBytes: number | undefined;
   #silentMs = 0;

@@ -9,8 +9,8 @@ import type { Role } from '../../src/access/roles.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type {
-  ProgramEvent,
-  ProgramResult,
+  BatchEvent,
+  BatchResult,
   RunOptions,
   SqlError,
   StatementDescription,
@@ -24,7 +24,7 @@ export interface Peer {
   readonly url: string;
 }
 
-export type ForwardedProgram =
+export type ForwardedBatch =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string };
@@ -45,7 +45,7 @@ export const NOTHING_OPEN: ConnectionState = {
   holdsUpWriters: false,
 };
 
-export type ToldError =
+export type SerializedError =
   | { readonly kind: 'sql'; readonly error: SqlError }
   | {
       readonly kind: 'tidemark';
@@ -56,14 +56,14 @@ export type ToldError =
       readonly cause: ErrorCode | null;
     };
 
-export type ProgramEnd =
-  | { readonly kind: 'result'; readonly result: ProgramResult }
+export type BatchEnd =
+  | { readonly kind: 'result'; readonly result: BatchResult }
   | { readonly kind: 'description'; readonly description: StatementDescription }
-  | { readonly kind: 'failed'; readonly error: ToldError }
+  | { readonly kind: 'failed'; readonly error: SerializedError }
   /** The batch did not start and may be retried anywhere. `next` is the next primary, if known. */
-  | { readonly kind: 'refused'; readonly error: ToldError; readonly next: Peer | null };
+  | { readonly kind: 'refused'; readonly error: SerializedError; readonly next: Peer | null };
 
-export type ToHolder =
+export type ToPrimary =
   | {
       readonly kind: 'connect';
       readonly connection: number;
@@ -77,7 +77,7 @@ export type ToHolder =
       readonly kind: 'run';
       readonly connection: number;
       readonly run: number;
-      readonly program: ForwardedProgram;
+      readonly program: ForwardedBatch;
       readonly consistency: RunOptions['consistency'];
       readonly minLsn: Lsn | null;
     }
@@ -99,25 +99,25 @@ export type ToHolder =
   | { readonly kind: 'take'; readonly question: number; readonly volume: string; readonly from: string }
   | { readonly kind: 'alive' };
 
-export type FromHolder =
+export type FromPrimary =
   | {
       readonly kind: 'events';
       readonly connection: number;
       readonly run: number;
-      readonly events: readonly ProgramEvent[];
+      readonly events: readonly BatchEvent[];
     }
   | {
       readonly kind: 'ended';
       readonly connection: number;
       readonly run: number;
-      readonly end: ProgramEnd;
+      readonly end: BatchEnd;
       readonly state: ConnectionState;
     }
   /** The connection's state changed while none of its batches was running. */
   | { readonly kind: 'state'; readonly connection: number; readonly state: ConnectionState }
   | { readonly kind: 'disconnected'; readonly connection: number }
   /** The sender has abandoned the connection and will not report the outcome of its batches. */
-  | { readonly kind: 'given-up'; readonly connection: number; readonly error: ToldError }
+  | { readonly kind: 'given-up'; readonly connection: number; readonly error: SerializedError }
   | {
       readonly kind: 'feed-begins';
       readonly feed: number;
@@ -129,12 +129,12 @@ export type FromHolder =
     }
   | ({ readonly kind: 'changed'; readonly feed: number } & PagesChanged)
   | { readonly kind: 'manifest'; readonly feed: number; readonly manifest: Uint8Array }
-  | { readonly kind: 'feed-ends'; readonly feed: number; readonly error: ToldError }
+  | { readonly kind: 'feed-ends'; readonly feed: number; readonly error: SerializedError }
   /** `lsn` is null if the sender may no longer be the primary. */
   | { readonly kind: 'newest'; readonly question: number; readonly lsn: Lsn | null }
   /** From now on, requests for the volume at the sender wait for the failover. */
   | { readonly kind: 'taking'; readonly question: number }
-  | { readonly kind: 'taken'; readonly question: number; readonly error: ToldError | null }
+  | { readonly kind: 'taken'; readonly question: number; readonly error: SerializedError | null }
   | { readonly kind: 'alive' };
 
 /** A two-way channel that delivers messages in order until it is closed. */

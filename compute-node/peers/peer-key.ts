@@ -15,8 +15,8 @@ export const CLIENT_ADDRESS = 'tidemark-client-address';
 /** The response header that names the responding compute node's incarnation, percent-encoded. */
 export const ANSWERED_BY = 'tidemark-answered-by';
 
-export function peerHeaders(secret: string, life: string): Readonly<Record<string, string>> {
-  return { [HEADER]: sealFor(secret, life).toString('base64url') };
+export function peerHeaders(secret: string, incarnation: string): Readonly<Record<string, string>> {
+  return { [HEADER]: hmacFor(secret, incarnation).toString('base64url') };
 }
 
 type Headers = Readonly<Record<string, string | string[] | undefined>>;
@@ -27,9 +27,9 @@ export function claimsToBePeer(headers: Headers): boolean {
 }
 
 /** Throws UNAUTHORIZED unless the headers carry the HMAC for this incarnation. */
-export function checkPeer(headers: Headers, secret: string, life: string): void {
+export function checkPeer(headers: Headers, secret: string, incarnation: string): void {
   const shown = Buffer.from(String(headers[HEADER] ?? ''), 'base64url');
-  const expected = sealFor(secret, life);
+  const expected = hmacFor(secret, incarnation);
   if (shown.length === expected.length && timingSafeEqual(shown, expected)) return;
   throw new TidemarkError(
     'UNAUTHORIZED',
@@ -38,6 +38,6 @@ export function checkPeer(headers: Headers, secret: string, life: string): void 
   );
 }
 
-function sealFor(secret: string, life: string): Buffer {
-  return createHmac('sha256', secret).update(`peer ${life}`).digest();
+function hmacFor(secret: string, incarnation: string): Buffer {
+  return createHmac('sha256', secret).update(`peer ${incarnation}`).digest();
 }

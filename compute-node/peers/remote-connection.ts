@@ -7,27 +7,27 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import type {
   EngineConnection,
-  ProgramEvent,
-  ProgramResult,
+  BatchEvent,
+  BatchResult,
   RunOptions,
   StatementDescription,
   Step,
 } from '../engine/api.ts';
 import { interrupted, outcomeUnknown } from '../engine/outcome.ts';
-import { RunningPrograms } from '../engine/running-batches.ts';
+import { RunningBatches } from '../engine/running-batches.ts';
 import {
-  type ForwardedProgram,
-  type FromHolder,
+  type ForwardedBatch,
+  type FromPrimary,
   NOTHING_OPEN,
   type Peer,
-  type ProgramEnd,
-  type ToHolder,
+  type BatchEnd,
+  type ToPrimary,
 } from './messages.ts';
 import { mayCommit } from './classify-batch.ts';
-import { errorTold } from './serialized-errors.ts';
+import { deserializeError } from './serialized-errors.ts';
 
 export interface RemoteEnd {
-  send(message: ToHolder): void;
+  send(message: ToPrimary): void;
   /** Called once the connection has ended and the primary needs no further message. */
   onClosed(connection: RemoteConnection): void;
 }
@@ -44,21 +44,21 @@ export class NotBegun extends TidemarkError {
 }
 
 type ToConnection = Exclude<
-  Extract<FromHolder, { readonly connection: number }>,
+  Extract<FromPrimary, { readonly connection: number }>,
   { readonly kind: 'given-up' }
 >;
 type Consistency = Omit<RunOptions, 'onEvent'>;
-type Finished = Extract<ProgramEnd, { kind: 'result' | 'description' }>;
+type Finished = Extract<BatchEnd, { kind: 'result' | 'description' }>;
 
 interface RemoteRun {
-  readonly program: ForwardedProgram;
+  readonly program: ForwardedBatch;
   readonly wasAutocommit: boolean;
   readonly onEvent: RunOptions['onEvent'];
   readonly resolve: (end: Finished) => void;
   readonly reject: (error: unknown) => void;
-  readonly events: ProgramEvent[];
+  readonly events: BatchEvent[];
   isGiving: boolean;
-  end: ProgramEnd | null;
+  end: BatchEnd | null;
   /** A failure on the client's side, after which the primary is requested to stop the batch. */
   failure: { readonly error: unknown } | null;
 }
@@ -66,7 +66,7 @@ interface RemoteRun {
 export class RemoteConnection implements EngineConnection {
   readonly id: number;
   /** The client's running batches, so that they can be cancelled here as well as at the primary. */
-  readonly running: RunningPrograms;
+  readonly running: RunningBatches;
   readonly #link: RemoteEnd;
   readonly #runs = new Map<number, RemoteRun>();
   #state = NOTHING_OPEN;
@@ -76,7 +76,7 @@ export class RemoteConnection implements EngineConnection {
   #closed: () => void = () => {};
 
   constructor(link: RemoteEnd, id: number, volume: string) {
-    this.running = new RunningPrograms(volume);
+    this.running = new RunningBatches(volume);
     this.#link = link;
     this.id = id;
   }
@@ -101,11 +101,11 @@ export class RemoteConnection implements EngineConnection {
     return this.#state.holdsUpWriters && this.#ended === null;
   }
 
-  async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     return resultOf(await this.#run({ kind: 'steps', steps }, options, options.onEvent));
   }
 
-  async runScript(sql: string, options: Consistency): Promise<ProgramResult> {
+  async runScript(sql: string, options: Consistency): Promise<BatchResult> {
     return resultOf(await this.#run({ kind: 'script', sql }, options, () => {}));
   }
 
@@ -181,13 +181,13 @@ export class RemoteConnection implements EngineConnection {
     this.#link.onClosed(this);
   }
 
-  #run(program: ForwardedProgram, options: Consistency, onEvent: RunOptions['onEvent']): Promise<Finished> {
+  #run(batch: ForwardedBatch, options: Consistency, onEvent: RunOptions['onEvent']): Promise<Finished> {
     const { consistency, minLsn = null, signal } = options;
     if (this.#ended !== null) return Promise.reject(new NotBegun(this.#ended));
     if (signal?.aborted === true) return Promise.reject(interrupted());
     this.#lastRun += 1;
     const run = this.#lastRun;
-    let listed: ReturnType<RunningPrograms['begin']>;
+    let listed: ReturnType<RunningBatches['begin']>;
     const finished = new Promise<Finished>((resolve, reject) => {
       const onAbort = (): void => this.#fail(run, interrupted());
       const settled = (): void => {
@@ -196,7 +196,7 @@ export class RemoteConnection implements EngineConnection {
       };
       signal?.addEventListener('abort', onAbort, { once: true });
       this.#runs.set(run, {
-        program,
+        program: batch,
         wasAutocommit: this.isAutocommit,
         onEvent,
         resolve: (end) => {
@@ -212,10 +212,10 @@ export class RemoteConnection implements EngineConnection {
         end: null,
         failure: null,
       });
-      this.#link.send({ kind: 'run', connection: this.id, run, program, consistency, minLsn });
+      this.#link.send({ kind: 'run', connection: this.id, run, program: batch, consistency, minLsn });
     });
     const runs = this.#runs;
-    listed = this.running.begin(program, {
+    listed = this.running.begin(batch, {
       finished,
       get waitsFor() {
         return runs.get(run)?.isGiving === true ? 'client' : null;
@@ -245,7 +245,7 @@ export class RemoteConnection implements EngineConnection {
       try {
         const isTaken = run.onEvent(event);
         if (isTaken !== undefined) {
-          this.#tellTaken(id, taken);
+          this.#reportTaken(id, taken);
           taken = 0;
           await isTaken;
         }
@@ -254,30 +254,30 @@ export class RemoteConnection implements EngineConnection {
       }
     }
     run.isGiving = false;
-    if (run.end === null) this.#tellTaken(id, taken);
+    if (run.end === null) this.#reportTaken(id, taken);
     else if (this.#runs.delete(id)) settle(run, run.end);
   }
 
-  #tellTaken(run: number, events: number): void {
+  #reportTaken(run: number, events: number): void {
     if (events > 0 && this.#ended === null)
       this.#link.send({ kind: 'taken', connection: this.id, run, events });
   }
 }
 
-function settle({ program, wasAutocommit, failure, resolve, reject }: RemoteRun, end: ProgramEnd): void {
-  if (end.kind === 'refused') reject(new NotBegun(errorTold(end.error), end.next));
+function settle({ program: batch, wasAutocommit, failure, resolve, reject }: RemoteRun, end: BatchEnd): void {
+  if (end.kind === 'refused') reject(new NotBegun(deserializeError(end.error), end.next));
   else if (end.kind === 'failed')
-    reject(failure === null || isUnknown(end) ? errorTold(end.error) : failure.error);
+    reject(failure === null || isUnknown(end) ? deserializeError(end.error) : failure.error);
   else if (failure === null) resolve(end);
-  else reject(mayCommit(program, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
+  else reject(mayCommit(batch, wasAutocommit) ? outcomeUnknown(failure.error) : failure.error);
 }
 
 /** An unknown outcome takes precedence over the reason why the client cancelled the batch. */
-function isUnknown({ error }: Extract<ProgramEnd, { kind: 'failed' }>): boolean {
+function isUnknown({ error }: Extract<BatchEnd, { kind: 'failed' }>): boolean {
   return error.kind === 'tidemark' && error.code === 'OUTCOME_UNKNOWN';
 }
 
-function resultOf(end: Finished): ProgramResult {
+function resultOf(end: Finished): BatchResult {
   if (end.kind === 'result') return end.result;
   throw new TidemarkError('INTERNAL', 'unexpected response to a request for a result');
 }

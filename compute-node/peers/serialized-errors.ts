@@ -1,9 +1,9 @@
 /** Serializes errors between compute nodes, so that a client gets the same error from any node. */
 import { type ErrorCode, isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import { SqlFailure } from '../engine/api.ts';
-import type { ToldError } from './messages.ts';
+import type { SerializedError } from './messages.ts';
 
-export function tellError(error: unknown): ToldError {
+export function serializeError(error: unknown): SerializedError {
   if (error instanceof SqlFailure) return { kind: 'sql', error: error.error };
   if (!isTidemarkError(error)) {
     const message = error instanceof Error ? error.message : String(error);
@@ -13,15 +13,15 @@ export function tellError(error: unknown): ToldError {
   return { kind: 'tidemark', code, message, nextStep, cause: isTidemarkError(cause) ? cause.code : null };
 }
 
-export function errorTold(told: ToldError): SqlFailure | TidemarkError {
-  if (told.kind === 'sql') return new SqlFailure(told.error);
-  const { code, message, nextStep, cause } = told;
+export function deserializeError(reported: SerializedError): SqlFailure | TidemarkError {
+  if (reported.kind === 'sql') return new SqlFailure(reported.error);
+  const { code, message, nextStep, cause } = reported;
   return new TidemarkError(code, message, {
     ...(nextStep === null ? {} : { nextStep }),
-    ...(cause === null ? {} : { cause: causeTold(cause) }),
+    ...(cause === null ? {} : { cause: deserializeCause(cause) }),
   });
 }
 
-function causeTold(code: ErrorCode): TidemarkError {
+function deserializeCause(code: ErrorCode): TidemarkError {
   return new TidemarkError(code, "reported by the volume's primary");
 }

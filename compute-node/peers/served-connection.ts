@@ -1,17 +1,17 @@
 /** The primary's end of a connection for a client of another compute node. */
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
-import { type EngineConnection, type ProgramEvent, SqlFailure } from '../engine/api.ts';
+import { type EngineConnection, type BatchEvent, SqlFailure } from '../engine/api.ts';
 import {
   type ConnectionState,
-  type ForwardedProgram,
-  type FromHolder,
+  type ForwardedBatch,
+  type FromPrimary,
   NOTHING_OPEN,
   type Peer,
-  type ProgramEnd,
-  type ToHolder,
+  type BatchEnd,
+  type ToPrimary,
 } from './messages.ts';
-import { tellError } from './serialized-errors.ts';
+import { serializeError } from './serialized-errors.ts';
 
 /** The limit on events sent but not yet consumed by the client. An event with rows has about 64 KiB. */
 const MAX_UNTAKEN_EVENTS = 16;
@@ -24,15 +24,15 @@ interface ServedRun {
   goOn: (() => void) | null;
 }
 
-type RunRequest = Extract<ToHolder, { kind: 'run' }>;
+type RunRequest = Extract<ToPrimary, { kind: 'run' }>;
 
 export interface ServedConnectionOptions {
   readonly id: number;
   /** Rejects if the volume is not open here. */
   readonly opening: Promise<EngineConnection>;
-  readonly send: (message: FromHolder) => void;
+  readonly send: (message: FromPrimary) => void;
   /** Returns the next primary after the volume was closed here, or null if it is unknown. */
-  readonly nextHolder: () => Peer | null;
+  readonly nextPrimary: () => Peer | null;
   readonly timers: Timers;
   readonly onBug: ((error: unknown) => void) | undefined;
 }
@@ -40,12 +40,12 @@ export interface ServedConnectionOptions {
 export class ServedConnection {
   readonly #options: ServedConnectionOptions;
   readonly #id: number;
-  readonly #send: (message: FromHolder) => void;
+  readonly #send: (message: FromPrimary) => void;
   readonly #runs = new Map<number, ServedRun>();
   #connection: EngineConnection | null = null;
   #isClosed = false;
   #looking: Timer | null = null;
-  #told = NOTHING_OPEN;
+  #reported = NOTHING_OPEN;
 
   constructor(options: ServedConnectionOptions) {
     this.#options = options;
@@ -60,28 +60,28 @@ export class ServedConnection {
   }
 
   async run(request: RunRequest): Promise<void> {
-    const { run: id, program } = request;
+    const { run: id, program: batch } = request;
     const run: ServedRun = { stopper: new AbortController(), untaken: 0, goOn: null };
     this.#runs.set(id, run);
-    let end: ProgramEnd;
+    let end: BatchEnd;
     let hadEnded = false;
     try {
       const connection = this.#connection ?? (await this.#options.opening);
       hadEnded = connection.hasEnded;
-      end = await this.#perform(connection, program, request, run);
+      end = await this.#perform(connection, batch, request, run);
     } catch (error) {
       this.#noteIfBug(error);
       const isRefused = this.#connection === null || isNothingDone(error, this.#connection, hadEnded);
-      const told = tellError(error);
+      const reported = serializeError(error);
       end = isRefused
-        ? { kind: 'refused', error: told, next: this.#options.nextHolder() }
-        : { kind: 'failed', error: told };
+        ? { kind: 'refused', error: reported, next: this.#options.nextPrimary() }
+        : { kind: 'failed', error: reported };
     }
     this.#runs.delete(id);
     if (this.#isClosed) return;
-    this.#told = this.#state();
-    this.#send({ kind: 'ended', connection: this.#id, run: id, end, state: this.#told });
-    if (this.#told.holdsWriterLock) this.#look();
+    this.#reported = this.#state();
+    this.#send({ kind: 'ended', connection: this.#id, run: id, end, state: this.#reported });
+    if (this.#reported.holdsWriterLock) this.#look();
   }
 
   taken(id: number, events: number): void {
@@ -108,7 +108,7 @@ export class ServedConnection {
   /** Makes the forwarding node look for another primary, regardless of the batches still running here. */
   giveUp(reason: TidemarkError): void {
     if (this.#isClosed) return;
-    this.#send({ kind: 'given-up', connection: this.#id, error: tellError(reason) });
+    this.#send({ kind: 'given-up', connection: this.#id, error: serializeError(reason) });
     void this.close();
   }
 
@@ -128,28 +128,28 @@ export class ServedConnection {
 
   async #perform(
     connection: EngineConnection,
-    program: ForwardedProgram,
+    batch: ForwardedBatch,
     { run: id, consistency, minLsn }: RunRequest,
     run: ServedRun,
-  ): Promise<ProgramEnd> {
+  ): Promise<BatchEnd> {
     const options = {
       consistency,
       ...(minLsn === null ? null : { minLsn }),
       signal: run.stopper.signal,
     };
-    switch (program.kind) {
+    switch (batch.kind) {
       case 'steps': {
-        const onEvent = (event: ProgramEvent): void | Promise<void> => this.#give(id, run, event);
-        return { kind: 'result', result: await connection.run(program.steps, { ...options, onEvent }) };
+        const onEvent = (event: BatchEvent): void | Promise<void> => this.#give(id, run, event);
+        return { kind: 'result', result: await connection.run(batch.steps, { ...options, onEvent }) };
       }
       case 'script':
-        return { kind: 'result', result: await connection.runScript(program.sql, options) };
+        return { kind: 'result', result: await connection.runScript(batch.sql, options) };
       case 'describe':
-        return { kind: 'description', description: await connection.describe(program.sql) };
+        return { kind: 'description', description: await connection.describe(batch.sql) };
     }
   }
 
-  #give(id: number, run: ServedRun, event: ProgramEvent): void | Promise<void> {
+  #give(id: number, run: ServedRun, event: BatchEvent): void | Promise<void> {
     this.#send({ kind: 'events', connection: this.#id, run: id, events: [event] });
     run.untaken += 1;
     if (run.untaken <= MAX_UNTAKEN_EVENTS || run.stopper.signal.aborted) return;
@@ -177,10 +177,10 @@ export class ServedConnection {
       if (this.#isClosed || this.#runs.size > 0) return;
       const state = this.#state();
       if (
-        state.holdsWriterLock !== this.#told.holdsWriterLock ||
-        state.holdsUpWriters !== this.#told.holdsUpWriters
+        state.holdsWriterLock !== this.#reported.holdsWriterLock ||
+        state.holdsUpWriters !== this.#reported.holdsUpWriters
       ) {
-        this.#told = state;
+        this.#reported = state;
         this.#send({ kind: 'state', connection: this.#id, state });
       }
       if (state.holdsWriterLock) this.#look();

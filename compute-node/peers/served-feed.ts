@@ -5,27 +5,27 @@ import { encodeManifest } from '../../src/register/codec.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { VolumeFeed } from '../log/replica/feed.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
-import type { FromHolder } from './messages.ts';
-import { tellError } from './serialized-errors.ts';
+import type { FromPrimary } from './messages.ts';
+import { serializeError } from './serialized-errors.ts';
 
 /** A read replica with more unsent data than this is cut off and has to start again. */
 const MAX_WAITING_BYTES = 16 * 1024 * 1024;
 /** How long a replica's read point is retained. This exceeds the interval between its reports. */
 const HOLD_MS = 30_000;
 
-export interface Follower {
+export interface Replica {
   readonly feed: number;
   /** A unique id, under which the replica's read point is retained. */
   readonly id: string;
   readonly waitingBytes: () => number;
-  readonly send: (message: FromHolder) => void;
+  readonly send: (message: FromPrimary) => void;
 }
 
 export class ServedFeed {
   readonly #log: AdministeredLog;
   readonly #changes: VolumeFeed;
-  readonly #followers = new Set<Follower>();
-  readonly #newcomers = new Set<Follower>();
+  readonly #replicas = new Set<Replica>();
+  readonly #newcomers = new Set<Replica>();
   readonly #leave: readonly (() => void)[];
   readonly #onEmpty: () => void;
   #manifest: ManifestValue;
@@ -42,26 +42,26 @@ export class ServedFeed {
   }
 
   get size(): number {
-    return this.#followers.size + this.#newcomers.size;
+    return this.#replicas.size + this.#newcomers.size;
   }
 
-  add(follower: Follower): void {
-    this.#newcomers.add(follower);
+  add(replica: Replica): void {
+    this.#newcomers.add(replica);
     this.#beginNewcomers(this.#log.vdl);
   }
 
-  remove(follower: Follower): void {
-    const isKnown = this.#followers.delete(follower) || this.#newcomers.delete(follower);
+  remove(replica: Replica): void {
+    const isKnown = this.#replicas.delete(replica) || this.#newcomers.delete(replica);
     if (!isKnown) return;
-    this.#log.past.holdReadPoint(follower.id, this.#log.vdl, 0);
+    this.#log.past.holdReadPoint(replica.id, this.#log.vdl, 0);
     if (this.size > 0) return;
     for (const leave of this.#leave) leave();
     this.#onEmpty();
   }
 
-  holdReadPoint({ id }: Follower, lsn: Lsn): void {
+  holdReadPoint({ id }: Replica, lsn: Lsn): void {
     this.#log.past.holdReadPoint(id, lsn, HOLD_MS);
-    this.#tellManifest();
+    this.#reportManifest();
   }
 
   /** Returns the VDL after confirming that no other node could have written, or null if that fails. */
@@ -75,44 +75,44 @@ export class ServedFeed {
 
   #onVdl(vdl: Lsn): void {
     this.#beginNewcomers(vdl);
-    this.#tellManifest();
+    this.#reportManifest();
     const changed = this.#changes.onVdl(vdl);
     if (changed === null) return;
-    for (const follower of [...this.#followers]) {
-      const { feed, send, waitingBytes } = follower;
+    for (const replica of [...this.#replicas]) {
+      const { feed, send, waitingBytes } = replica;
       if (waitingBytes() <= MAX_WAITING_BYTES) send({ kind: 'changed', feed, ...changed });
-      else this.#cutOff(follower);
+      else this.#cutOff(replica);
     }
   }
 
   /** Starts new replicas at the LSN from which the feed's next message continues. */
   #beginNewcomers(vdl: Lsn): void {
     if (this.#newcomers.size === 0 || !this.#changes.hasStarted(vdl)) return;
-    const at = this.#changes.toldLsn;
+    const at = this.#changes.reportedLsn;
     const { past } = this.#log;
     const manifest = encodeManifest(this.#manifest);
     const requiredScls = this.#manifest.pgs.map(({ pg }) => past.requiredScl(pg, at));
-    for (const follower of this.#newcomers) {
-      const { feed, id, send } = follower;
+    for (const replica of this.#newcomers) {
+      const { feed, id, send } = replica;
       past.holdReadPoint(id, at, HOLD_MS);
-      this.#followers.add(follower);
+      this.#replicas.add(replica);
       send({ kind: 'feed-begins', feed, manifest, vdl: at, requiredScls });
     }
     this.#newcomers.clear();
   }
 
-  #tellManifest(): void {
+  #reportManifest(): void {
     const { manifest } = this.#log.past;
     if (manifest === this.#manifest) return;
     this.#manifest = manifest;
-    if (this.#followers.size === 0) return;
+    if (this.#replicas.size === 0) return;
     const encoded = encodeManifest(manifest);
-    for (const { feed, send } of this.#followers) send({ kind: 'manifest', feed, manifest: encoded });
+    for (const { feed, send } of this.#replicas) send({ kind: 'manifest', feed, manifest: encoded });
   }
 
-  #cutOff(follower: Follower): void {
+  #cutOff(replica: Replica): void {
     const error = new TidemarkError('OVERLOADED', 'the read replica cannot keep up with the primary');
-    follower.send({ kind: 'feed-ends', feed: follower.feed, error: tellError(error) });
-    this.remove(follower);
+    replica.send({ kind: 'feed-ends', feed: replica.feed, error: serializeError(error) });
+    this.remove(replica);
   }
 }

@@ -10,17 +10,17 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import type { Engine } from '../engine/api.ts';
 import type { AdministeredLog } from '../log/volume-log.ts';
 import { ALIVE_INTERVAL_MS, SILENT_AFTER_MS } from './link.ts';
-import type { FromHolder, Peer, PeerChannel, ToHolder } from './messages.ts';
+import type { FromPrimary, Peer, PeerChannel, ToPrimary } from './messages.ts';
 import { notOpenHere, ServedConnection } from './served-connection.ts';
-import { type Follower, ServedFeed } from './served-feed.ts';
-import { SilenceMeter } from './liveness.ts';
-import { tellError } from './serialized-errors.ts';
+import { type Replica, ServedFeed } from './served-feed.ts';
+import { LivenessMeter } from './liveness.ts';
+import { serializeError } from './serialized-errors.ts';
 
 /**
  * The limit on read replicas per volume. Each costs the primary a message whenever VDL advances. Further
  * compute nodes forward their reads.
  */
-export const MAX_FOLLOWERS = 15;
+export const MAX_REPLICAS = 15;
 
 export interface HeldVolume {
   readonly log: AdministeredLog;
@@ -32,9 +32,9 @@ export interface HeldVolumes {
   /** Returns null if this node is not the volume's primary. */
   peek(name: string): Promise<HeldVolume> | null;
   /**
-   * Takes the volume over after `holder` releases it. Resolves once requests for the volume wait for that.
+   * Takes the volume over after `primary` releases it. Resolves once requests for the volume wait for that.
    */
-  takeFrom(name: string, holder: string): Promise<{ readonly opening: Promise<unknown> }>;
+  takeFrom(name: string, primary: string): Promise<{ readonly opening: Promise<unknown> }>;
 }
 
 /** The feeds of this compute node's volumes. Each exists as long as it has a read replica. */
@@ -50,7 +50,7 @@ export class ServedFeeds {
     return feed;
   }
 
-  followersOf(log: AdministeredLog): number {
+  replicasOf(log: AdministeredLog): number {
     return this.#feeds.get(log)?.size ?? 0;
   }
 }
@@ -58,11 +58,11 @@ export class ServedFeeds {
 export interface ServedLinkOptions {
   /** Distinguishes this link's read replicas from those of other links. */
   readonly id: string;
-  readonly channel: PeerChannel<FromHolder, ToHolder>;
+  readonly channel: PeerChannel<FromPrimary, ToPrimary>;
   readonly volumes: HeldVolumes;
   readonly feeds: ServedFeeds;
   /** Returns the next primary of a volume that was open here, or null if it is unknown. */
-  readonly nextHolder: (volume: string) => Peer | null;
+  readonly nextPrimary: (volume: string) => Peer | null;
   readonly timers: Timers;
   readonly onClosed: () => void;
   /**
@@ -79,28 +79,28 @@ interface Proof {
   vcl: Lsn | null;
 }
 
-interface Following {
-  readonly follower: Follower;
+interface ReplicaSubscription {
+  readonly replica: Replica;
   readonly feed: ServedFeed;
 }
 
 export class ServedLink {
   readonly #options: ServedLinkOptions;
   readonly #connections = new Map<number, ServedConnection>();
-  readonly #following = new Map<number, Following>();
+  readonly #following = new Map<number, ReplicaSubscription>();
   /** The log that each connection and feed uses, by its number. */
   readonly #used = new Map<number, AdministeredLog>();
   readonly #proofs = new WeakMap<AdministeredLog, Proof>();
   readonly #aliveTimer: Timer;
-  readonly #silence: SilenceMeter;
+  readonly #liveness: LivenessMeter;
   #isClosed = false;
 
   constructor(options: ServedLinkOptions) {
     this.#options = options;
     const { channel, timers } = options;
-    this.#silence = new SilenceMeter(channel);
+    this.#liveness = new LivenessMeter(channel);
     channel.onMessages = (messages) => {
-      this.#silence.reset();
+      this.#liveness.reset();
       for (const message of messages) {
         try {
           this.#handle(message);
@@ -119,7 +119,7 @@ export class ServedLink {
     this.#onClosed();
   }
 
-  #handle(message: ToHolder): void {
+  #handle(message: ToPrimary): void {
     switch (message.kind) {
       case 'connect':
         this.#connect(message);
@@ -154,11 +154,11 @@ export class ServedLink {
         return;
       case 'read-point': {
         const following = this.#following.get(message.feed);
-        following?.feed.holdReadPoint(following.follower, message.lsn);
+        following?.feed.holdReadPoint(following.replica, message.lsn);
         return;
       }
       case 'ask-newest':
-        void this.#tellNewest(message.feed, message.question);
+        void this.#reportNewest(message.feed, message.question);
         return;
       case 'take':
         void this.#take(message);
@@ -170,13 +170,13 @@ export class ServedLink {
     }
   }
 
-  #send(message: FromHolder): void {
+  #send(message: FromPrimary): void {
     if (!this.#isClosed) this.#options.channel.send(message);
   }
 
   #onInterval(): void {
     this.#options.channel.send({ kind: 'alive' });
-    if (this.#silence.tick(ALIVE_INTERVAL_MS) >= SILENT_AFTER_MS) {
+    if (this.#liveness.tick(ALIVE_INTERVAL_MS) >= SILENT_AFTER_MS) {
       this.close();
       return;
     }
@@ -227,7 +227,8 @@ export class ServedLink {
       nextStep: "See that compute node's log.",
     });
     const connection = this.#connections.get(id);
-    if (connection === undefined) this.#send({ kind: 'given-up', connection: id, error: tellError(reason) });
+    if (connection === undefined)
+      this.#send({ kind: 'given-up', connection: id, error: serializeError(reason) });
     else connection.giveUp(reason);
     this.#forget(id);
   }
@@ -237,15 +238,15 @@ export class ServedLink {
     this.#used.delete(connection);
   }
 
-  #connect({ connection: id, volume, role }: Extract<ToHolder, { kind: 'connect' }>): void {
-    const { volumes, nextHolder, timers, onBug } = this.#options;
+  #connect({ connection: id, volume, role }: Extract<ToPrimary, { kind: 'connect' }>): void {
+    const { volumes, nextPrimary, timers, onBug } = this.#options;
     const opening = (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume))).then(({ engine, log }) => {
       if (this.#connections.has(id)) this.#used.set(id, log);
       return engine.connect({ readonly: false, role });
     });
-    const send = (message: FromHolder): void => this.#send(message);
-    const next = (): Peer | null => nextHolder(volume);
-    this.#connections.set(id, new ServedConnection({ id, opening, send, nextHolder: next, timers, onBug }));
+    const send = (message: FromPrimary): void => this.#send(message);
+    const next = (): Peer | null => nextPrimary(volume);
+    this.#connections.set(id, new ServedConnection({ id, opening, send, nextPrimary: next, timers, onBug }));
   }
 
   async #follow(feed: number, volume: string): Promise<void> {
@@ -253,42 +254,39 @@ export class ServedLink {
     try {
       const { log } = await (volumes.peek(volume) ?? Promise.reject(notOpenHere(volume)));
       if (this.#isClosed) return;
-      if (feeds.followersOf(log) >= MAX_FOLLOWERS) {
-        throw new TidemarkError(
-          'OVERLOADED',
-          `volume '${volume}' already has ${MAX_FOLLOWERS} read replicas`,
-        );
+      if (feeds.replicasOf(log) >= MAX_REPLICAS) {
+        throw new TidemarkError('OVERLOADED', `volume '${volume}' already has ${MAX_REPLICAS} read replicas`);
       }
-      const follower: Follower = {
+      const replica: Replica = {
         feed,
         id: `replica ${id}.${feed}`,
         waitingBytes: () => channel.waitingBytes,
         send: (message) => this.#send(message),
       };
       const served = feeds.of(log);
-      this.#following.set(feed, { follower, feed: served });
+      this.#following.set(feed, { replica, feed: served });
       this.#used.set(feed, log);
-      served.add(follower);
+      served.add(replica);
       log.onEnded((reason) => this.#endFeed(feed, reason));
     } catch (error) {
-      this.#send({ kind: 'feed-ends', feed, error: tellError(error) });
+      this.#send({ kind: 'feed-ends', feed, error: serializeError(error) });
     }
   }
 
   #endFeed(feed: number, reason: Error): void {
     if (!this.#following.has(feed)) return;
     this.#unfollow(feed);
-    this.#send({ kind: 'feed-ends', feed, error: tellError(reason) });
+    this.#send({ kind: 'feed-ends', feed, error: serializeError(reason) });
   }
 
   #unfollow(feed: number): void {
     const following = this.#following.get(feed);
     this.#following.delete(feed);
     this.#used.delete(feed);
-    following?.feed.remove(following.follower);
+    following?.feed.remove(following.replica);
   }
 
-  async #take({ question, volume, from }: Extract<ToHolder, { kind: 'take' }>): Promise<void> {
+  async #take({ question, volume, from }: Extract<ToPrimary, { kind: 'take' }>): Promise<void> {
     let error: unknown = null;
     try {
       const { opening } = await this.#options.volumes.takeFrom(volume, from);
@@ -297,10 +295,10 @@ export class ServedLink {
     } catch (thrown) {
       error = thrown;
     }
-    this.#send({ kind: 'taken', question, error: error === null ? null : tellError(error) });
+    this.#send({ kind: 'taken', question, error: error === null ? null : serializeError(error) });
   }
 
-  async #tellNewest(feed: number, question: number): Promise<void> {
+  async #reportNewest(feed: number, question: number): Promise<void> {
     const lsn = (await this.#following.get(feed)?.feed.newest()) ?? null;
     this.#send({ kind: 'newest', question, lsn });
   }

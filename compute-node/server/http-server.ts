@@ -10,16 +10,16 @@ import { reportError, SessionError } from '../session/errors.ts';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import { Auth } from './access/auth.ts';
-import { type AccessClient, ANYBODY, type Caller, toldClient } from './access/caller.ts';
+import { type AccessClient, ANYBODY, type Caller, decodeClient } from './access/caller.ts';
 import { requireCluster } from './access/require.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
 import { auditing } from './audit/audited-connection.ts';
-import { type Asked, recordRequest } from './audit/audited-requests.ts';
+import { type Requested, recordRequest } from './audit/audited-requests.ts';
 import type { FindLabelled } from './http/at-label.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { Console } from './console/console.ts';
-import type { PassOn } from './admin/at-primary.ts';
+import type { ProxyToPrimary } from './admin/at-primary.ts';
 import { handleVolumeRequest, noSuchEndpoint } from './http/endpoints.ts';
 import { allowAnyOrigin, replyError, replyJson, replyPreflight, replyText } from './transport/http-reply.ts';
 import { ServerRequest } from './transport/http-request.ts';
@@ -29,7 +29,7 @@ import type { HranaLimits } from './transport/limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { Origins } from './access/origins.ts';
 import { type ClusterMember, loneMember } from './peers/member.ts';
-import { PassingOn, type Watch } from './peers/proxy-request.ts';
+import { RequestProxy, type Watch } from './peers/proxy-request.ts';
 import { ANSWERED_BY, checkPeer, claimsToBePeer, CLIENT, PEER_PATH } from '../peers/peer-key.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
@@ -56,7 +56,7 @@ export interface HttpServerOptions {
     | ((
         request: IncomingMessage,
         response: ServerResponse,
-        passOn: PassOn | null,
+        proxy: ProxyToPrimary | null,
         client: AccessClient,
       ) => void | Promise<void>)
     | null;
@@ -142,7 +142,7 @@ class RunningServer implements HttpServer {
       member: this.#member,
       findLabelled: options.findLabelled ?? (() => Promise.resolve([])),
       hasVolume: options.hasVolume ?? (async (name) => name === DEFAULT_VOLUME),
-      passingOn: new PassingOn(this.#member, options.watchMember ?? (() => () => {}), tls),
+      requestProxy: new RequestProxy(this.#member, options.watchMember ?? (() => () => {}), tls),
       auth: new Auth(auth?.token ?? null, auth?.tokens ?? null),
       origins: new Origins({ hasToken: auth !== null, host, advertiseUrl, allowed: allowedOrigins }),
       budget: new ResponseBudget(limits.maxBufferedResponseBytes),
@@ -165,7 +165,7 @@ class RunningServer implements HttpServer {
           this.#unchunked.add(response);
           response.once('close', () => this.#unchunked.delete(response));
         }
-        this.#answer(request, response).catch((error: unknown) => {
+        this.#respond(request, response).catch((error: unknown) => {
           // Even the error response or the audit record failed.
           noteIfBug(this.#context, error, `${request.method} ${request.url}`);
           if (!response.writableEnded) response.destroy();
@@ -249,17 +249,17 @@ class RunningServer implements HttpServer {
     socket.destroySoon();
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const asked: Asked = { client: null, isAdmin: false, volume: null, outcome: 'ok' };
+  async #respond(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const requested: Requested = { client: null, isAdmin: false, volume: null, outcome: 'ok' };
     try {
-      await this.#handle(request, response, asked);
+      await this.#handle(request, response, requested);
     } catch (error) {
-      asked.outcome = reportError(error).code;
+      requested.outcome = reportError(error).code;
       if (!isHangUp(response, error)) noteIfBug(this.#context, error, `${request.method} ${request.url}`);
       replyError(response, error);
     }
     const { audit } = this.#context;
-    if (audit !== null) await recordRequest(audit, request, asked);
+    if (audit !== null) await recordRequest(audit, request, requested);
     // A keep-alive connection would delay the shutdown.
     if (this.#isClosing) {
       if (response.closed) this.#server.closeIdleConnections();
@@ -267,7 +267,7 @@ class RunningServer implements HttpServer {
     }
   }
 
-  async #handle(request: IncomingMessage, response: ServerResponse, asked: Asked): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse, requested: Requested): Promise<void> {
     // The response object already knows that it must omit the body.
     if (request.method === 'HEAD') request.method = 'GET';
     request.url = normalizeTarget(request.url ?? '/');
@@ -279,7 +279,7 @@ class RunningServer implements HttpServer {
       request.url = await targetWithVolume(request, this.#context.hasVolume);
       route = parseRoute(request.url);
     }
-    if (route.kind === 'volume') asked.volume = route.volume;
+    if (route.kind === 'volume') requested.volume = route.volume;
     if (refusal !== null) throw refusal;
     if (route.kind === 'page') return this.#page(route.page, request, response);
     const destination = route.kind === 'admin' ? { volume: null, path: '' } : route;
@@ -290,23 +290,23 @@ class RunningServer implements HttpServer {
     }
     const peer = claimsToBePeer(request.headers) ? await this.#peerOf(request, response) : null;
     if (route.kind === 'admin') {
-      asked.isAdmin = true;
+      requested.isAdmin = true;
       if (peer === null) this.#context.origins.checkAdminRequest(request);
       const client = peer ?? (await this.#callerOf(request, response));
-      asked.client = client;
+      requested.client = client;
       const { admin } = this.#options;
       if (admin === null) throw noSuchEndpoint(request.method ?? 'GET', '-/');
       const onOutcome = (outcome: string): void => {
-        asked.outcome = outcome;
+        requested.outcome = outcome;
       };
-      const passOn: PassOn = (to, body) =>
-        this.#context.passingOn.pass({ to, client, body, request, response, onOutcome });
+      const proxy: ProxyToPrimary = (to, body) =>
+        this.#context.requestProxy.pass({ to, client, body, request, response, onOutcome });
       // A request that a compute node makes on its own behalf may also be proxied.
-      return admin(request, response, passOn, client);
+      return admin(request, response, proxy, client);
     }
     if (request.method === 'OPTIONS') return replyPreflight(request, response);
     const caller = peer ?? (await this.#clientOf(request, response, route.path));
-    asked.client = caller;
+    requested.client = caller;
     return handleVolumeRequest(
       this.#context,
       { volume: route.volume, caller, place: route.place ?? null },
@@ -323,7 +323,7 @@ class RunningServer implements HttpServer {
       return await this.#callerOf(request, response);
     } catch (error) {
       if (request.method !== 'GET' || roleForPath('GET', path) !== null) throw error;
-      return { ...ANYBODY, grants: [], from: null, isPassedOn: false };
+      return { ...ANYBODY, grants: [], from: null, isProxied: false };
     }
   }
 
@@ -337,17 +337,17 @@ class RunningServer implements HttpServer {
       if (socket.destroyed) stopWatching();
       else response.once('close', stopWatching);
     }
-    return { ...client, from: socket.remoteAddress ?? null, isPassedOn: false };
+    return { ...client, from: socket.remoteAddress ?? null, isProxied: false };
   }
 
   /** Verifies a request from a compute node. Returns the client that it authenticated, or the node itself. */
   async #peerOf({ headers }: IncomingMessage, response: ServerResponse): Promise<Caller> {
-    const { life, secret } = await this.#member();
-    checkPeer(headers, secret, life);
-    response.setHeader(ANSWERED_BY, encodeURIComponent(life));
+    const { incarnation, secret } = await this.#member();
+    checkPeer(headers, secret, incarnation);
+    response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
     const client = headers[CLIENT];
-    if (client === undefined) return { ...ANYBODY, name: 'a compute node', from: null, isPassedOn: true };
-    return { ...toldClient(String(client)), isPassedOn: true };
+    if (client === undefined) return { ...ANYBODY, name: 'a compute node', from: null, isProxied: true };
+    return { ...decodeClient(String(client)), isProxied: true };
   }
 
   async #page(page: ServerPage, request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -392,7 +392,7 @@ class RunningServer implements HttpServer {
     this.#server.closeAllConnections();
     await httpClosed;
     this.#context.httpStreams.close();
-    this.#context.passingOn.close();
+    this.#context.requestProxy.close();
     await this.#context.sessions.closeAll();
   }
 }

@@ -36,7 +36,7 @@ export function metricsText(
     node.backup?.volumes.held.map((backup) => [{ volume: backup.log.name }, pick(backup)]) ?? [];
   return prometheusText([
     gauge('up_seconds', 'Uptime of the process.', [[{}, process.uptime()]]),
-    counter('cpu_seconds_total', 'CPU time of the process.', [[{}, processorSeconds()]]),
+    counter('cpu_seconds_total', 'CPU time of the process.', [[{}, cpuSeconds()]]),
     gauge('memory_bytes', 'Resident memory of the process.', [[{}, process.memoryUsage.rss()]]),
     gauge(
       'certificate_expiry_seconds',
@@ -192,7 +192,7 @@ function seconds(milliseconds: number | null): number | null {
   return milliseconds === null ? null : milliseconds / 1000;
 }
 
-function processorSeconds(): number {
+function cpuSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000_000;
 }

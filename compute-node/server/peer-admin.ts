@@ -8,7 +8,7 @@ import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
 import type { ComputeNode } from '../node.ts';
 import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
 import { isExpected } from '../session/errors.ts';
-import { ANYBODY, toldClient } from './access/caller.ts';
+import { ANYBODY, decodeClient } from './access/caller.ts';
 import { adminHandler } from './admin/handler.ts';
 import type { Identity } from './admin/route.ts';
 import { replyError } from './transport/http-reply.ts';
@@ -19,12 +19,12 @@ export async function servePeerAdmin(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { life, secret, logger } = node.peerDoor;
+  const { incarnation, secret, logger } = node.linkAcceptor;
   try {
-    checkPeer(request.headers, await secret(), life);
-    response.setHeader(ANSWERED_BY, encodeURIComponent(life));
-    const told = request.headers[CLIENT];
-    const client = told === undefined ? ANYBODY : toldClient(String(told));
+    checkPeer(request.headers, await secret(), incarnation);
+    response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
+    const reported = request.headers[CLIENT];
+    const client = reported === undefined ? ANYBODY : decodeClient(String(reported));
     await adminHandler(node, identity)(request, response, null, client);
   } catch (error) {
     if (!isExpected(error) && !response.destroyed)

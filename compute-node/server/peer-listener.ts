@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { rest } from '../../src/adapters/guest.ts';
 import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
-import type { PeerDoor } from '../peers/link-acceptor.ts';
+import type { LinkAcceptor } from '../peers/link-acceptor.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { PeerServer } from './peer-server.ts';
 import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
@@ -20,7 +20,7 @@ type ServeAdmin = (request: IncomingMessage, response: ServerResponse) => Promis
 export interface PeerListener {
   readonly url: string;
   /** Starts accepting links and, with `serveAdmin`, forwarded administration requests. */
-  open(door: PeerDoor, serveAdmin?: ServeAdmin): void;
+  open(linkAcceptor: LinkAcceptor, serveAdmin?: ServeAdmin): void;
   close(): void;
 }
 
@@ -31,7 +31,7 @@ export interface PeerListener {
 export async function listenForPeers(towards: string, tls: Tls | null): Promise<PeerListener> {
   const host = await ownAddressTowards(towards);
   const peers = new PeerServer();
-  let door: PeerDoor | null = null;
+  let linkAcceptor: LinkAcceptor | null = null;
   let serveAdmin: ServeAdmin | undefined;
   // A forwarded import may take longer than Node.js allows a request by default.
   const server = createServer({ requestTimeout: 0 }, (request, response) => {
@@ -47,9 +47,9 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
     socket.on('error', () => undefined);
     const refusal = transportRefusal(request, tls);
     if (refusal !== null) refuseSocket(socket, refusal);
-    else if (door !== null && request.url === PEER_PATH) {
-      const { logger } = door;
-      peers.accept(door, request, socket as Socket, head).catch((error: unknown) => {
+    else if (linkAcceptor !== null && request.url === PEER_PATH) {
+      const { logger } = linkAcceptor;
+      peers.accept(linkAcceptor, request, socket as Socket, head).catch((error: unknown) => {
         noteRequestBug(logger, error, 'a link from another compute node');
         socket.destroy();
       });
@@ -65,7 +65,7 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
   return {
     url: `${tls?.scheme ?? 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}`,
     open: (opened, admin) => {
-      door = opened;
+      linkAcceptor = opened;
       serveAdmin = admin;
     },
     close: () => {

@@ -3,8 +3,8 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocketServer } from 'ws';
 import { rest } from '../../src/adapters/guest.ts';
-import type { PeerDoor } from '../peers/link-acceptor.ts';
-import type { FromHolder, ToHolder } from '../peers/messages.ts';
+import type { LinkAcceptor } from '../peers/link-acceptor.ts';
+import type { FromPrimary, ToPrimary } from '../peers/messages.ts';
 import { refuseSocket } from './ws/server.ts';
 import { checkPeer } from '../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './peers/socket-channel.ts';
@@ -18,13 +18,13 @@ export class PeerServer {
   });
 
   async accept(
-    { life, secret, serve, logger }: PeerDoor,
+    { incarnation, secret, serve, logger }: LinkAcceptor,
     request: IncomingMessage,
     socket: Socket,
     head: Buffer,
   ): Promise<void> {
     try {
-      checkPeer(request.headers, await secret(), life);
+      checkPeer(request.headers, await secret(), incarnation);
     } catch (error) {
       logger.log('info', 'rejected a link from another compute node', { error });
       refuseSocket(socket, error);
@@ -32,7 +32,7 @@ export class PeerServer {
     }
     rest(socket);
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
-      const channel = new SocketChannel<FromHolder, ToHolder>(webSocket, logger);
+      const channel = new SocketChannel<FromPrimary, ToPrimary>(webSocket, logger);
       channel.transport = socket;
       serve(channel);
     });

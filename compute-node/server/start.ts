@@ -160,17 +160,17 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     sessions,
     resolveVolume: async (name, how) => sessionsOf(opened(), name, how),
     hasVolume: (name) => opened().hasVolume(name),
-    admin: (request, response, passOn, client) =>
+    admin: (request, response, proxy, client) =>
       adminHandler(opened(), {
         computeId: config.computeId,
         version: BUILD_VERSION,
         url: advertiseUrl,
         uptimeMs: Math.round(performance.now() - startedMs),
         authWarnings: tokens?.warnings ?? [],
-      })(request, response, passOn, client),
+      })(request, response, proxy, client),
     member: async () => {
-      const { life, secret } = opened().peerDoor;
-      return { life, url: advertiseUrl, secret: await secret() };
+      const { incarnation, secret } = opened().linkAcceptor;
+      return { incarnation, url: advertiseUrl, secret: await secret() };
     },
     watchMember: (to, onLost) => opened().watch(to, onLost),
     defaultConsistency: config.defaultConsistency ?? [],
@@ -178,7 +178,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
     acceptPeer: (request, socket, head) =>
       node === null
         ? refuseSocket(socket, starting())
-        : peerServer.accept(node.peerDoor, request, socket, head),
+        : peerServer.accept(node.linkAcceptor, request, socket, head),
     metrics: () =>
       metricsText(opened(), { streams: sessions.count, webSockets: server.webSockets }, tls, probe),
     ready: () => {

@@ -12,7 +12,7 @@
  * 3. Reads run once the client has received the error.
  */
 import { SessionError, type SessionErrorCode } from './errors.ts';
-import { isOneStatement, onlyReads, type RequestText, transactionWord } from './transaction-effect.ts';
+import { isOneStatement, onlyReads, type RequestText, transactionEffect } from './transaction-effect.ts';
 
 export type LostVerdict = 'run' | 'pretend' | 'refuse';
 
@@ -42,7 +42,7 @@ export class LostTransaction {
 
   judge(request: RequestText): LostVerdict {
     const status = this.#status;
-    const word = transactionWord(typeof request === 'string' ? request : (request[0]?.statement.sql ?? ''));
+    const word = transactionEffect(typeof request === 'string' ? request : (request[0]?.statement.sql ?? ''));
     if (word === 'rollback' && isOneStatement(request)) {
       this.#status = 'over';
       return 'pretend';

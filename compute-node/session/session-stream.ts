@@ -17,8 +17,8 @@ import { type Lsn, NO_LSN } from '../../src/log/lsn.ts';
 import {
   type EngineConnection,
   NOTHING_DONE,
-  type ProgramEvent,
-  type ProgramResult,
+  type BatchEvent,
+  type BatchResult,
   type RunOptions,
   SqlFailure,
   type StatementDescription,
@@ -41,7 +41,7 @@ export interface SessionStreamOptions {
   readonly onClosed: () => void;
 }
 
-export interface ProgramRequest {
+export interface BatchRequest {
   readonly steps: readonly Step[];
   readonly onEvent: RunOptions['onEvent'];
   readonly onRestart?: RunOptions['onRestart'];
@@ -128,17 +128,17 @@ export class SessionStream {
     });
   }
 
-  run(request: ProgramRequest): Promise<ProgramResult> {
+  run(request: BatchRequest): Promise<BatchResult> {
     return this.#inOrder(() => this.#run(request));
   }
 
   /** Runs a script of several statements and discards its rows. Rejects with the first error (SqlFailure). */
-  runScript(sql: string, consistency: Consistency, signal?: AbortSignal): Promise<ProgramResult> {
+  runScript(sql: string, consistency: Consistency, signal?: AbortSignal): Promise<BatchResult> {
     return this.#inOrder(() => this.#runScript(sql, consistency, signal));
   }
 
   /** As `runScript`, for a caller that has queued a BEGIN: if that fails, the script does not run. */
-  runScriptInTransaction(sql: string, consistency: Consistency): Promise<ProgramResult> {
+  runScriptInTransaction(sql: string, consistency: Consistency): Promise<BatchResult> {
     return this.#inOrder(async () => {
       if (this.#isInTransaction) return this.#runScript(sql, consistency, undefined);
       throw new SessionError('TRANSACTION_LOST', 'the transaction is not open', 'retry the transaction');
@@ -172,7 +172,7 @@ export class SessionStream {
   }
 
   /** Runs a batch without queueing. Call it only inside `exclusively`. */
-  runNow(request: ProgramRequest): Promise<ProgramResult> {
+  runNow(request: BatchRequest): Promise<BatchResult> {
     return this.#run(request);
   }
 
@@ -292,7 +292,7 @@ export class SessionStream {
     return connection;
   }
 
-  async #run(request: ProgramRequest): Promise<ProgramResult> {
+  async #run(request: BatchRequest): Promise<BatchResult> {
     const { steps, onEvent, onRestart, consistency, signal } = request;
     const wait = request.beforeStart?.() ?? null;
     if (wait !== null) {
@@ -300,7 +300,7 @@ export class SessionStream {
       if (!this.#isOpen) throw streamClosed();
     }
     const sqlOf = (step: number): string => steps[step]?.statement.sql ?? '';
-    const noting = (event: ProgramEvent): void | Promise<void> => {
+    const noting = (event: BatchEvent): void | Promise<void> => {
       this.#counts.noteEvent(event, sqlOf);
       return onEvent(event);
     };
@@ -320,7 +320,7 @@ export class SessionStream {
     sql: string,
     consistency: Consistency,
     signal: AbortSignal | undefined,
-  ): Promise<ProgramResult> {
+  ): Promise<BatchResult> {
     const result = await this.#guarded(sql, async (connection, onReconnect) => {
       let hasSucceeded = false;
       try {
@@ -340,8 +340,8 @@ export class SessionStream {
   /** Every batch and script passes through here. Returns null for the ROLLBACK of a lost transaction. */
   async #guarded(
     request: RequestText,
-    call: (connection: EngineConnection, onReconnect: () => void) => Promise<ProgramResult>,
-  ): Promise<ProgramResult | null> {
+    call: (connection: EngineConnection, onReconnect: () => void) => Promise<BatchResult>,
+  ): Promise<BatchResult | null> {
     if (this.#judge(request) === 'pretend') return null;
     const wasInTransaction = this.#connection?.isAutocommit === false;
     try {
@@ -428,7 +428,7 @@ export class SessionStream {
     return verdict;
   }
 
-  #pretended(): ProgramResult {
+  #pretended(): BatchResult {
     return { lsn: this.#seenLsn, isAutocommit: true };
   }
 
@@ -506,7 +506,7 @@ function engineEnd(error: unknown): TidemarkError | null {
   return isTidemarkError(cause) && ENGINE_ENDED.has(cause.code) ? cause : null;
 }
 
-async function pretendStep(onEvent: (event: ProgramEvent) => void | Promise<void>): Promise<void> {
+async function pretendStep(onEvent: (event: BatchEvent) => void | Promise<void>): Promise<void> {
   await onEvent({ kind: 'step-begin', step: 0, columns: [] });
   await onEvent(NOTHING_DONE);
 }

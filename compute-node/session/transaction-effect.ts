@@ -10,12 +10,12 @@ import { looksLikeRead } from '../engine/sql/text.ts';
 /** The steps of a batch, or a script. */
 export type RequestText = readonly Step[] | string;
 
-export type TransactionWord = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
+export type TransactionEffect = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
 
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 
 /** Classifies one statement. Any text after the first statement is ignored. */
-export function transactionWord(sql: string): TransactionWord {
+export function transactionEffect(sql: string): TransactionEffect {
   const words = firstWords(sql, 3);
   switch (words[0]) {
     case 'BEGIN':
@@ -47,7 +47,7 @@ export function onlyReads(request: RequestText): boolean {
 export function leavesTransactionOpen(request: RequestText, wasOpen: boolean): boolean {
   let isOpen = wasOpen;
   for (const [i, sql] of statementsOf(request).entries()) {
-    const word = transactionWord(sql);
+    const word = transactionEffect(sql);
     // A conditional ROLLBACK is the error path: the client may expect to continue.
     const isConditional = typeof request !== 'string' && request[i]?.condition != null;
     if (word === 'begin' || word === 'savepoint') isOpen = true;

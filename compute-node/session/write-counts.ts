@@ -3,7 +3,7 @@
  * continues on another connection (after a failover, an idle close or a backtrack), they start at 0 there. A
  * request that calls one of them is refused until the stream's own writes have made its value right again.
  */
-import type { ProgramEvent } from '../engine/api.ts';
+import type { BatchEvent } from '../engine/api.ts';
 import { tokensOf } from '../engine/sql/tokens.ts';
 import { SessionError } from './errors.ts';
 import { type RequestText, statementsOf } from './transaction-effect.ts';
@@ -42,7 +42,7 @@ export class WriteCounts {
     }
   }
 
-  noteEvent(event: ProgramEvent, sqlOf: (step: number) => string): void {
+  noteEvent(event: BatchEvent, sqlOf: (step: number) => string): void {
     if (event.kind !== 'step-end') return;
     const hasRowid = event.lastInsertRowid !== 0n;
     this.#hasWritten ||= hasRowid || event.rowsWritten > 0;

@@ -8,7 +8,7 @@ import type { Engine, EngineLimits } from '../engine/api.ts';
 import { type OpenEngineOptions, openEngine } from '../engine/engine.ts';
 import { EngineWorkers } from '../engine/engine-workers.ts';
 import type { StatementMeter } from '../engine/statement-use.ts';
-import type { FollowedLog } from '../log/replica/io/replica-log.ts';
+import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import { READONLY_REASON } from '../log/read/io/past-log.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import type { OnEnded } from './registry.ts';
@@ -22,7 +22,7 @@ export interface Engines {
   /** Opens a read-only engine for a point in time. */
   openPast(log: VolumeLog, onEnded: OnEnded): Promise<Engine>;
   /** Opens a read-only engine for a read replica. */
-  openFollowed(log: FollowedLog, onEnded: OnEnded): Promise<Engine>;
+  openReplica(log: ReplicaLog, onEnded: OnEnded): Promise<Engine>;
 }
 
 export interface SqlEnginesOptions {
@@ -34,7 +34,7 @@ export interface SqlEnginesOptions {
   readonly meterOf?: (volume: string) => StatementMeter;
 }
 
-const FOLLOWED_REASON = "the volume's primary is another compute node";
+const REPLICA_REASON = "the volume's primary is another compute node";
 /** Points in time get a smaller cache, because there can be many and they are used briefly. */
 const PAST_PAGE_CACHE_BYTES = 64 * MIB;
 
@@ -80,14 +80,14 @@ export class SqlEngines implements Engines {
     });
   }
 
-  openFollowed(volume: FollowedLog, onEnded: OnEnded): Promise<Engine> {
+  openReplica(volume: ReplicaLog, onEnded: OnEnded): Promise<Engine> {
     return this.#open({
       volume,
       others: volume,
       worker: this.#workers.take(),
       limits: this.#options.limits,
       onEnded,
-      readonlyReason: FOLLOWED_REASON,
+      readonlyReason: REPLICA_REASON,
     });
   }
 

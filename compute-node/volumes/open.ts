@@ -10,19 +10,19 @@ import type { Lsn } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';
 import { leftBehind } from '../../src/timeline/ancestry.ts';
 import type { NamedVolume, VolumeDirectory } from '../cluster/io/directory.ts';
-import { surveyVolume, type VolumeHolder } from '../cluster/io/primary-survey.ts';
+import { surveyVolume, type VolumePrimary } from '../cluster/io/primary-survey.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 import type { StorageLinks } from '../cluster/io/storage-links.ts';
-import type { NewTerm } from '../cluster/manifests.ts';
+import type { NewEpoch } from '../cluster/manifests.ts';
 import type { EngineConnection } from '../engine/api.ts';
 import { epochOnceClosed, type TakeOverVolumeOptions, takeOverVolume } from '../log/take-over/io/run.ts';
-import type { FollowedLog } from '../log/replica/io/replica-log.ts';
+import type { ReplicaLog } from '../log/replica/io/replica-log.ts';
 import type { TakenOver } from '../log/take-over/taken-over.ts';
 import type { AdministeredLog, VolumeLog } from '../log/volume-log.ts';
 import { finishRegisterMove } from '../log/write/io/register-mover.ts';
 import { openWrittenLog } from '../log/write/io/written-log.ts';
 import type { Engines } from './engines.ts';
-import { LostTerms } from './takeover-backoff.ts';
+import { TakeoverBackoff } from './takeover-backoff.ts';
 import { type RecentClone, RecentClones } from './recent-clones.ts';
 import { type OnEnded, type OpenedPast, type OpenedVolume, VolumeRegistry } from './registry.ts';
 
@@ -44,7 +44,7 @@ export interface OpenVolumesOptions {
   readonly crc32: Crc32;
   readonly logger: Logger;
   /** Probes whether another compute node has ended. Absent if there is no probe. */
-  readonly hasEnded?: (holder: VolumeHolder) => Promise<boolean>;
+  readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
   /** Replaces the default takeover. The simulator uses it to force takeovers and inspect their results. */
   readonly takeOver?: (options: TakeOverVolumeOptions) => Promise<TakenOver>;
 }
@@ -57,12 +57,12 @@ export interface VolumeWatcher {
   needs(name: string): boolean;
 }
 
-const IDLE_PASTS_INTERVAL_MS = 30_000;
+const IDLE_POINTS_IN_TIME_INTERVAL_MS = 30_000;
 const SURVEY_TIMEOUT_MS = 5_000;
 
 export class OpenVolumes {
   readonly #options: OpenVolumesOptions;
-  readonly #lostTerms: LostTerms;
+  readonly #takeoverBackoff: TakeoverBackoff;
   readonly #registry: VolumeRegistry;
   readonly #recentClones = new RecentClones();
   readonly #idleTimers: Timer[];
@@ -71,17 +71,19 @@ export class OpenVolumes {
   constructor(options: OpenVolumesOptions) {
     const { maxOpenVolumes, logger, timers } = options;
     this.#options = options;
-    this.#lostTerms = new LostTerms(options.clock);
+    this.#takeoverBackoff = new TakeoverBackoff(options.clock);
     this.#registry = new VolumeRegistry({
       open: (name, onEnded) => this.#open(() => this.#takeOverByName(name), onEnded),
       maxOpenVolumes,
       canReopen: ({ log }) => hasWriteQuorum(log),
       logger,
     });
-    this.#idleTimers = [timers.every(IDLE_PASTS_INTERVAL_MS, () => this.#registry.closeIdlePasts())];
+    this.#idleTimers = [
+      timers.every(IDLE_POINTS_IN_TIME_INTERVAL_MS, () => this.#registry.closeIdlePointsInTime()),
+    ];
     const { idleCloseMs } = options;
     if (idleCloseMs !== undefined) {
-      const lookMs = Math.min(IDLE_PASTS_INTERVAL_MS, Math.ceil(idleCloseMs / 4));
+      const lookMs = Math.min(IDLE_POINTS_IN_TIME_INTERVAL_MS, Math.ceil(idleCloseMs / 4));
       this.#idleTimers.push(timers.every(lookMs, () => this.#closeIdle(idleCloseMs)));
     }
   }
@@ -98,11 +100,11 @@ export class OpenVolumes {
    * Starts a takeover that runs as soon as `holder` releases the volume. Resolves once requests for the
    * volume on this node wait for that takeover.
    */
-  async takeFrom(name: string, holder: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
+  async takeFrom(name: string, primary: string): Promise<{ readonly opening: Promise<OpenedVolume> }> {
     // The current primary keeps serving until a thread is ready here.
     await this.#options.engines.whenReady();
     return this.#registry.enter(name, (onEnded) =>
-      this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: holder }), onEnded),
+      this.#open(async () => this.#takeOver(await this.lookup(name), { awaits: primary }), onEnded),
     );
   }
 
@@ -122,7 +124,7 @@ export class OpenVolumes {
   async visit(name: string, work: () => Promise<void>): Promise<void> {
     const opened = await this.get(name);
     await work();
-    if (this.#registry.isAskedForOnce(opened) && hasWriteQuorum(opened.log)) await this.#closeUnused(name);
+    if (this.#registry.isRequestedOnce(opened) && hasWriteQuorum(opened.log)) await this.#closeUnused(name);
   }
 
   /** While `work` runs, the volume is not closed as idle or to make room. */
@@ -139,8 +141,8 @@ export class OpenVolumes {
     return this.#registry.opened();
   }
 
-  openedPasts(): readonly OpenedPast[] {
-    return this.#registry.openedPasts();
+  openPointsInTime(): readonly OpenedPast[] {
+    return this.#registry.openPointsInTime();
   }
 
   /** Looks up a volume by name. Rejects with VOLUME_NOT_FOUND. */
@@ -153,7 +155,7 @@ export class OpenVolumes {
   }
 
   /** Returns the compute node that sends heartbeats for the volume, or null if none does. */
-  async holder(name: NamedVolume): Promise<VolumeHolder | null> {
+  async holder(name: NamedVolume): Promise<VolumePrimary | null> {
     const { directory, clients, clock, timers } = this.#options;
     const { cluster } = directory;
     const deadlineMs = clock.now().monotonicMs + SURVEY_TIMEOUT_MS;
@@ -161,9 +163,9 @@ export class OpenVolumes {
   }
 
   /** Returns the volume's primary if that is another compute node, otherwise null. */
-  async holderElsewhere(name: NamedVolume): Promise<VolumeHolder | null> {
-    const holder = await this.holder(name);
-    return holder?.computeId === this.#options.computeId ? null : holder;
+  async primaryElsewhere(name: NamedVolume): Promise<VolumePrimary | null> {
+    const primary = await this.holder(name);
+    return primary?.computeId === this.#options.computeId ? null : primary;
   }
 
   /** Records a clone created on this node, so that its first opening can take the fast path. */
@@ -191,23 +193,23 @@ export class OpenVolumes {
    * Opens a read replica. It counts towards the limit on open volumes, and is closed when it has been unused
    * for a while. Rejects with OVERLOADED or with the error of `follow`.
    */
-  async openFollowed(
+  async openReplica(
     name: string,
-    follow: () => Promise<FollowedLog>,
-  ): Promise<{ readonly log: FollowedLog; readonly connect: () => Promise<EngineConnection> }> {
-    const { past, release } = await this.#registry.holdPast(followerKey(name), async (onEnded) => {
+    follow: () => Promise<ReplicaLog>,
+  ): Promise<{ readonly log: ReplicaLog; readonly connect: () => Promise<EngineConnection> }> {
+    const { past, release } = await this.#registry.holdPast(replicaKey(name), async (onEnded) => {
       const log = await follow();
-      const onFollowedEnd = (reason: Error): void =>
+      const onReplicaEnd = (reason: Error): void =>
         onEnded(new TidemarkError('DEPOSED', "the feed from the volume's primary ended", { cause: reason }));
       try {
-        return { name, log, engine: await this.#options.engines.openFollowed(log, onFollowedEnd) };
+        return { name, log, engine: await this.#options.engines.openReplica(log, onReplicaEnd) };
       } catch (error) {
         await log.close();
         throw error;
       }
     });
     release();
-    return { log: past.log as FollowedLog, connect: () => past.engine.connect({ readonly: true }) };
+    return { log: past.log as ReplicaLog, connect: () => past.engine.connect({ readonly: true }) };
   }
 
   /** Closes the volume on this node. Its connections fail with `reason`. */
@@ -216,8 +218,8 @@ export class OpenVolumes {
   }
 
   /** Closes the points in time whose keys start with `prefix`. */
-  endPasts(prefix: string, reason: TidemarkError): Promise<void> {
-    return this.#registry.endPasts(prefix, reason);
+  endPointsInTime(prefix: string, reason: TidemarkError): Promise<void> {
+    return this.#registry.endPointsInTime(prefix, reason);
   }
 
   /**
@@ -227,7 +229,7 @@ export class OpenVolumes {
    */
   async rewind(
     named: NamedVolume,
-    rewindTo: NonNullable<NewTerm['rewindTo']>,
+    rewindTo: NonNullable<NewEpoch['rewindTo']>,
     reason: TidemarkError,
   ): Promise<{ readonly leftAtLsn: Lsn }> {
     const ownLastEpoch = await epochOnceClosed(this.peek(named.name));
@@ -267,7 +269,7 @@ export class OpenVolumes {
 
   async #open(takeOver: () => Promise<TakenOver>, onEnded: OnEnded): Promise<OpenedVolume> {
     const opening = takeOver().then((takenOver) => this.#openLog(takenOver));
-    this.#lostTerms.watch(opening);
+    this.#takeoverBackoff.watch(opening);
     try {
       const engine = await this.#options.engines.open(opening, onEnded);
       const log = await opening;
@@ -324,7 +326,7 @@ export class OpenVolumes {
       ...(hasEnded === undefined ? {} : { hasEnded }),
       level: directory.level.inForce,
       force: false,
-      patienceMs: this.#lostTerms.patienceMs(name.volume),
+      rivalWaitMs: this.#takeoverBackoff.rivalWaitMs(name.volume),
       random,
       clock,
       timers,
@@ -344,6 +346,6 @@ function hasWriteQuorum(log: AdministeredLog): boolean {
 /**
  * Returns a replica's registry key. It cannot clash with points in time, whose keys start with a volume id.
  */
-function followerKey(name: string): string {
+function replicaKey(name: string): string {
   return `followed ${name}`;
 }

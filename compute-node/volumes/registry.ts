@@ -49,7 +49,7 @@ interface OpenEntry<T extends OpenedPast> {
   readonly opening: Promise<T>;
   opened: T | null;
   lastUsed: number;
-  timesAskedFor: number;
+  timesRequested: number;
   /** The number of uses that do not show up as connections. */
   holds: number;
   /** True if the last idle check found the entry unused. */
@@ -63,7 +63,7 @@ type Entries<T extends OpenedPast> = Map<string, OpenEntry<T>>;
 export class VolumeRegistry {
   readonly #options: VolumeRegistryOptions;
   readonly #volumes: Entries<OpenedVolume> = new Map();
-  readonly #pasts: Entries<OpenedPast> = new Map();
+  readonly #pointsInTime: Entries<OpenedPast> = new Map();
   /** The closes in progress. Reopening an entry waits until its close has finished. */
   readonly #closing = new Map<string, Promise<void>>();
   /** Volumes that an operation is going to write to, with the number of such operations. */
@@ -98,7 +98,7 @@ export class VolumeRegistry {
     key: string,
     open: (onEnded: OnEnded) => Promise<OpenedPast>,
   ): Promise<{ readonly past: OpenedPast; readonly release: () => void }> {
-    const entry = await this.#use(this.#pasts, key, 1, open);
+    const entry = await this.#use(this.#pointsInTime, key, 1, open);
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
@@ -129,14 +129,14 @@ export class VolumeRegistry {
   peek(name: string): Promise<OpenedVolume> | null {
     const entry = this.#volumes.get(name);
     if (entry === undefined) return null;
-    entry.timesAskedFor += 1;
+    entry.timesRequested += 1;
     return entry.opening;
   }
 
   /** Returns true if the volume is unused and only the caller that opened it has requested it. */
-  isAskedForOnce(opened: OpenedVolume): boolean {
+  isRequestedOnce(opened: OpenedVolume): boolean {
     const entry = this.#volumes.get(opened.name);
-    return entry?.opened === opened && entry.timesAskedFor === 1 && isUnused(entry);
+    return entry?.opened === opened && entry.timesRequested === 1 && isUnused(entry);
   }
 
   /**
@@ -173,8 +173,8 @@ export class VolumeRegistry {
   }
 
   /** Returns the points in time that have finished opening. */
-  openedPasts(): readonly OpenedPast[] {
-    return fullyOpen(this.#pasts);
+  openPointsInTime(): readonly OpenedPast[] {
+    return fullyOpen(this.#pointsInTime);
   }
 
   /** Returns the volumes that are safe to close and have run no statement since `sinceMs`. */
@@ -194,21 +194,21 @@ export class VolumeRegistry {
   }
 
   /** Closes the points in time that were already idle at the previous call. Called periodically. */
-  closeIdlePasts(): void {
-    for (const [key, entry] of [...this.#pasts]) {
+  closeIdlePointsInTime(): void {
+    for (const [key, entry] of [...this.#pointsInTime]) {
       const isIdle = isUnused(entry);
-      if (isIdle && entry.wasIdle) this.#startClosing(this.#pasts, key, entry);
+      if (isIdle && entry.wasIdle) this.#startClosing(this.#pointsInTime, key, entry);
       else entry.wasIdle = isIdle;
     }
   }
 
   /** Closes the points in time whose keys start with `prefix`. Their connections fail with `reason`. */
-  async endPasts(prefix: string, reason: TidemarkError): Promise<void> {
-    const entries = [...this.#pasts].filter(([key]) => key.startsWith(prefix));
+  async endPointsInTime(prefix: string, reason: TidemarkError): Promise<void> {
+    const entries = [...this.#pointsInTime].filter(([key]) => key.startsWith(prefix));
     await Promise.all(
       entries.map(async ([key, entry]) => {
         await entry.opening.catch(() => undefined);
-        this.#startClosing(this.#pasts, key, entry, reason);
+        this.#startClosing(this.#pointsInTime, key, entry, reason);
         await this.#closing.get(key);
       }),
     );
@@ -219,8 +219,8 @@ export class VolumeRegistry {
    */
   async close(): Promise<void> {
     this.#isClosed = true;
-    const entries = [...this.#pasts.values(), ...this.#volumes.values()];
-    this.#pasts.clear();
+    const entries = [...this.#pointsInTime.values(), ...this.#volumes.values()];
+    this.#pointsInTime.clear();
     this.#volumes.clear();
     const results = await Promise.allSettled(entries.map(({ opening }) => opening));
     await Promise.allSettled([
@@ -240,7 +240,7 @@ export class VolumeRegistry {
     let entry = entries.get(key);
     if (entry === undefined) entry = this.#enter(entries, key, open);
     entry.lastUsed = ++this.#uses;
-    entry.timesAskedFor += 1;
+    entry.timesRequested += 1;
     entry.wasIdle = false;
     // The caller is about to use it.
     entry.activity = null;
@@ -266,7 +266,7 @@ export class VolumeRegistry {
       opening,
       opened: null,
       lastUsed: 0,
-      timesAskedFor: 0,
+      timesRequested: 0,
       holds: 0,
       wasIdle: false,
       activity: null,
@@ -283,12 +283,12 @@ export class VolumeRegistry {
   }
 
   async #makeRoom(): Promise<void> {
-    while (this.#volumes.size + this.#pasts.size >= this.#options.maxOpenVolumes) {
+    while (this.#volumes.size + this.#pointsInTime.size >= this.#options.maxOpenVolumes) {
       const closing = this.#evict(isUnused) ?? this.#evict(isAtRest, evicted);
       if (closing === null) {
         throw new TidemarkError(
           'OVERLOADED',
-          `${this.#volumes.size} volumes and ${this.#pasts.size} points in time are open and in use on this compute node`,
+          `${this.#volumes.size} volumes and ${this.#pointsInTime.size} points in time are open and in use on this compute node`,
           {
             nextStep: 'Close connections to unused volumes, or raise --max-open-volumes.',
           },
@@ -304,12 +304,12 @@ export class VolumeRegistry {
     reason?: () => TidemarkError,
   ): Promise<void> | null {
     const volume = longestIdle(this.#volumes, (entry) => isIdle(entry) && this.#mayClose(entry.opened));
-    const past = longestIdle(this.#pasts, isIdle);
+    const past = longestIdle(this.#pointsInTime, isIdle);
     const isPast = past !== null && past.entry.lastUsed < (volume?.entry.lastUsed ?? Number.MAX_VALUE);
     const chosen = isPast ? past : volume;
     if (chosen === null) return null;
     this.#startClosing<OpenedPast>(
-      isPast ? this.#pasts : this.#volumes,
+      isPast ? this.#pointsInTime : this.#volumes,
       chosen.key,
       chosen.entry,
       reason?.(),

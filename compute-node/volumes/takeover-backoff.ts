@@ -8,10 +8,10 @@ import type { VolumeId } from '../../src/log/lsn.ts';
 import type { VolumeLog } from '../log/volume-log.ts';
 
 /** The successor gets twice as long as this node's own takeover took, within these bounds. */
-const MIN_PATIENCE_MS = 1_000;
-const MAX_PATIENCE_MS = 6_000;
+const MIN_WAIT_MS = 1_000;
+const MAX_WAIT_MS = 6_000;
 
-export class LostTerms {
+export class TakeoverBackoff {
   readonly #clock: Clock;
   readonly #untilMs = new Map<VolumeId, number>();
 
@@ -23,21 +23,18 @@ export class LostTerms {
   watch(opening: Promise<VolumeLog>): void {
     const startedMs = this.#nowMs();
     const onOpen = (log: VolumeLog): void => {
-      const patienceMs = Math.min(
-        MAX_PATIENCE_MS,
-        Math.max(MIN_PATIENCE_MS, 2 * (this.#nowMs() - startedMs)),
-      );
+      const rivalWaitMs = Math.min(MAX_WAIT_MS, Math.max(MIN_WAIT_MS, 2 * (this.#nowMs() - startedMs)));
       log.onDeposed(() => {
         const nowMs = this.#nowMs();
         for (const [volume, untilMs] of this.#untilMs) if (untilMs <= nowMs) this.#untilMs.delete(volume);
-        this.#untilMs.set(log.volume, nowMs + patienceMs);
+        this.#untilMs.set(log.volume, nowMs + rivalWaitMs);
       });
     };
     opening.then(onOpen, () => undefined);
   }
 
   /** Returns how much longer to wait for a successor that has sent no heartbeat yet. */
-  patienceMs(volume: VolumeId): number {
+  rivalWaitMs(volume: VolumeId): number {
     const untilMs = this.#untilMs.get(volume);
     return untilMs === undefined ? 0 : Math.max(0, untilMs - this.#nowMs());
   }

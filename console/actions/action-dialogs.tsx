@@ -4,10 +4,10 @@ import { admin } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { ActionDialog, Dialog } from '../design/dialog.tsx';
 import { lazy } from '../frame/lazy.tsx';
-import { useAnswer } from '../state/use-request.ts';
+import { useRequest } from '../state/use-request.ts';
 import { action, closeAction, openAction, type Action } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
-import { tell } from '../state/notices.ts';
+import { notify } from '../state/notices.ts';
 import { go, place } from '../state/place.ts';
 import { readAgain } from '../state/revision.ts';
 import { useStore } from '../state/store.ts';
@@ -104,7 +104,7 @@ function CreateVolume() {
       act={async () => {
         await admin.createVolume(name);
         await refreshVolumes();
-        go({ volume: name, moment: null, screen: 'data' });
+        go({ volume: name, pointInTime: null, screen: 'data' });
       }}
     >
       <p class="soft">
@@ -128,8 +128,8 @@ function CloneVolume({ volume, at }: Of<'clone'>) {
       act={async () => {
         await admin.clone(source, name);
         await refreshVolumes();
-        tell(`Cloned ${name} from ${source}`);
-        go({ volume: name, moment: null, screen: place.value.screen });
+        notify(`Cloned ${name} from ${source}`);
+        go({ volume: name, pointInTime: null, screen: place.value.screen });
       }}
     >
       <p class="soft">
@@ -154,7 +154,7 @@ function TakeSnapshot({ volume, at }: Of<'snapshot'>) {
       act={async () => {
         await admin.createSnapshot(volume, name, at);
         readAgain();
-        tell(`Created snapshot ${volume}@${name}. It is kept until you drop it`);
+        notify(`Created snapshot ${volume}@${name}. It is kept until you drop it`);
       }}
     >
       <p class="soft">
@@ -216,8 +216,8 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
       act={async () => {
         const { undo } = await admin.backtrack(volume, to);
         readAgain();
-        go({ ...place.value, moment: null });
-        tell(`${volume} now has its state as of ${to}`, [
+        go({ ...place.value, pointInTime: null });
+        notify(`${volume} now has its state as of ${to}`, [
           {
             label: 'What changed',
             run: () =>
@@ -250,7 +250,7 @@ const HOUR_MS = 3_600_000;
 const MAX_HOURS = 72;
 
 function ChangeWindow({ volume }: Of<'window'>) {
-  const window = useAnswer(() => admin.window(volume), [volume]);
+  const window = useRequest(() => admin.window(volume), [volume]);
   const now = window.value === null ? null : window.value.windowMs / HOUR_MS;
   const [typed, setTyped] = useState<string | null>(null);
   const hours = typed === null ? now : typed === '' ? null : Number(typed);
@@ -267,7 +267,7 @@ function ChangeWindow({ volume }: Of<'window'>) {
       act={async () => {
         await admin.setWindow(volume, Math.round((hours ?? 0) * HOUR_MS));
         readAgain();
-        tell(`${volume} now keeps ${hours} hours of history`);
+        notify(`${volume} now keeps ${hours} hours of history`);
       }}
     >
       <p class="soft">
@@ -304,9 +304,9 @@ function DropVolume({ volume }: Of<'drop'>) {
         const parent = volumes.value?.all.find(({ name }) => name === volume)?.parent?.name;
         await admin.dropVolume(volume);
         await refreshVolumes();
-        tell(`Dropped ${volume}`);
+        notify(`Dropped ${volume}`);
         if (place.value.volume === volume)
-          go({ volume: parent ?? volumes.value?.all[0]?.name ?? 'main', moment: null, screen: 'data' });
+          go({ volume: parent ?? volumes.value?.all[0]?.name ?? 'main', pointInTime: null, screen: 'data' });
       }}
     >
       <p>
@@ -320,7 +320,7 @@ function DropVolume({ volume }: Of<'drop'>) {
 function RestoreBackup({ volume, at }: Of<'restore'>) {
   const [name, setName] = useState(`${volume}-restored`.slice(0, 63));
   const [progress, setProgress] = useState('');
-  const url = useAnswer(admin.backup, []).value?.url ?? 'URL';
+  const url = useRequest(admin.backup, []).value?.url ?? 'URL';
   return (
     <ActionDialog
       title="Restore a backup"
@@ -338,8 +338,8 @@ function RestoreBackup({ volume, at }: Of<'restore'>) {
             );
         }
         await refreshVolumes();
-        tell(`Restored ${name} from the backup of ${volume} at ${at}`);
-        go({ volume: name, moment: null, screen: 'data' });
+        notify(`Restored ${name} from the backup of ${volume} at ${at}`);
+        go({ volume: name, pointInTime: null, screen: 'data' });
       }}
     >
       <p class="soft">

@@ -1,10 +1,10 @@
 /** Restores the deleted rows that the user selected. */
-import { admin, type ToldDiffEvent } from '../api/admin.ts';
+import { admin, type DiffEventJson } from '../api/admin.ts';
 import { nameSql } from '../screens/data/literal.ts';
-import { tellCommit } from './committed.ts';
+import { notifyCommit } from './committed.ts';
 
-type RowChange = Extract<ToldDiffEvent, { kind: 'insert' | 'update' | 'delete' }>;
-type ToldValue = RowChange['key'][number];
+type RowChange = Extract<DiffEventJson, { kind: 'insert' | 'update' | 'delete' }>;
+type ValueJson = RowChange['key'][number];
 
 export interface PickedRow {
   readonly table: string;
@@ -18,7 +18,7 @@ export async function bringBack(volume: string, from: string, rows: readonly Pic
     const { inserted, table, lsn, applied, different } = await admin.restoreRows(from, sql, false);
     if (!applied && different > 0)
       throw new Error(`${table} now has different rows with these keys; nothing was restored`);
-    tellCommit(volume, `Restored ${inserted === 1 ? '1 row' : `${inserted} rows`} in ${table}`, lsn);
+    notifyCommit(volume, `Restored ${inserted === 1 ? '1 row' : `${inserted} rows`} in ${table}`, lsn);
   }
 }
 
@@ -29,13 +29,13 @@ export function selectsOf(rows: readonly PickedRow[]): readonly string[] {
   return [...tables].map(([table, picked]) => {
     const columns = picked[0]!.keyColumns.length === 0 ? ['rowid'] : picked[0]!.keyColumns.map(nameSql);
     const keys = picked.map(({ key }) =>
-      columns.map((column, i) => `${column} = ${toldSql(key[i] ?? null)}`).join(' AND '),
+      columns.map((column, i) => `${column} = ${valueToSql(key[i] ?? null)}`).join(' AND '),
     );
     return `SELECT * FROM ${nameSql(table)} WHERE ${keys.map((key) => `(${key})`).join(' OR ')}`;
   });
 }
 
-function toldSql(value: ToldValue): string {
+function valueToSql(value: ValueJson): string {
   if (value === null) return 'NULL';
   if (typeof value === 'number') return String(value);
   if (typeof value === 'string') return `'${value.replaceAll("'", "''")}'`;

@@ -1,16 +1,16 @@
 /** Shows the differences between two points in time: schema changes, and the changed rows of each table. */
-import { admin, type ToldDiffEvent } from '../api/admin.ts';
-import { Trouble } from '../design/error-notice.tsx';
+import { admin, type DiffEventJson } from '../api/admin.ts';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import { NO_PAST } from '../frame/gate.tsx';
 import type { Cell } from '../grid/cell.ts';
 import { CellView } from '../grid/cell-view.tsx';
-import { useAnswer } from '../state/use-request.ts';
+import { useRequest } from '../state/use-request.ts';
 import { hasQuorum } from '../state/cluster.ts';
 import { useStore } from '../state/store.ts';
 import './changes.css';
 
-type RowChange = Extract<ToldDiffEvent, { kind: 'insert' | 'update' | 'delete' }>;
-type ToldRow = NonNullable<RowChange['after']>;
+type RowChange = Extract<DiffEventJson, { kind: 'insert' | 'update' | 'delete' }>;
+type RowJson = NonNullable<RowChange['after']>;
 
 interface ChangedTable {
   readonly name: string;
@@ -22,7 +22,7 @@ interface ChangedTable {
 }
 
 interface Changes {
-  readonly schema: readonly Extract<ToldDiffEvent, { kind: 'schema' }>[];
+  readonly schema: readonly Extract<DiffEventJson, { kind: 'schema' }>[];
   readonly tables: readonly ChangedTable[];
 }
 
@@ -41,10 +41,10 @@ export function nameOfChange({ table, key }: RowChange): string {
 }
 
 export function ChangesView({ from, to, picked, onPick }: ChangesViewProps) {
-  const changes = useAnswer((signal) => readChanges(from, to, signal), [from, to]);
+  const changes = useRequest((signal) => readChanges(from, to, signal), [from, to]);
   const isPastOff = !useStore(hasQuorum);
   if (isPastOff && changes.value === null) return <p>{NO_PAST}</p>;
-  if (changes.error !== null) return <Trouble error={changes.error} again={changes.again} />;
+  if (changes.error !== null) return <ErrorNotice error={changes.error} again={changes.again} />;
   if (changes.value === null) return <p class="waiting">Comparing…</p>;
   const { schema, tables } = changes.value;
   if (schema.length === 0 && tables.length === 0) return <p class="soft">No differences.</p>;
@@ -129,10 +129,10 @@ function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
           <td key={i} class={isChanged ? 'changed' : ''}>
             {isChanged && before !== null && (
               <del>
-                <CellView cell={toldCell(before[i]!)} />
+                <CellView cell={valueToCell(before[i]!)} />
               </del>
             )}
-            <CellView cell={toldCell(value)} />
+            <CellView cell={valueToCell(value)} />
           </td>
         );
       })}
@@ -141,7 +141,7 @@ function ChangedRow({ row, isPicked, onPick }: ChangedRowProps) {
 }
 
 /** Converts a value from the admin API's JSON encoding. */
-function toldCell(value: ToldRow[number]): Cell {
+function valueToCell(value: RowJson[number]): Cell {
   if (value === null) return { type: 'null' };
   if (typeof value === 'string') return { type: 'text', text: value, isCut: false };
   if (typeof value === 'number')

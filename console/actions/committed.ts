@@ -2,26 +2,26 @@
 import { admin } from '../api/admin.ts';
 import { ApiError } from '../api/request.ts';
 import { openAction } from '../state/actions.ts';
-import { tell, tellFailure } from '../state/notices.ts';
+import { notify, notifyFailure } from '../state/notices.ts';
 import { readAgain } from '../state/revision.ts';
 import { currentRights } from '../state/rights.ts';
 
 /** `lsn` is the commit's LSN, or null if nothing had to be written. */
-export function tellCommit(volume: string, text: string, lsn: number | null): void {
+export function notifyCommit(volume: string, text: string, lsn: number | null): void {
   readAgain();
   if (lsn === null) {
-    tell(text);
+    notify(text);
     return;
   }
   const [from, to] = around(volume, lsn);
-  tell(text, [
+  notify(text, [
     {
       label: 'What changed',
       run: () => openAction({ kind: 'changes', from, to, title: 'What changed' }),
     },
     // Undo is a merge, so it needs the role that merges need.
     ...(currentRights().has('branch', volume)
-      ? [{ label: 'Undo', run: () => void undo(volume, lsn).catch(tellFailure) }]
+      ? [{ label: 'Undo', run: () => void undo(volume, lsn).catch(notifyFailure) }]
       : []),
   ]);
 }
@@ -46,5 +46,5 @@ export async function undo(volume: string, lsn: number): Promise<void> {
     const rows = outcome.unsettled === 1 ? 'a row has' : `${outcome.unsettled} rows have`;
     throw new Error(`${rows} changed again since that commit; nothing was undone`);
   }
-  tellCommit(volume, outcome.lsn === null ? 'Nothing is left to undo' : 'Undone', outcome.lsn);
+  notifyCommit(volume, outcome.lsn === null ? 'Nothing is left to undo' : 'Undone', outcome.lsn);
 }

@@ -37,7 +37,7 @@ export function ConnectDialog() {
     <Dialog title={`Connect to ${here.volume}`} onClose={closeAction}>
       <p class="soft">
         libSQL clients connect to this URL. Keep the slash at the end.
-        {here.moment !== null && ' The URL names a point in time, so it is read-only.'}
+        {here.pointInTime !== null && ' The URL names a point in time, so it is read-only.'}
       </p>
       <Copyable text={url} what="the URL" />
       <div class="row">

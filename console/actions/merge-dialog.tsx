@@ -1,13 +1,13 @@
 /** Merges one volume's changes into another, after a dry run. */
 import { useState } from 'preact/hooks';
-import { admin, type ToldMerge } from '../api/admin.ts';
+import { admin, type MergeJson } from '../api/admin.ts';
 import { Command, quoted } from '../design/command.tsx';
 import { Dialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import { volumes } from '../state/cluster.ts';
 import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
-import { tellCommit } from './committed.ts';
+import { notifyCommit } from './committed.ts';
 
 const POLICIES = {
   abort: 'Abort and write nothing',
@@ -29,16 +29,16 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
   const others = known.map(({ name }) => name).filter((name) => name !== own && rights.has('branch', name));
   const [into, setInto] = useState(others.find((name) => name === parent) ?? others[0] ?? '');
   const [policy, setPolicy] = useState<keyof typeof POLICIES>('abort');
-  const [tried, setTried] = useState<ToldMerge | null>(null);
+  const [tried, setTried] = useState<MergeJson | null>(null);
   const [error, setError] = useState<unknown>(null);
   const [isBusy, setBusy] = useState(false);
-  const ask = async (dryRun: boolean): Promise<void> => {
+  const request = async (dryRun: boolean): Promise<void> => {
     setBusy(true);
     setError(null);
     try {
       const outcome = await admin.merge({ from, into, policy, dryRun });
       if (outcome.applied) {
-        tellCommit(into, `Merged ${from} into ${into}`, outcome.lsn);
+        notifyCommit(into, `Merged ${from} into ${into}`, outcome.lsn);
         onClose();
       } else {
         setTried(outcome);
@@ -59,14 +59,14 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
       onClose={onClose}
       footer={
         <>
-          <button type="button" class="button" disabled={isBusy || into === ''} onClick={() => ask(true)}>
+          <button type="button" class="button" disabled={isBusy || into === ''} onClick={() => request(true)}>
             Dry run
           </button>
           <button
             type="button"
             class="button main"
             disabled={isBusy || tried === null || isEmpty || tried.unsettled > 0}
-            onClick={() => ask(false)}
+            onClick={() => request(false)}
           >
             Merge
           </button>
@@ -106,7 +106,7 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
         text={`tidemark merge ${quoted(from)} ${into || 'VOLUME'}${policy === 'abort' ? '' : ` --policy ${policy}`}`}
       />
       {tried !== null && <Tried outcome={tried} policy={policy} />}
-      {error !== null && <Trouble error={error} />}
+      {error !== null && <ErrorNotice error={error} />}
     </Dialog>
   );
 }
@@ -117,7 +117,7 @@ function Tried({
   outcome: { tables, schema, conflictCount, unsettled, conflicts },
   policy,
 }: {
-  readonly outcome: ToldMerge;
+  readonly outcome: MergeJson;
   readonly policy: keyof typeof POLICIES;
 }) {
   if (tables.length === 0 && schema.length === 0)

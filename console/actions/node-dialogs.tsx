@@ -2,10 +2,10 @@
 import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { ActionDialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import type { NodeQuestion } from '../state/actions.ts';
-import { useAnswer } from '../state/use-request.ts';
-import { tell } from '../state/notices.ts';
+import { useRequest } from '../state/use-request.ts';
+import { notify } from '../state/notices.ts';
 import { readAgain } from '../state/revision.ts';
 import { drain, replace, scrub } from './node-work.ts';
 
@@ -50,7 +50,7 @@ function AddNode({ onClose }: { readonly onClose: () => void }) {
       act={async () => {
         await admin.addNode(node);
         readAgain();
-        tell(`Added ${node.replace(/=.*/, '')} to the cluster`);
+        notify(`Added ${node.replace(/=.*/, '')} to the cluster`);
       }}
     >
       <p class="soft">
@@ -94,7 +94,7 @@ interface ReplaceNodeProps {
 }
 
 function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
-  const listed = useAnswer(() => admin.nodes(), []);
+  const listed = useRequest(() => admin.nodes(), []);
   const nodes = listed.value ?? [];
   const az = nodes.find((node) => node.nodeId === nodeId)?.az;
   const takers = nodes
@@ -114,7 +114,7 @@ function ReplaceNode({ nodeId, onClose }: ReplaceNodeProps) {
       <p class="soft">
         Another node in the same zone takes over all segments of {nodeId}, even if that node does not respond.
       </p>
-      {listed.error !== null && <Trouble error={listed.error} again={listed.again} />}
+      {listed.error !== null && <ErrorNotice error={listed.error} again={listed.again} />}
       {listed.value === null ? null : takers.length === 0 ? (
         <p>Zone {az} has no other node that can replace it. Add one first.</p>
       ) : (

@@ -4,7 +4,7 @@ import type { InsightsReport, StatementReport } from '../../compute-node/insight
 import type { NodeSummary, OperationProgress } from '../../compute-node/operations/nodes.ts';
 import type { ScrubProgress } from '../../compute-node/operations/scrub.ts';
 import type { OperationStatus } from '../../compute-node/operations/running-operations.ts';
-import type { Pulse } from '../../compute-node/monitoring/live-status.ts';
+import type { LiveStatus } from '../../compute-node/monitoring/live-status.ts';
 import {
   type AdminRequest,
   type AdminRoute,
@@ -13,11 +13,11 @@ import {
   encodeRequest,
   type LineOf,
   type ResponseOf,
-  type ToldMerge,
-  type ToldRestore,
+  type MergeJson,
+  type RestoreJson,
 } from '../../compute-node/server/admin/api.ts';
 import type { Topology, TopologyNode } from '../../compute-node/monitoring/topology.ts';
-import type { ToldDiffEvent } from '../../compute-node/diff/json.ts';
+import type { DiffEventJson } from '../../compute-node/diff/json.ts';
 import type {
   Backtracked,
   HistoryWindow,
@@ -25,7 +25,7 @@ import type {
   VolumeNode,
 } from '../../compute-node/volumes/timelines/api.ts';
 import type { Commits, Timeline } from '../../compute-node/volumes/timelines/history.ts';
-import { askJson, askLines } from './request.ts';
+import { requestJson, requestLines } from './request.ts';
 
 export type {
   Backtracked,
@@ -35,23 +35,23 @@ export type {
   NodeSummary,
   OperationProgress,
   OperationStatus,
-  Pulse,
+  LiveStatus,
   ScrubProgress,
   Snapshot,
   StatementReport,
   Timeline,
-  ToldDiffEvent,
-  ToldMerge,
-  ToldRestore,
+  DiffEventJson,
+  MergeJson,
+  RestoreJson,
   TopologyNode,
   VolumeNode,
 };
 
-export type PulseNode = Pulse['nodes'][number];
+export type LiveStatusNode = LiveStatus['nodes'][number];
 
 export type Commit = Commits['commits'][number];
 
-export type SettledMoment = Pick<ResponseOf<'GET /-/volumes/NAME/moment'>, 'lsn' | 'committedAtMicros'>;
+export type SettledPointInTime = Pick<ResponseOf<'GET /-/volumes/NAME/moment'>, 'lsn' | 'committedAtMicros'>;
 
 export type LoadPoint = InsightsReport['load'][number];
 
@@ -64,7 +64,7 @@ function call<R extends AdminRoute>(
   timeoutMs?: number,
 ): Promise<ResponseOf<R>> {
   const { method, path, body } = encodeRequest(route, request);
-  return askJson(path.slice(1), { method, body, timeoutMs });
+  return requestJson(path.slice(1), { method, body, timeoutMs });
 }
 
 /** Calls a route that streams one JSON object per line. */
@@ -74,13 +74,13 @@ function lines<R extends AdminRoute>(
   signal?: AbortSignal,
 ): AsyncGenerator<LineOf<R>> {
   const { method, path, body } = encodeRequest(route, request);
-  return askLines(path.slice(1), { method, body, signal });
+  return requestLines(path.slice(1), { method, body, signal });
 }
 
 export const admin = {
   me: () => call('GET /-/me', {}, SOON_MS),
   status: () => call('GET /-/status', {}, 30_000),
-  pulse: (volume: string) => call('GET /-/pulse', { query: { volume } }, SOON_MS),
+  liveStatus: (volume: string) => call('GET /-/pulse', { query: { volume } }, SOON_MS),
   tree: async () => (await call('GET /-/tree', {}, SOON_MS)).volumes,
   topology: async () => ((await call('GET /-/topology', {}, SOON_MS)) as Topology).nodes,
   statements: async () => (await call('GET /-/statements', {}, SOON_MS)).statements,
@@ -101,7 +101,7 @@ export const admin = {
   window: (name: string) => call('GET /-/volumes/NAME/window', { names: [name] }, SOON_MS),
   setWindow: (name: string, windowMs: number) =>
     call('PUT /-/volumes/NAME/window', { names: [name], body: { windowMs } }),
-  moment: (name: string, at: string) =>
+  pointInTime: (name: string, at: string) =>
     call('GET /-/volumes/NAME/moment', { names: [name], query: { at } }, SOON_MS),
   timeline: (name: string) => call('GET /-/volumes/NAME/timeline', { names: [name] }, SOON_MS),
   commits: (name: string, before: number | null, limit: number) =>

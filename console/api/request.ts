@@ -39,7 +39,7 @@ export class ApiError extends Error {
 }
 
 /** The compute node itself sent no response. */
-class NoAnswer extends ApiError {}
+class NoResponse extends ApiError {}
 
 export interface ErrorBody {
   readonly message?: string;
@@ -60,7 +60,7 @@ export interface Question {
 }
 
 /** Rejects with ApiError, or with AbortError if `signal` aborts. */
-export async function ask(path: string, question: Question = {}): Promise<Response> {
+export async function sendRequest(path: string, question: Question = {}): Promise<Response> {
   const { method = 'GET', body, signal, timeoutMs } = question;
   const signals = [signal, timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs)];
   const headers: Record<string, string> = { accept: 'application/json', ...tokenHeaders() };
@@ -78,12 +78,12 @@ export async function ask(path: string, question: Question = {}): Promise<Respon
     });
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new NoAnswer(0, isTimeout(error) ? SILENT : UNREACHABLE);
+    throw new NoResponse(0, isTimeout(error) ? SILENT : UNREACHABLE);
   }
   if (response.ok) return response;
-  const told = await errorIn(response);
+  const reported = await errorIn(response);
   // An error without a code comes from a proxy.
-  const error = new (told.code === undefined ? NoAnswer : ApiError)(response.status, told);
+  const error = new (reported.code === undefined ? NoResponse : ApiError)(response.status, reported);
   if (error.status === 401 && shown === token) onRefused?.(error);
   throw error;
 }
@@ -93,18 +93,20 @@ export async function committing<T>(request: Promise<T>): Promise<T> {
   try {
     return await request;
   } catch (error) {
-    throw error instanceof ApiError && !(error instanceof NoAnswer) ? error : new ApiError(0, ANSWER_LOST);
+    throw error instanceof ApiError && !(error instanceof NoResponse)
+      ? error
+      : new ApiError(0, RESPONSE_LOST);
   }
 }
 
-export async function askJson<T>(path: string, question?: Question): Promise<T> {
-  const response = await ask(path, question);
+export async function requestJson<T>(path: string, question?: Question): Promise<T> {
+  const response = await sendRequest(path, question);
   return (await response.json()) as T;
 }
 
 /** Yields one JSON object per line as the lines arrive. Throws if a line reports an error. */
-export async function* askLines<T>(path: string, question?: Question): AsyncGenerator<T> {
-  const response = await ask(path, question);
+export async function* requestLines<T>(path: string, question?: Question): AsyncGenerator<T> {
+  const response = await sendRequest(path, question);
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   try {
@@ -127,7 +129,7 @@ export async function* askLines<T>(path: string, question?: Question): AsyncGene
   }
 }
 
-const ANSWER_LOST: ErrorBody = {
+const RESPONSE_LOST: ErrorBody = {
   code: 'OUTCOME_UNKNOWN',
   message: 'the request ended without a response, so the write may or may not have been committed',
   nextStep: 'check the data before you retry',
@@ -161,6 +163,6 @@ async function errorIn(response: Response): Promise<ErrorBody> {
 /** Removes the next step and the offset, which the server appends for clients that show only the message. */
 function withoutNextStep(message: string, nextStep: string | null): string {
   const end = `; ${nextStep}`;
-  const said = message.endsWith(end) ? message.slice(0, -end.length) : message;
-  return said.replace(/ \(at offset \d+\)$/, '');
+  const output = message.endsWith(end) ? message.slice(0, -end.length) : message;
+  return output.replace(/ \(at offset \d+\)$/, '');
 }

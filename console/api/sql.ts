@@ -1,6 +1,6 @@
 /** Runs SQL over Hrana. The console marks its own statements, so that Insights does not list them. */
 import { markInternal } from '../../src/base/internal-sql.ts';
-import { ApiError, ask, askLines, committing, type ErrorBody } from './request.ts';
+import { ApiError, sendRequest, requestLines, committing, type ErrorBody } from './request.ts';
 import type { Value } from './value.ts';
 
 export interface Column {
@@ -40,12 +40,12 @@ export interface Answered {
 interface PipelineBody {
   readonly baton: string | null;
   readonly results: readonly (
-    | { readonly type: 'ok'; readonly response: PipelineAnswer }
+    | { readonly type: 'ok'; readonly response: PipelineResponse }
     | { readonly type: 'error'; readonly error: ErrorBody }
   )[];
 }
 
-interface PipelineAnswer {
+interface PipelineResponse {
   readonly type: string;
   readonly result?: unknown;
   readonly is_autocommit?: boolean;
@@ -150,7 +150,11 @@ export async function* readRows(
     | CursorEntry
     | { readonly type: 'step_error' | 'error'; readonly error: ErrorBody }
     | { readonly type?: undefined };
-  for await (const entry of askLines<Entry>(`${path(place)}/v3/cursor`, { method: 'POST', body, signal })) {
+  for await (const entry of requestLines<Entry>(`${path(place)}/v3/cursor`, {
+    method: 'POST',
+    body,
+    signal,
+  })) {
     // The first line has the baton.
     if (entry.type === undefined) continue;
     if ('error' in entry) throw new ApiError(0, entry.error);
@@ -196,7 +200,7 @@ export async function pipeline(
   readonly results: readonly unknown[];
   readonly baton: string | null;
 }> {
-  const response = await ask(`${path(place)}/v3/pipeline`, {
+  const response = await sendRequest(`${path(place)}/v3/pipeline`, {
     method: 'POST',
     body: { baton, requests },
     signal,

@@ -1,7 +1,7 @@
 /** Shows the equivalent `tidemark` command with a button that copies it. */
 import { useState } from 'preact/hooks';
 import { root } from '../api/request.ts';
-import { tellFailure } from '../state/notices.ts';
+import { notifyFailure } from '../state/notices.ts';
 import { copyText } from './clipboard.ts';
 
 const THANKED_MS = 1_500;
@@ -26,7 +26,7 @@ export function Copyable({ text, what }: { readonly text: string; readonly what:
   return (
     <div class="command">
       <code>{text}</code>
-      <button type="button" onClick={() => copy().catch(tellFailure)} aria-label={`Copy ${what}`}>
+      <button type="button" onClick={() => copy().catch(notifyFailure)} aria-label={`Copy ${what}`}>
         {isCopied ? 'Copied' : 'Copy'}
       </button>
     </div>

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useId, useRef, useState } from 'preact/hooks';
 import { Command } from './command.tsx';
 import { Icon } from './icon.tsx';
-import { Trouble } from './error-notice.tsx';
+import { ErrorNotice } from './error-notice.tsx';
 
 interface DialogProps {
   readonly title: string;
@@ -130,7 +130,7 @@ export function ActionDialog(props: ActionDialogProps) {
           </label>
         )}
         {command !== undefined && <Command text={command} />}
-        {error !== null && <Trouble error={error} />}
+        {error !== null && <ErrorNotice error={error} />}
       </form>
     </Dialog>
   );

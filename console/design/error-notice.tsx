@@ -1,7 +1,7 @@
 /** Shows an error with its next step and its code. */
 import { sentence } from '../state/notices.ts';
 
-export function Trouble({ error, again }: { readonly error: unknown; readonly again?: () => void }) {
+export function ErrorNotice({ error, again }: { readonly error: unknown; readonly again?: () => void }) {
   const { message, nextStep, code } = error as Error & { nextStep?: string | null; code?: string };
   return (
     <div class="trouble" role="alert">

@@ -2,13 +2,13 @@
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import { DataScreen } from '../screens/data/data-screen.tsx';
 import { usePoll } from '../state/use-request.ts';
 import { action } from '../state/actions.ts';
-import { refreshVolumes, takePulse, volumes } from '../state/cluster.ts';
+import { refreshVolumes, fetchLiveStatus, volumes } from '../state/cluster.ts';
 import { isSettled, settleAddress, stamps, timeText } from '../state/point-in-time.ts';
-import { tellFailure } from '../state/notices.ts';
+import { notifyFailure } from '../state/notices.ts';
 import { go, type Place, place, type Screen } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
 import { session } from '../state/session.ts';
@@ -22,7 +22,7 @@ import { Side } from './side.tsx';
 import { SignIn } from './sign-in.tsx';
 import './app.css';
 
-const PULSE_MS = 1_000;
+const LIVE_STATUS_MS = 1_000;
 /** Listing inspects every volume, so the list is refreshed rarely, and when the window regains focus. */
 const VOLUMES_MS = 60_000;
 const RETRY_MS = 5_000;
@@ -49,7 +49,7 @@ export function App() {
   if (state.error === null) return <p class="waiting">Connecting to the compute node…</p>;
   return (
     <div class="empty">
-      <Trouble error={state.error} />
+      <ErrorNotice error={state.error} />
     </div>
   );
 }
@@ -63,13 +63,13 @@ function Console() {
   const hasListFailed = useStore(volumes)?.error != null;
   usePoll(refreshVolumes, hasListFailed ? RETRY_MS : VOLUMES_MS, [hasListFailed]);
   const mayRead = useRights().has('read', here.volume);
-  usePoll(async () => mayRead && takePulse(here.volume), PULSE_MS, [here.volume]);
+  usePoll(async () => mayRead && fetchLiveStatus(here.volume), LIVE_STATUS_MS, [here.volume]);
   useLayoutEffect(() => {
     settleAddress().catch((error) => {
-      tellFailure(error);
-      go({ ...place.value, moment: null }, { isReplacing: true });
+      notifyFailure(error);
+      go({ ...place.value, pointInTime: null }, { isReplacing: true });
     });
-  }, [here.volume, here.moment]);
+  }, [here.volume, here.pointInTime]);
   useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       if (event.key.toLowerCase() !== 'k' || !(event.ctrlKey || event.metaKey)) return;
@@ -102,12 +102,12 @@ function Console() {
           onClick={() => setSideToggled(false)}
         />
       )}
-      <main tabIndex={-1} class={here.moment === null ? '' : 'past'}>
+      <main tabIndex={-1} class={here.pointInTime === null ? '' : 'past'}>
         <Outage />
-        {here.moment !== null && <PastNote here={here} />}
+        {here.pointInTime !== null && <PastNote here={here} />}
         <Gate here={here}>
           {/* Until the point in time is resolved to an LSN, two requests could see different states. */}
-          {isSettled(here.moment) && <Screen key={here.volume} here={here} />}
+          {isSettled(here.pointInTime) && <Screen key={here.volume} here={here} />}
         </Gate>
       </main>
       <Notices />
@@ -123,15 +123,15 @@ function isNarrow(): boolean {
 }
 
 function PastNote({ here }: ScreenProps) {
-  const stamp = useStore(stamps).get(`${here.volume}@${here.moment}`);
+  const stamp = useStore(stamps).get(`${here.volume}@${here.pointInTime}`);
   return (
     <p class="past-note">
       <Icon name="clock" />
       <span>
-        <b>{here.volume}</b> as it was{stamp == null ? ` at ${here.moment}` : `, ${timeText(stamp)}`}.{' '}
+        <b>{here.volume}</b> as it was{stamp == null ? ` at ${here.pointInTime}` : `, ${timeText(stamp)}`}.{' '}
         {here.screen === 'cluster' ? 'The cluster is shown as it is now.' : 'Read-only.'}
       </span>
-      <button type="button" class="button text" onClick={() => go({ ...here, moment: null })}>
+      <button type="button" class="button text" onClick={() => go({ ...here, pointInTime: null })}>
         Back to now
       </button>
     </p>

@@ -88,7 +88,7 @@ function useFindings(): readonly Finding[] {
   const rights = useRights();
   const known = useStore(volumes)?.all ?? [];
   const tables = useSchema(source(here))?.tables ?? [];
-  const { volume, moment: at } = here;
+  const { volume, pointInTime: at } = here;
   const mayMerge = known.some(({ name }) => name !== volume && rights.can('branch', name));
   const actions: readonly (readonly [name: string, isOffered: boolean, action: Action])[] = [
     ['New volume', rights.canSomewhere('admin'), { kind: 'create' }],
@@ -122,8 +122,12 @@ function useFindings(): readonly Finding[] {
     ...tables.map(({ name, kind }) => ({ name, kind, run: () => go({ screen: 'data', subject: name }) })),
     ...SCREENS.map((screen) => ({ name: TITLES[screen], kind: 'screen', run: () => go({ screen }) })),
     ...ofNotices,
-    ...(at === null ? [] : [{ name: 'Back to now', kind: 'action', run: () => go({ moment: null }) }]),
-    ...known.map(({ name }) => ({ name, kind: 'volume', run: () => go({ volume: name, moment: null }) })),
+    ...(at === null ? [] : [{ name: 'Back to now', kind: 'action', run: () => go({ pointInTime: null }) }]),
+    ...known.map(({ name }) => ({
+      name,
+      kind: 'volume',
+      run: () => go({ volume: name, pointInTime: null }),
+    })),
     ...actions
       .filter(([, isOffered]) => isOffered)
       .map(([name, , action]) => ({ name, kind: 'action', run: () => openAction(action) })),

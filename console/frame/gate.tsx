@@ -28,7 +28,7 @@ export function Gate({ here, children }: { readonly here: Place; readonly childr
       </div>
     );
   }
-  const readsPast = here.moment !== null && (here.screen === 'data' || here.screen === 'sql');
+  const readsPast = here.pointInTime !== null && (here.screen === 'data' || here.screen === 'sql');
   if (isPastOff && (here.screen === 'history' || readsPast)) {
     return (
       <div class="empty">
@@ -46,7 +46,7 @@ export function Outage() {
   const { volume, screen } = useStore(place);
   const mayRead = useRights().has('read', volume);
   if (beat?.volume !== volume || screen === 'cluster' || !mayRead) return null;
-  const health = beat.pulse && healthOf(beat.pulse);
+  const health = beat.liveStatus && healthOf(beat.liveStatus);
   const why = beat.error?.message ?? (health?.kind === 'stopped' ? health.text : null);
   if (why === null) return null;
   return (

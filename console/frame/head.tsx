@@ -6,7 +6,7 @@ import { healthOf } from '../state/health.ts';
 import { formatPlace, place, placeWith, SCREENS, type Screen } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
 import { useStore } from '../state/store.ts';
-import { MomentChoice } from './point-in-time-picker.tsx';
+import { PointInTimePicker } from './point-in-time-picker.tsx';
 import './head.css';
 
 export const TITLES: Readonly<Record<Screen, string>> = {
@@ -35,7 +35,7 @@ export function Head({ onVolumes, onSearch }: HeadProps) {
         <b>{here.volume}</b>
         <Icon name="down" />
       </button>
-      <MomentChoice />
+      <PointInTimePicker />
       <nav class="screens" aria-label="Screens">
         {SCREENS.map((screen) => (
           <a
@@ -85,8 +85,8 @@ function HealthMark() {
       </a>
     );
   }
-  if (beat.pulse === null) return <span class="health" />;
-  const { kind, text, hasQuorum } = healthOf(beat.pulse);
+  if (beat.liveStatus === null) return <span class="health" />;
+  const { kind, text, hasQuorum } = healthOf(beat.liveStatus);
   const short = { good: 'Safe', worn: 'Degraded', stopped: hasQuorum ? 'No writes' : 'No quorum' }[kind];
   return (
     <a class={`health state ${kind}`} href={href} title={text}>

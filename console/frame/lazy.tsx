@@ -1,7 +1,7 @@
 /** Wraps a component that is fetched when it is first shown. */
 import type { ComponentType } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 
 type Loaded<P> = { readonly part: ComponentType<P> } | { readonly error: Error } | null;
 
@@ -20,7 +20,7 @@ export function lazy<P extends object>(load: () => Promise<ComponentType<P>>): C
       );
     }, []);
     if (state === null) return <p class="waiting">Loading…</p>;
-    if ('error' in state) return <Trouble error={state.error} again={() => location.reload()} />;
+    if ('error' in state) return <ErrorNotice error={state.error} again={() => location.reload()} />;
     return <state.part {...props} />;
   };
 }

@@ -3,8 +3,8 @@ import { useState } from 'preact/hooks';
 import { admin } from '../api/admin.ts';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
-import { Trouble } from '../design/error-notice.tsx';
-import { useAnswer } from '../state/use-request.ts';
+import { ErrorNotice } from '../design/error-notice.tsx';
+import { useRequest } from '../state/use-request.ts';
 import { hasQuorum } from '../state/cluster.ts';
 import { agoText, look, stamps, timeText } from '../state/point-in-time.ts';
 import { go, place } from '../state/place.ts';
@@ -18,15 +18,15 @@ const WHILES = [
   ['-1d', 'This time yesterday'],
 ] as const;
 
-export function MomentChoice() {
-  const { volume, moment } = useStore(place);
-  const stamp = useStore(stamps).get(`${volume}@${moment}`);
+export function PointInTimePicker() {
+  const { volume, pointInTime } = useStore(place);
+  const stamp = useStore(stamps).get(`${volume}@${pointInTime}`);
   const isPastOff = !useStore(hasQuorum);
-  const shown = moment === null ? 'now' : stamp == null ? moment : timeText(stamp);
+  const shown = pointInTime === null ? 'now' : stamp == null ? pointInTime : timeText(stamp);
   return (
     <Popover
-      buttonClass={`moment ${moment === null ? '' : 'past'}`}
-      hint={moment === null ? 'Show another point in time' : `${moment} of ${volume}, read-only`}
+      buttonClass={`moment ${pointInTime === null ? '' : 'past'}`}
+      hint={pointInTime === null ? 'Show another point in time' : `${pointInTime} of ${volume}, read-only`}
       label={
         <>
           <Icon name="clock" />
@@ -36,16 +36,16 @@ export function MomentChoice() {
       }
     >
       {(close) =>
-        isPastOff ? <p class="side-note">{NO_PAST}</p> : <Moments volume={volume} close={close} />
+        isPastOff ? <p class="side-note">{NO_PAST}</p> : <PointsInTime volume={volume} close={close} />
       }
     </Popover>
   );
 }
 
-function Moments({ volume, close }: { readonly volume: string; readonly close: () => void }) {
+function PointsInTime({ volume, close }: { readonly volume: string; readonly close: () => void }) {
   const [typed, setTyped] = useState('');
   const [error, setError] = useState<unknown>(null);
-  const snapshots = useAnswer(() => admin.snapshots(volume), [volume]);
+  const snapshots = useRequest(() => admin.snapshots(volume), [volume]);
   const goTo = async (at: string): Promise<void> => {
     setError(null);
     try {
@@ -78,12 +78,12 @@ function Moments({ volume, close }: { readonly volume: string; readonly close: (
           View
         </button>
       </form>
-      {error !== null && <Trouble error={error} />}
+      {error !== null && <ErrorNotice error={error} />}
       <button
         type="button"
         class="choice"
         onClick={() => {
-          go({ ...place.value, moment: null });
+          go({ ...place.value, pointInTime: null });
           close();
         }}
       >

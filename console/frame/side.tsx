@@ -28,7 +28,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
     if (current >= 0) bringIntoView(current);
   }, [here.volume, wanted, current < 0]);
   const choose = (name: string): void => {
-    go({ volume: name, moment: null, screen: here.screen });
+    go({ volume: name, pointInTime: null, screen: here.screen });
     onChosen();
   };
   const onKeyDown = (event: KeyboardEvent): void => {
@@ -83,7 +83,7 @@ export function Side({ onChosen }: { readonly onChosen: () => void }) {
               class={`volume ${wanted !== '' && from + i === active ? 'active' : ''}`}
               style={{ paddingLeft: `${12 + Math.min(depth, 6) * 14}px` }}
               aria-current={name === here.volume ? 'page' : undefined}
-              href={formatPlace(placeWith({ volume: name, moment: null, screen: here.screen }))}
+              href={formatPlace(placeWith({ volume: name, pointInTime: null, screen: here.screen }))}
               onClick={onChosen}
             >
               {depth > 0 && <Icon name="branch" />}

@@ -3,7 +3,7 @@
  * managers can fill it in.
  */
 import { useState } from 'preact/hooks';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import { openSession, session } from '../state/session.ts';
 import { useStore } from '../state/store.ts';
 
@@ -39,7 +39,7 @@ export function SignIn() {
           onInput={(event) => setToken(event.currentTarget.value)}
         />
       </label>
-      {error !== null && <Trouble error={error} />}
+      {error !== null && <ErrorNotice error={error} />}
       <button type="submit" class="button main" disabled={isBusy || token.trim() === ''}>
         Sign in
       </button>

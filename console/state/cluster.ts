@@ -1,5 +1,5 @@
 /** The cluster state that all screens share: the volume list, and the live status of the current volume. */
-import { type Pulse, type VolumeNode, admin } from '../api/admin.ts';
+import { type LiveStatus, type VolumeNode, admin } from '../api/admin.ts';
 import { healthOf } from './health.ts';
 import { place } from './place.ts';
 import { Store } from './store.ts';
@@ -16,7 +16,7 @@ export const volumes = new Store<Volumes | null>(null);
 export interface Heartbeat {
   readonly volume: string;
   /** The live status, or null if the request failed. */
-  readonly pulse: Pulse | null;
+  readonly liveStatus: LiveStatus | null;
   readonly error: Error | null;
 }
 
@@ -33,12 +33,12 @@ export async function refreshVolumes(): Promise<void> {
   }
 }
 
-export async function takePulse(volume: string): Promise<void> {
-  const beat = await admin.pulse(volume).then(
-    (pulse): Heartbeat => ({ volume, pulse, error: null }),
-    (error: Error): Heartbeat => ({ volume, pulse: null, error }),
+export async function fetchLiveStatus(volume: string): Promise<void> {
+  const beat = await admin.liveStatus(volume).then(
+    (liveStatus): Heartbeat => ({ volume, liveStatus, error: null }),
+    (error: Error): Heartbeat => ({ volume, liveStatus: null, error }),
   );
   if (volume !== place.value.volume) return;
   heartbeat.set(beat);
-  hasQuorum.set(beat.pulse === null || healthOf(beat.pulse).hasQuorum);
+  hasQuorum.set(beat.liveStatus === null || healthOf(beat.liveStatus).hasQuorum);
 }

@@ -1,5 +1,5 @@
 /** Summarizes a volume's health in one sentence, from the connections to its storage nodes. */
-import type { Pulse, PulseNode } from '../api/admin.ts';
+import type { LiveStatus, LiveStatusNode } from '../api/admin.ts';
 
 export interface Health {
   readonly kind: 'good' | 'worn' | 'stopped';
@@ -11,7 +11,7 @@ const COPIES = 6;
 const WRITE_QUORUM = 4;
 const READ_QUORUM = 3;
 
-export function healthOf({ nodes, obstacle }: Pick<Pulse, 'nodes' | 'obstacle'>): Health {
+export function healthOf({ nodes, obstacle }: Pick<LiveStatus, 'nodes' | 'obstacle'>): Health {
   const health = healthOfNodes(nodes);
   if (obstacle === null || !health.hasQuorum) return health;
   // A reachable node may still reject records, for example because its disk is full.
@@ -22,7 +22,7 @@ export function healthOf({ nodes, obstacle }: Pick<Pulse, 'nodes' | 'obstacle'>)
   };
 }
 
-function healthOfNodes(nodes: readonly PulseNode[]): Health {
+function healthOfNodes(nodes: readonly LiveStatusNode[]): Health {
   const up = nodes.filter(({ connected }) => connected);
   // A volume of several protection groups may have more nodes; each group still has six.
   if (nodes.length !== COPIES) return healthOfMany(nodes, up);
@@ -51,7 +51,7 @@ function healthOfNodes(nodes: readonly PulseNode[]): Health {
   return { kind: 'worn', text: `Safe on ${share} nodes; ${may}`, hasQuorum: true };
 }
 
-function healthOfMany(nodes: readonly PulseNode[], up: readonly PulseNode[]): Health {
+function healthOfMany(nodes: readonly LiveStatusNode[], up: readonly LiveStatusNode[]): Health {
   const isWhole = up.length === nodes.length;
   return {
     kind: isWhole ? 'good' : up.length >= WRITE_QUORUM ? 'worn' : 'stopped',
@@ -62,6 +62,6 @@ function healthOfMany(nodes: readonly PulseNode[], up: readonly PulseNode[]): He
   };
 }
 
-export function zonesOf(nodes: readonly Pick<PulseNode, 'az'>[]): readonly string[] {
+export function zonesOf(nodes: readonly Pick<LiveStatusNode, 'az'>[]): readonly string[] {
   return [...new Set(nodes.map(({ az }) => az))].sort();
 }

@@ -15,19 +15,19 @@ const MAX_SHOWN = 3;
 export const notices = new Store<readonly Notice[]>([]);
 let lastId = 0;
 
-export function tell(text: string, actions: Notice['actions'] = [], detail: string | null = null): void {
+export function notify(text: string, actions: Notice['actions'] = [], detail: string | null = null): void {
   const id = show({ kind: 'done', text, detail, actions });
   // A notice with actions stays, because reaching it by keyboard takes time.
   if (actions.length === 0) setTimeout(() => dismiss(id), SHOWN_MS);
 }
 
 /** Reports the end of a long operation. The notice stays until it is dismissed, as the user may be away. */
-export function tellEnd(text: string): void {
+export function notifyEnd(text: string): void {
   show({ kind: 'done', text, detail: null, actions: [] });
 }
 
 /** Reports an error. The notice stays until it is dismissed. */
-export function tellFailure(error: unknown): void {
+export function notifyFailure(error: unknown): void {
   const { message, nextStep } = error as Error & { readonly nextStep?: string | null };
   show({
     kind: 'failed',

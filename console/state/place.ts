@@ -10,14 +10,14 @@ export type Screen = (typeof SCREENS)[number];
 export interface Place {
   readonly volume: string;
   /** The point in time as the user wrote it, until it is resolved to `lsn:N`. Null means now. */
-  readonly moment: string | null;
+  readonly pointInTime: string | null;
   readonly screen: Screen;
   /** The item that the screen shows, such as the name of a table. */
   readonly subject: string | null;
   readonly query: Readonly<Record<string, string>>;
 }
 
-const START: Place = { volume: 'main', moment: null, screen: 'data', subject: null, query: {} };
+const START: Place = { volume: 'main', pointInTime: null, screen: 'data', subject: null, query: {} };
 
 export function parsePlace(hash: string): Place {
   const [path = '', search = ''] = hash.replace(/^#\/?/, '').split(/\?(.*)/s);
@@ -25,15 +25,16 @@ export function parsePlace(hash: string): Place {
   const at = where.indexOf('@');
   return {
     volume: (at < 0 ? where : where.slice(0, at)) || START.volume,
-    moment: at < 0 ? null : where.slice(at + 1) || null,
+    pointInTime: at < 0 ? null : where.slice(at + 1) || null,
     screen: SCREENS.find((known) => known === screen) ?? START.screen,
     subject: subject || null,
     query: Object.fromEntries(new URLSearchParams(search)),
   };
 }
 
-export function formatPlace({ volume, moment, screen, subject, query }: Place): string {
-  const where = moment === null ? volume : `${volume}@${encodeURIComponent(moment).replaceAll('%3A', ':')}`;
+export function formatPlace({ volume, pointInTime, screen, subject, query }: Place): string {
+  const where =
+    pointInTime === null ? volume : `${volume}@${encodeURIComponent(pointInTime).replaceAll('%3A', ':')}`;
   const search = new URLSearchParams(query).toString();
   return `#/${where}/${screen}${subject === null ? '' : `/${encodeURIComponent(subject)}`}${search && `?${search}`}`;
 }
@@ -70,6 +71,6 @@ export function go(change: Partial<Place>, { isReplacing = false } = {}): void {
 }
 
 /** Returns the name that requests use: `main` or `main@lsn:42`. */
-export function source({ volume, moment }: Pick<Place, 'volume' | 'moment'>): string {
-  return moment === null ? volume : `${volume}@${moment}`;
+export function source({ volume, pointInTime }: Pick<Place, 'volume' | 'pointInTime'>): string {
+  return pointInTime === null ? volume : `${volume}@${pointInTime}`;
 }

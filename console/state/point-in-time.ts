@@ -11,14 +11,14 @@ export const stamps = new Store<ReadonlyMap<string, number | null>>(new Map());
 
 const SETTLED = /^lsn:\d+$/;
 
-export function isSettled(moment: string | null): boolean {
-  return moment === null || SETTLED.test(moment);
+export function isSettled(pointInTime: string | null): boolean {
+  return pointInTime === null || SETTLED.test(pointInTime);
 }
 
 /** Switches all screens to a point in time. Rejects with ApiError if it cannot be read. */
 export async function look(volume: string, at: string): Promise<void> {
-  const moment = await settle(volume, withZone(at));
-  go({ ...place.value, volume, moment });
+  const pointInTime = await settle(volume, withZone(at));
+  go({ ...place.value, volume, pointInTime });
 }
 
 const TIME_WITHOUT_ZONE = /^(\d{4}-\d{2}-\d{2})(?:[T ](\d{2}:\d{2})(:\d{2}(?:\.\d+)?)?)?$/i;
@@ -33,20 +33,20 @@ function withZone(at: string): string {
 }
 
 async function settle(volume: string, at: string): Promise<string> {
-  const { lsn, committedAtMicros } = await admin.moment(volume, at);
-  const moment = `lsn:${lsn}`;
-  stamps.set(new Map(stamps.value).set(`${volume}@${moment}`, committedAtMicros));
-  return moment;
+  const { lsn, committedAtMicros } = await admin.pointInTime(volume, at);
+  const pointInTime = `lsn:${lsn}`;
+  stamps.set(new Map(stamps.value).set(`${volume}@${pointInTime}`, committedAtMicros));
+  return pointInTime;
 }
 
 /** Replaces the point in time in the URL with its LSN. Rejects if it cannot be resolved. */
 export async function settleAddress(): Promise<void> {
-  const { volume, moment } = place.value;
-  if (moment === null || stamps.value.has(`${volume}@${moment}`)) return;
-  const settled = await settle(volume, moment);
+  const { volume, pointInTime } = place.value;
+  if (pointInTime === null || stamps.value.has(`${volume}@${pointInTime}`)) return;
+  const settled = await settle(volume, pointInTime);
   const here = place.value;
-  if (here.volume !== volume || here.moment !== moment) return;
-  go({ ...here, moment: settled }, { isReplacing: true });
+  if (here.volume !== volume || here.pointInTime !== pointInTime) return;
+  go({ ...here, pointInTime: settled }, { isReplacing: true });
 }
 
 /** Formats a time as `14:03:11`, with the date unless it is today. */

@@ -1,7 +1,7 @@
 /** Hooks that send a request when a component is shown, and repeat it on demand or periodically. */
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
-export interface Answer<T> {
+export interface RequestState<T> {
   /** The last response, which is kept during a reload. It is null until the first one arrives. */
   readonly value: T | null;
   readonly error: Error | null;
@@ -10,16 +10,16 @@ export interface Answer<T> {
 }
 
 /**
- * Calls `ask` again and discards the previous response when an element of `about` changes. When `version`
+ * Calls `request` again and discards the previous response when an element of `about` changes. When `version`
  * changes, the previous response is kept until the next one arrives.
  */
-export function useAnswer<T>(
-  ask: (signal: AbortSignal) => Promise<T>,
+export function useRequest<T>(
+  request: (signal: AbortSignal) => Promise<T>,
   about: readonly unknown[],
   version = 0,
-): Answer<T> {
+): RequestState<T> {
   const [round, setRound] = useState(0);
-  const [state, setState] = useState<Omit<Answer<T>, 'again'>>(NOTHING);
+  const [state, setState] = useState<Omit<RequestState<T>, 'again'>>(NOTHING);
   const again = useCallback(() => setRound((before) => before + 1), []);
   const subject = JSON.stringify(about);
   const shown = useRef(subject);
@@ -29,7 +29,7 @@ export function useAnswer<T>(
     const isSame = shown.current === subject;
     shown.current = subject;
     setState((before) => (isSame ? { ...before, isWaiting: true } : NOTHING));
-    ask(controller.signal).then(
+    request(controller.signal).then(
       (value) => {
         if (!controller.signal.aborted) setState({ value, error: null, isWaiting: false });
       },
@@ -47,14 +47,18 @@ export function useAnswer<T>(
 const NOTHING = { value: null, error: null, isWaiting: true } as const;
 
 /** Repeats a request `intervalMs` after each response, so slow requests never overlap. */
-export function useRepeated<T>(answer: Answer<T>, intervalMs: number, isWanted = true): Answer<T> {
-  const { isWaiting, again } = answer;
+export function useRepeated<T>(
+  response: RequestState<T>,
+  intervalMs: number,
+  isWanted = true,
+): RequestState<T> {
+  const { isWaiting, again } = response;
   useEffect(() => {
     if (isWaiting || !isWanted) return;
     const timer = setInterval(() => document.hidden || again(), intervalMs);
     return () => clearInterval(timer);
   }, [isWaiting, isWanted]);
-  return answer;
+  return response;
 }
 
 /** Calls `work` repeatedly while the page is visible, `intervalMs` after the previous call ended. */

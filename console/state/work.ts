@@ -1,6 +1,6 @@
 /** Watches a long operation that was started here, and reports its end on any screen. */
 import { refreshVolumes } from './cluster.ts';
-import { tellEnd, tellFailure } from './notices.ts';
+import { notifyEnd, notifyFailure } from './notices.ts';
 
 /** The last of `steps` is the outcome. The Cluster screen shows the progress to all users. */
 export async function watch<T>(
@@ -11,9 +11,9 @@ export async function watch<T>(
   try {
     let last: T | null = null;
     for await (const step of steps) last = step;
-    tellEnd(`${title}: ${last === null ? 'done' : wordOf(last)}`);
+    notifyEnd(`${title}: ${last === null ? 'done' : wordOf(last)}`);
   } catch (error) {
-    tellFailure(error);
+    notifyFailure(error);
   }
   void refreshVolumes();
 }

@@ -1,7 +1,7 @@
 /** Copies the current cell or the selected rows of a grid. */
 import { copyText } from '../design/clipboard.ts';
 import type { Selection } from '../grid/grid.tsx';
-import { tell, tellFailure } from '../state/notices.ts';
+import { notify, notifyFailure } from '../state/notices.ts';
 import { formatRows, plainText, type Row, tabSeparated } from './formats.ts';
 
 export interface CopySource {
@@ -29,16 +29,16 @@ export async function copySelection(
     if (kind === 'cell') text = plainText(rows[0]![0]!);
     else text = kind === 'json' ? formatRows('json', source.columns, rows) : tabSeparated(rows);
   } catch (error) {
-    return tellFailure(error);
+    return notifyFailure(error);
   }
   const write = async (): Promise<void> => {
     await copyText(text);
-    tell(`Copied ${kind === 'cell' ? 'the cell' : rowsText(last - first + 1)}`);
+    notify(`Copied ${kind === 'cell' ? 'the cell' : rowsText(last - first + 1)}`);
   };
   // Browsers allow copying only shortly after a key press or click, and the read may have taken longer.
   await write().catch(() =>
-    tell('The browser needs another click to copy', [
-      { label: 'Copy now', run: () => void write().catch(tellFailure) },
+    notify('The browser needs another click to copy', [
+      { label: 'Copy now', run: () => void write().catch(notifyFailure) },
     ]),
   );
 }

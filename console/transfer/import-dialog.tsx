@@ -3,12 +3,12 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { ImportOptions } from '../../cli/shell/import/options.ts';
 import { type Choice, ImportQuestion } from '../../cli/shell/import/question.ts';
 import { UnknownEncodingError } from '../../cli/text/text-reader.ts';
-import { tellCommit } from '../actions/committed.ts';
+import { notifyCommit } from '../actions/committed.ts';
 import { Dialog } from '../design/dialog.tsx';
-import { Trouble } from '../design/error-notice.tsx';
+import { ErrorNotice } from '../design/error-notice.tsx';
 import { closeAction } from '../state/actions.ts';
 import { refreshVolumes, volumes } from '../state/cluster.ts';
-import { tell, tellFailure } from '../state/notices.ts';
+import { notify, notifyFailure } from '../state/notices.ts';
 import { go } from '../state/place.ts';
 import { useRights } from '../state/rights.ts';
 import { useSchema } from '../state/schema.ts';
@@ -76,8 +76,8 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
       let found: readonly string[];
       if (isDatabase) {
         found = await importDatabase(file, name, signal, setProgress).finally(refreshVolumes);
-        tell(`Imported ${file.name} as the volume ${name}`);
-        go({ volume: name, moment: null, screen: 'data' });
+        notify(`Imported ${file.name} as the volume ${name}`);
+        go({ volume: name, pointInTime: null, screen: 'data' });
       } else {
         const table = existing?.name ?? name;
         const done = await importRows({
@@ -89,14 +89,14 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
           onProgress: setProgress,
         });
         found = done.notes;
-        tellCommit(volume, `Imported ${rowsText(done.rowCount)} into ${table}`, done.commitLsn);
-        if (!signal.aborted) go({ volume, moment: null, screen: 'data', subject: table });
+        notifyCommit(volume, `Imported ${rowsText(done.rowCount)} into ${table}`, done.commitLsn);
+        if (!signal.aborted) go({ volume, pointInTime: null, screen: 'data', subject: table });
       }
       if (found.length > 0) setNotes(found);
       else if (!signal.aborted) closeAction();
     } catch (failure) {
       // After the dialog has closed, only a notice can report the failure.
-      if (signal.aborted && (failure as Error).name !== 'AbortError') tellFailure(failure);
+      if (signal.aborted && (failure as Error).name !== 'AbortError') notifyFailure(failure);
       setError(failure);
     }
     setProgress(null);
@@ -197,19 +197,19 @@ export function ImportDialog({ volume }: { readonly volume: string }) {
           <p>
             <b>{(error as Error).message}.</b> Choose how to read the file:
           </p>
-          {choices.map(({ label, options: answer }) => (
+          {choices.map(({ label, options: response }) => (
             <button
               key={label}
               type="button"
               class="button answer"
-              onClick={() => start({ ...options, ...answer })}
+              onClick={() => start({ ...options, ...response })}
             >
               {label}
             </button>
           ))}
         </div>
       ) : (
-        error !== null && <Trouble error={error} />
+        error !== null && <ErrorNotice error={error} />
       )}
     </Dialog>
   );

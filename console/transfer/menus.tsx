@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { Icon } from '../design/icon.tsx';
 import { Popover } from '../design/popover.tsx';
 import type { Selection } from '../grid/grid.tsx';
-import { tell, tellFailure } from '../state/notices.ts';
+import { notify, notifyFailure } from '../state/notices.ts';
 import { type CopyKind, type CopySource, copySelection, rowsText } from './copy.ts';
 import { type ExportSource, exportRows } from './export.ts';
 import type { Format } from './formats.ts';
@@ -68,11 +68,11 @@ export function ExportMenu({ source, note }: { readonly source: ExportSource; re
     const { signal } = running.current;
     setRowCount(0);
     try {
-      tell(`Exported ${rowsText(await exportRows(source, format, signal, setRowCount))}`);
+      notify(`Exported ${rowsText(await exportRows(source, format, signal, setRowCount))}`);
     } catch (error) {
       const { message, nextStep } = error as Error & { readonly nextStep?: string };
-      if (signal.aborted) tell('The export was canceled, and no file was saved');
-      else tellFailure({ message: `the export failed, and no file was saved: ${message}`, nextStep });
+      if (signal.aborted) notify('The export was canceled, and no file was saved');
+      else notifyFailure({ message: `the export failed, and no file was saved: ${message}`, nextStep });
     }
     setRowCount(null);
   };

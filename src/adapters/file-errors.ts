@@ -6,7 +6,7 @@ import { type Stats, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type ErrorCode, TidemarkError } from '../base/errors.ts';
 
-interface Trouble {
+interface FileProblem {
   /** Default: IO_ERROR. */
   readonly code?: ErrorCode;
   readonly why: string;
@@ -34,7 +34,7 @@ export function fileError(
   cause: unknown,
   elsewhere: string = ELSEWHERE,
 ): TidemarkError {
-  const { code = 'IO_ERROR', why, nextStep } = troubleWith(resolve(path), cause);
+  const { code = 'IO_ERROR', why, nextStep } = problemWith(resolve(path), cause);
   return new TidemarkError(code, `${what}: ${why}`, { cause, nextStep: `${nextStep}, or ${elsewhere}.` });
 }
 
@@ -50,7 +50,7 @@ function systemCode(cause: unknown): string {
   return WORDS.find(([words]) => words.test(message))?.[1] ?? '';
 }
 
-function troubleWith(path: string, cause: unknown): Trouble {
+function problemWith(path: string, cause: unknown): FileProblem {
   switch (systemCode(cause)) {
     case 'ENOSPC':
       return {
@@ -95,7 +95,7 @@ function troubleWith(path: string, cause: unknown): Trouble {
   }
 }
 
-function refusedAccess(path: string): Trouble {
+function refusedAccess(path: string): FileProblem {
   const { place, stats } = nearest(path);
   const own = process.getuid?.();
   if (stats === null || own === undefined || stats.uid === own) {

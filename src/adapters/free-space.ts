@@ -61,7 +61,7 @@ export function freeSpaceOf(directory: string, tools: SpaceTools = TOOLS): ReadF
 }
 
 /** Throws DISK_FULL if writing `sizeBytes` would use the reserve for storage nodes on the same disk. */
-export function requireSpareRoom(
+export function requireFreeSpace(
   { freeBytes, totalBytes }: FreeSpace,
   sizeBytes: number,
   path: string,

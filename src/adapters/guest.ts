@@ -34,7 +34,7 @@ export function isGuest(): boolean {
 }
 
 /** Registers a HOST:PORT that background activity connects to. */
-export function noteUpkeep(address: string): void {
+export function noteMaintenance(address: string): void {
   if (!isGuestHere) return;
   const at = address.lastIndexOf(':');
   const port = Number(address.slice(at + 1));

@@ -17,8 +17,8 @@ import { MIB } from '../base/limits.ts';
 /** The growth percentage that leaves the choice to V8. */
 export const V8_DECIDES = 0;
 const TOO_SOON_MS = 1_500;
-const ROOM_BYTES = 96 * MIB;
-const ROOM_LASTS_MS = 10_000;
+const HEADROOM_BYTES = 96 * MIB;
+const HEADROOM_LASTS_MS = 10_000;
 
 type Collection = PerformanceEntry & { readonly detail: NodeGCPerformanceDetail };
 
@@ -29,13 +29,13 @@ export function governHeapGrowth(usualPercent: number): void {
   if (isGoverned) return;
   isGoverned = true;
   growBy(usualPercent);
-  const backToUsual = setTimeout(() => growBy(usualPercent), ROOM_LASTS_MS).unref();
+  const backToUsual = setTimeout(() => growBy(usualPercent), HEADROOM_LASTS_MS).unref();
   let lastMs = Number.NEGATIVE_INFINITY;
   new PerformanceObserver((list) => {
     for (const { startTime, detail } of list.getEntries() as Collection[]) {
       if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
       if (startTime - lastMs < TOO_SOON_MS) {
-        const percent = Math.round((100 * ROOM_BYTES) / getHeapStatistics().used_heap_size);
+        const percent = Math.round((100 * HEADROOM_BYTES) / getHeapStatistics().used_heap_size);
         // A large heap already has that much headroom.
         growBy(percent > Math.max(100, usualPercent) ? percent : usualPercent);
         backToUsual.refresh();

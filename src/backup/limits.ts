@@ -29,7 +29,7 @@ export interface BackupLimits {
   /** The delay before a retry. */
   readonly retryMs: number;
   /** How long a drop, a restore or the end of an epoch waits for the store. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 export const DEFAULT_BACKUP_LIMITS: BackupLimits = {
@@ -45,5 +45,5 @@ export const DEFAULT_BACKUP_LIMITS: BackupLimits = {
   surveyMs: 3_600_000,
   sweepMs: 30_000,
   retryMs: 1_000,
-  patienceMs: 5_000,
+  timeoutMs: 5_000,
 };

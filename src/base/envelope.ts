@@ -24,14 +24,14 @@ export interface Format {
   readonly version: number;
 }
 
-export function sealEnvelope(format: Format, payload: unknown, checksum: Checksum): Uint8Array {
+export function encodeEnvelope(format: Format, payload: unknown, checksum: Checksum): Uint8Array {
   const out = packStrict(payload, ENVELOPE_BYTES);
-  sealInPlace(format, out, checksum);
+  checksumInPlace(format, out, checksum);
   return out;
 }
 
 /** Writes the envelope header into `out`, which already holds the payload after ENVELOPE_BYTES. */
-export function sealInPlace(format: Format, out: Uint8Array, checksum: Checksum): void {
+export function checksumInPlace(format: Format, out: Uint8Array, checksum: Checksum): void {
   const crc = checksum(out.subarray(ENVELOPE_BYTES), seedOf(format));
   out[0] = format.version;
   out[1] = crc >>> 24;

@@ -11,7 +11,7 @@ import { TidemarkError } from '../base/errors.ts';
 import { FIRST_LEVEL, HIGHEST_LEVEL } from './levels.ts';
 
 /** A completion callback. It receives null on success and the error otherwise. */
-export type Told = (why: Error | null) => void;
+export type Completion = (why: Error | null) => void;
 
 export interface ProcessLevelOptions {
   /** The process's name in messages, for example `storage node az1-a`. */
@@ -19,22 +19,22 @@ export interface ProcessLevelOptions {
   readonly inForce?: number;
   readonly highest?: number;
   /** Persists a level before it takes effect. Omit it if the process has nothing to persist. */
-  readonly keep?: (level: number, then: Told) => void;
+  readonly keep?: (level: number, then: Completion) => void;
 }
 
 interface Waiting {
   readonly level: number;
-  readonly then: Told;
+  readonly then: Completion;
 }
 
 /** One end of a stream, as seen by the other end. */
-export interface Speaker {
+export interface StreamPeer {
   readonly who: string;
   /** The highest level that the process supports. */
   readonly highest: number;
 }
 
-export class ProcessLevel implements Speaker {
+export class ProcessLevel implements StreamPeer {
   readonly who: string;
   readonly highest: number;
   readonly #keep: NonNullable<ProcessLevelOptions['keep']>;
@@ -61,7 +61,7 @@ export class ProcessLevel implements Speaker {
   }
 
   /** Calls `then` once this process operates at `level` or above, synchronously if it already does. */
-  rise(level: number, then: Told): void {
+  rise(level: number, then: Completion): void {
     if (level <= this.#inForce) {
       then(null);
       return;
@@ -75,7 +75,7 @@ export class ProcessLevel implements Speaker {
   }
 
   /** Returns an error if `other` is too old to read what this process sends, and null otherwise. */
-  whyNotWith(other: Speaker): TidemarkError | null {
+  whyNotWith(other: StreamPeer): TidemarkError | null {
     return other.highest >= this.#inForce ? null : tooOld(other, this.#inForce);
   }
 
@@ -97,7 +97,7 @@ export class ProcessLevel implements Speaker {
   }
 }
 
-function tooOld({ who, highest }: Speaker, level: number): TidemarkError {
+function tooOld({ who, highest }: StreamPeer, level: number): TidemarkError {
   return new TidemarkError(
     'WRONG_FORMAT',
     `this cluster is at level ${level}, but ${who} supports only level ${highest}`,

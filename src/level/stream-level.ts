@@ -10,7 +10,7 @@ import type { ProcessLevel } from './process-level.ts';
 /** Announces the sender's level on the outgoing side of a stream. */
 export class LevelTeller {
   readonly #level: ProcessLevel;
-  #told = FIRST_LEVEL;
+  #completion = FIRST_LEVEL;
 
   constructor(level: ProcessLevel) {
     this.#level = level;
@@ -19,8 +19,8 @@ export class LevelTeller {
   /** Returns the message to send, with `level` added if the level rose since the previous message. */
   levelled<Message extends object>(message: Message): Message {
     const { inForce } = this.#level;
-    if (inForce === this.#told) return message;
-    this.#told = inForce;
+    if (inForce === this.#completion) return message;
+    this.#completion = inForce;
     return { ...message, level: inForce };
   }
 }

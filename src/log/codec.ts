@@ -20,7 +20,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
-import { ENVELOPE_BYTES, type Format, payloadOf, sealEnvelope } from '../base/envelope.ts';
+import { ENVELOPE_BYTES, type Format, payloadOf, encodeEnvelope } from '../base/envelope.ts';
 import { MAX_MESSAGE_BYTES } from '../base/limits.ts';
 import { MsgpackReader } from '../base/msgpack-reader.ts';
 import type { Crc32 } from '../base/crc32.ts';
@@ -73,7 +73,11 @@ export function recordContext(volume: VolumeId, pg: PgIndex, birthEpoch: Epoch, 
 }
 
 /** Returns the record with its checksum. `context` is the recordContext of its volume, PG and epoch. */
-export function sealRecord(fields: Omit<RedoRecord, 'checksum'>, context: number, crc32: Crc32): RedoRecord {
+export function checksumRecord(
+  fields: Omit<RedoRecord, 'checksum'>,
+  context: number,
+  crc32: Crc32,
+): RedoRecord {
   const { lsn, prevLsn, page, kind, isCpl, commitTimeMicros, body } = fields;
   assert(lsn > prevLsn, `record ${lsn} links back to ${prevLsn}`);
   const checksum = recordChecksum(fields, context, crc32);
@@ -101,7 +105,7 @@ export function encodeBoxcar(boxcar: Boxcar, crc32: Crc32): Uint8Array {
     );
     prevLsn = record.lsn;
   }
-  return sealEnvelope(BOXCAR_FORMAT, fields, crc32);
+  return encodeEnvelope(BOXCAR_FORMAT, fields, crc32);
 }
 
 export function decodeBoxcar(bytes: Uint8Array, crc32: Crc32): Boxcar {

@@ -10,5 +10,5 @@
 import { type Lsn, toLsn } from '../log/lsn.ts';
 import { FIRST_CONFIG_VERSION } from './values.ts';
 
-export const FILLED_LSN: Lsn = toLsn(1);
-export const FILLED_CONFIG_VERSION = FIRST_CONFIG_VERSION + 1;
+export const BULK_LOADED_LSN: Lsn = toLsn(1);
+export const BULK_LOADED_CONFIG_VERSION = FIRST_CONFIG_VERSION + 1;

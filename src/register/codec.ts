@@ -11,7 +11,7 @@
  *    WRONG_FORMAT.
  */
 import { softCrc32 } from '../base/crc32.ts';
-import { type Format, openEnvelope, sealEnvelope } from '../base/envelope.ts';
+import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { Epoch } from '../log/epoch.ts';
 import { NO_LSN, type Lsn, type NodeId, type PgIndex, type RunId, type VolumeId } from '../log/lsn.ts';
@@ -48,7 +48,7 @@ const MAX_PAGE = 0xffff_fffe;
 
 export function encodeCluster(value: ClusterValue): Uint8Array {
   const { clusterId, nodes, draining, constants } = value;
-  return sealEnvelope(
+  return encodeEnvelope(
     CLUSTER,
     [
       clusterId,
@@ -87,7 +87,7 @@ export function decodeCluster(bytes: Uint8Array): ClusterValue {
 }
 
 export function encodeName(value: NameValue): Uint8Array {
-  return sealEnvelope(
+  return encodeEnvelope(
     NAME,
     [value.name, value.volume, value.registerMembers, value.registerGeneration],
     softCrc32,
@@ -111,7 +111,7 @@ export function decodeName(bytes: Uint8Array): NameValue {
 export function encodeManifest(value: ManifestValue): Uint8Array {
   const nodes = [...new Set(value.pgs.flatMap((pg) => [...pg.members, ...(pg.proposed ?? [])]))].sort();
   const indexOf = new Map(nodes.map((node, index) => [node, index]));
-  return sealEnvelope(
+  return encodeEnvelope(
     MANIFEST,
     [
       value.volume,
@@ -162,7 +162,11 @@ export function decodeManifest(bytes: Uint8Array): ManifestValue {
 
 export function encodeRetention(value: RetentionValue): Uint8Array {
   const pins = value.pins.map(({ name, point }) => [name, point.volume, point.run, point.lsn]);
-  return sealEnvelope(RETENTION, [value.volume, value.floor, value.windowMs, value.dropped, pins], softCrc32);
+  return encodeEnvelope(
+    RETENTION,
+    [value.volume, value.floor, value.windowMs, value.dropped, pins],
+    softCrc32,
+  );
 }
 
 export function decodeRetention(bytes: Uint8Array): RetentionValue {
@@ -181,7 +185,7 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
 }
 
 export function encodeSettings({ volume, foreignKeys }: SettingsValue): Uint8Array {
-  return sealEnvelope(SETTINGS, [volume, foreignKeys], softCrc32);
+  return encodeEnvelope(SETTINGS, [volume, foreignKeys], softCrc32);
 }
 
 export function decodeSettings(bytes: Uint8Array): SettingsValue {
@@ -197,7 +201,7 @@ export function decodeSettings(bytes: Uint8Array): SettingsValue {
 
 export function encodeSkewedSpans(spans: readonly SkewedSpan[]): Uint8Array {
   const entries = spans.map(({ afterMicros, beforeMicros }) => [afterMicros, beforeMicros]);
-  return sealEnvelope(SKEWED_SPANS, [entries], softCrc32);
+  return encodeEnvelope(SKEWED_SPANS, [entries], softCrc32);
 }
 
 export function decodeSkewedSpans(bytes: Uint8Array): readonly SkewedSpan[] {
@@ -214,7 +218,7 @@ export function decodeSkewedSpans(bytes: Uint8Array): readonly SkewedSpan[] {
 
 /** Encodes the secret that the cluster's compute nodes share. */
 export function encodeSecret(secret: string): Uint8Array {
-  return sealEnvelope(SECRET, [secret], softCrc32);
+  return encodeEnvelope(SECRET, [secret], softCrc32);
 }
 
 export function decodeSecret(bytes: Uint8Array): string {
@@ -225,8 +229,13 @@ export function decodeSecret(bytes: Uint8Array): string {
 }
 
 export function encodeComputeNodes(nodes: readonly ComputeNodeEntry[]): Uint8Array {
-  const entries = nodes.map(({ life, url, label, seenAtMicros }) => [life, url, label, seenAtMicros]);
-  return sealEnvelope(COMPUTE_NODES, [entries], softCrc32);
+  const entries = nodes.map(({ incarnation, url, label, seenAtMicros }) => [
+    incarnation,
+    url,
+    label,
+    seenAtMicros,
+  ]);
+  return encodeEnvelope(COMPUTE_NODES, [entries], softCrc32);
 }
 
 export function decodeComputeNodes(bytes: Uint8Array): readonly ComputeNodeEntry[] {
@@ -239,7 +248,7 @@ export function decodeComputeNodes(bytes: Uint8Array): readonly ComputeNodeEntry
 function readComputeNode(element: unknown, what: string): ComputeNodeEntry {
   const fields = new FieldReader(what, element);
   const node: ComputeNodeEntry = {
-    life: fields.string('life', MAX_ADDRESS_CHARS),
+    incarnation: fields.string('life', MAX_ADDRESS_CHARS),
     url: fields.string('URL', MAX_ADDRESS_CHARS, 0),
     label: fields.nullable('label', readId),
     seenAtMicros: fields.int('time', 0),
@@ -250,7 +259,7 @@ function readComputeNode(element: unknown, what: string): ComputeNodeEntry {
 
 /** Encodes the cluster's compatibility level. */
 export function encodeLevel(level: number): Uint8Array {
-  return sealEnvelope(LEVEL, [level], softCrc32);
+  return encodeEnvelope(LEVEL, [level], softCrc32);
 }
 
 export function decodeLevel(bytes: Uint8Array): number {

@@ -8,7 +8,7 @@
  * process whose pointer it followed, has read the tombstone.
  */
 import { softCrc32 } from '../base/crc32.ts';
-import { type Format, openEnvelope, sealEnvelope } from '../base/envelope.ts';
+import { type Format, openEnvelope, encodeEnvelope } from '../base/envelope.ts';
 import { isTidemarkError, TidemarkError } from '../base/errors.ts';
 import { FieldReader } from '../base/field-reader.ts';
 import type { NodeId, VolumeId } from '../log/lsn.ts';
@@ -45,7 +45,7 @@ export function placeOf({ registerMembers, registerGeneration }: NameValue): Reg
 }
 
 export function encodeMoved({ value, place }: MovedRegister): Uint8Array {
-  return sealEnvelope(MOVED, [value, place.members, place.generation], softCrc32);
+  return encodeEnvelope(MOVED, [value, place.members, place.generation], softCrc32);
 }
 
 /**

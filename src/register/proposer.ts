@@ -115,7 +115,7 @@ export type ProposerEffect =
 
 export type FailedProposal = Extract<ProposerEffect, { kind: 'failed' }>;
 
-type Answer = 'yes' | 'no' | 'unreached';
+type Reply = 'yes' | 'no' | 'unreached';
 
 type Phase =
   | { readonly kind: 'new' }
@@ -141,7 +141,7 @@ export class Proposer {
   readonly #operation: RegisterOperation;
   #phase: Phase = { kind: 'new' };
   /** Each node's response in the current phase. */
-  #answers = new Map<NodeId, Answer>();
+  #responses = new Map<NodeId, Reply>();
   #content: RegisterContent = NOTHING;
   #highestPromise: Epoch | null = null;
   #refusals: string[] = [];
@@ -189,12 +189,12 @@ export class Proposer {
   #start(): readonly ProposerEffect[] {
     assert(this.#phase.kind === 'new', `start while ${this.#phase.kind}`);
     const operation = this.#operation;
-    if (operation.kind === 'peek' || operation.kind === 'read') return this.#ask('peeking', NO_EPOCH);
+    if (operation.kind === 'peek' || operation.kind === 'read') return this.#request('peeking', NO_EPOCH);
     if (operation.kind === 'create') return this.#propose(1, operation.value, true);
-    return this.#ask('preparing', operation.ballot);
+    return this.#request('preparing', operation.ballot);
   }
 
-  #ask(kind: 'peeking' | 'preparing', ballot: Epoch): readonly ProposerEffect[] {
+  #request(kind: 'peeking' | 'preparing', ballot: Epoch): readonly ProposerEffect[] {
     this.#phase = { kind, replies: new Map() };
     this.#newRound();
     return this.members.map((node) => ({ kind: 'prepare', node, ballot }));
@@ -203,17 +203,17 @@ export class Proposer {
   #onPrepareReply(node: NodeId, ballot: Epoch, reply: RegisterPrepareReply): readonly ProposerEffect[] {
     const phase = this.#phase;
     if (phase.kind !== 'peeking' && phase.kind !== 'preparing') return [];
-    if (!sameEpoch(ballot, this.#askedBallot(phase.kind)) || !this.#isAwaited(node)) return [];
+    if (!sameEpoch(ballot, this.#requestedBallot(phase.kind)) || !this.#isAwaited(node)) return [];
     this.#noteReply(node, reply.promisedBallot, reply.refusal);
     if (reply.refusal !== null) {
-      this.#answers.set(node, 'unreached');
+      this.#responses.set(node, 'unreached');
     } else if (phase.kind === 'preparing' && !reply.promised) {
-      this.#answers.set(node, 'no');
+      this.#responses.set(node, 'no');
     } else {
-      this.#answers.set(node, 'yes');
+      this.#responses.set(node, 'yes');
       phase.replies.set(node, reply);
     }
-    return this.#decideAsking();
+    return this.#decideRequesting();
   }
 
   #onAcceptReply(
@@ -224,11 +224,11 @@ export class Proposer {
   ): readonly ProposerEffect[] {
     const phase = this.#phase;
     if (phase.kind !== 'accepting' || phase.version !== version) return [];
-    if (!sameEpoch(ballot, this.#ownBallot()) || this.#answers.get(node) === 'yes' || !this.#isMember(node))
+    if (!sameEpoch(ballot, this.#ownBallot()) || this.#responses.get(node) === 'yes' || !this.#isMember(node))
       return [];
     this.#noteReply(node, reply.promisedBallot, reply.refusal);
-    if (reply.accepted) this.#answers.set(node, 'yes');
-    else this.#answers.set(node, reply.refusal === null ? 'no' : 'unreached');
+    if (reply.accepted) this.#responses.set(node, 'yes');
+    else this.#responses.set(node, reply.refusal === null ? 'no' : 'unreached');
     return this.#decideAccepting();
   }
 
@@ -236,17 +236,17 @@ export class Proposer {
     const phase = this.#phase;
     if (!this.#isAwaited(node)) return [];
     if (phase.kind === 'peeking' || phase.kind === 'preparing') {
-      if (version !== null || !sameEpoch(ballot, this.#askedBallot(phase.kind))) return [];
-      this.#answers.set(node, 'unreached');
-      return this.#decideAsking();
+      if (version !== null || !sameEpoch(ballot, this.#requestedBallot(phase.kind))) return [];
+      this.#responses.set(node, 'unreached');
+      return this.#decideRequesting();
     }
     if (phase.kind !== 'accepting' || version !== phase.version) return [];
-    this.#answers.set(node, 'unreached');
+    this.#responses.set(node, 'unreached');
     return this.#decideAccepting();
   }
 
   /** Decides what to do next. It runs after every event of the peek and prepare phases. */
-  #decideAsking(): readonly ProposerEffect[] {
+  #decideRequesting(): readonly ProposerEffect[] {
     const phase = this.#phase;
     if (phase.kind !== 'peeking' && phase.kind !== 'preparing') return [];
     const learned = summarize([...phase.replies.values()]);
@@ -270,9 +270,9 @@ export class Proposer {
       this.#content = learned.committed;
       return this.#finish(false);
     }
-    const awaited = COPIES - this.#answers.size;
+    const awaited = COPIES - this.#responses.size;
     if (learned.largestGroup + awaited >= WRITE_QUORUM) return [];
-    if (this.#operation.kind === 'read') return this.#ask('preparing', this.#operation.ballot);
+    if (this.#operation.kind === 'read') return this.#request('preparing', this.#operation.ballot);
     const answered = this.#count('yes');
     if (answered < WRITE_QUORUM)
       return this.#fail('NO_QUORUM', false, `only ${answered} of ${COPIES} responded`);
@@ -289,8 +289,8 @@ export class Proposer {
     const phase = this.#phase;
     assert(phase.kind === 'accepting' && phase.failed, `retry while ${phase.kind}`);
     this.#phase = { ...phase, failed: false };
-    const missing = this.members.filter((node) => this.#answers.get(node) !== 'yes');
-    for (const node of missing) this.#answers.delete(node);
+    const missing = this.members.filter((node) => this.#responses.get(node) !== 'yes');
+    for (const node of missing) this.#responses.delete(node);
     this.#refusals = [];
     return this.#acceptEffects(missing);
   }
@@ -339,7 +339,7 @@ export class Proposer {
   }
 
   #newRound(): void {
-    this.#answers = new Map();
+    this.#responses = new Map();
     this.#refusals = [];
   }
 
@@ -348,10 +348,10 @@ export class Proposer {
     promised: Epoch | null,
     refusal: { readonly code: string; readonly promised: Epoch | null } | null,
   ): void {
-    for (const told of [promised, refusal?.promised ?? null]) {
-      if (told === null) continue;
-      if (this.#highestPromise === null || compareEpochs(told, this.#highestPromise) > 0)
-        this.#highestPromise = told;
+    for (const reported of [promised, refusal?.promised ?? null]) {
+      if (reported === null) continue;
+      if (this.#highestPromise === null || compareEpochs(reported, this.#highestPromise) > 0)
+        this.#highestPromise = reported;
     }
     if (refusal !== null) this.#refusals.push(`${node}: ${refusal.code}`);
   }
@@ -361,16 +361,16 @@ export class Proposer {
   }
 
   #isAwaited(node: NodeId): boolean {
-    return this.#isMember(node) && !this.#answers.has(node);
+    return this.#isMember(node) && !this.#responses.has(node);
   }
 
-  #count(answer: Answer): number {
+  #count(response: Reply): number {
     let count = 0;
-    for (const given of this.#answers.values()) if (given === answer) count += 1;
+    for (const given of this.#responses.values()) if (given === response) count += 1;
     return count;
   }
 
-  #askedBallot(phase: 'peeking' | 'preparing'): Epoch {
+  #requestedBallot(phase: 'peeking' | 'preparing'): Epoch {
     return phase === 'peeking' ? NO_EPOCH : this.#ownBallot();
   }
 

@@ -76,7 +76,7 @@ export interface ManifestValue {
 /** The entry that a compute node registers for itself in the cluster's list. */
 export interface ComputeNodeEntry {
   /** The id of the node's incarnation. */
-  readonly life: string;
+  readonly incarnation: string;
   /** Where clients and other compute nodes reach it. */
   readonly url: string;
   /** An optional label that says what the node was started for. */

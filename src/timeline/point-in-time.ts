@@ -10,7 +10,7 @@ import { TidemarkError } from '../base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../base/limits.ts';
 import { type Lsn, toLsn } from '../log/lsn.ts';
 
-export type Moment =
+export type PointInTime =
   /** The state that clients saw at that time, given in microseconds since the Unix epoch. */
   | { readonly kind: 'time'; readonly micros: number }
   /** A time relative to the request. */
@@ -32,7 +32,7 @@ const FORMS =
   'a timestamp (2026-11-21T10:00:00Z), a relative time (-15m, -2h30m, -1d), lsn:N, or the name of a snapshot';
 
 /** Parses a point in time. Throws BAD_REQUEST with a list of the accepted forms. */
-export function parseMoment(text: string): Moment {
+export function parsePointInTime(text: string): PointInTime {
   const lsn = LSN.exec(text);
   if (lsn !== null) {
     const value = Number(lsn[1]);
@@ -46,24 +46,27 @@ export function parseMoment(text: string): Moment {
   throw notAMoment(text);
 }
 
-/** Splits `name@moment`. `moment` is null if the text has no `@`. The name is not validated. */
-export function splitMoment(text: string): { readonly name: string; readonly moment: Moment | null } {
+/** Splits `name@moment`. `pointInTime` is null if the text has no `@`. The name is not validated. */
+export function splitPointInTime(text: string): {
+  readonly name: string;
+  readonly pointInTime: PointInTime | null;
+} {
   const at = text.indexOf('@');
-  if (at < 0) return { name: text, moment: null };
-  return { name: text.slice(0, at), moment: parseMoment(text.slice(at + 1)) };
+  if (at < 0) return { name: text, pointInTime: null };
+  return { name: text.slice(0, at), pointInTime: parsePointInTime(text.slice(at + 1)) };
 }
 
-/** Formats a point in time so that parseMoment can read it. */
-export function formatMoment(moment: Moment): string {
-  switch (moment.kind) {
+/** Formats a point in time so that parsePointInTime can read it. */
+export function formatPointInTime(pointInTime: PointInTime): string {
+  switch (pointInTime.kind) {
     case 'lsn':
-      return `lsn:${moment.lsn}`;
+      return `lsn:${pointInTime.lsn}`;
     case 'snapshot':
-      return moment.name;
+      return pointInTime.name;
     case 'time':
-      return formatTime(moment.micros);
+      return formatTime(pointInTime.micros);
     case 'ago':
-      return `-${Math.round(moment.micros / MICROS_PER_SECOND)}s`;
+      return `-${Math.round(pointInTime.micros / MICROS_PER_SECOND)}s`;
   }
 }
 

@@ -18,8 +18,8 @@ import { assertNever } from '../base/assert.ts';
 import { TidemarkError } from '../base/errors.ts';
 import type { Lsn, RunId, VolumeId } from '../log/lsn.ts';
 import type { RetentionValue } from '../register/values.ts';
-import { isKept } from './retained.ts';
-import { formatMoment, formatTime, type Moment } from './point-in-time.ts';
+import { isRetained } from './retained.ts';
+import { formatPointInTime, formatTime, type PointInTime } from './point-in-time.ts';
 import { isSealed, type ReadPoint, type Run } from '../log/run.ts';
 import { headRun, runById, runOf } from './visibility.ts';
 
@@ -47,7 +47,7 @@ export interface KnownHistory {
  */
 export type AgoFrom = 'instant' | 'second';
 
-export type MomentPlan =
+export type PointInTimePlan =
   | { readonly kind: 'point'; readonly point: ReadPoint }
   /** The caller must find the run's newest commit within both bounds. */
   | {
@@ -64,26 +64,26 @@ export const ANY_TIME = Number.MAX_SAFE_INTEGER;
 const MICROS_PER_SECOND = 1_000_000;
 
 /**
- * Plans the lookup of `moment` (null means now). Throws IN_FUTURE, BEFORE_CREATION, CUT or
+ * Plans the lookup of `pointInTime` (null means now). Throws IN_FUTURE, BEFORE_CREATION, CUT or
  * SNAPSHOT_NOT_FOUND.
  */
-export function planMoment(
+export function planPointInTime(
   history: KnownHistory,
-  moment: Moment | null,
+  pointInTime: PointInTime | null,
   agoFrom: AgoFrom = 'instant',
-): MomentPlan {
-  if (moment === null) return planNow(history);
-  switch (moment.kind) {
+): PointInTimePlan {
+  if (pointInTime === null) return planNow(history);
+  switch (pointInTime.kind) {
     case 'snapshot':
-      return { kind: 'point', point: snapshotPoint(history, moment.name) };
+      return { kind: 'point', point: snapshotPoint(history, pointInTime.name) };
     case 'lsn':
-      return planLsn(history, moment.lsn);
+      return planLsn(history, pointInTime.lsn);
     case 'time':
-      return planMomentInTime(history, moment, moment.micros);
+      return planTimestamp(history, pointInTime, pointInTime.micros);
     case 'ago':
-      return planMomentInTime(history, moment, timeAgo(history.nowMicros, moment.micros, agoFrom));
+      return planTimestamp(history, pointInTime, timeAgo(history.nowMicros, pointInTime.micros, agoFrom));
     default:
-      return assertNever(moment, 'moment');
+      return assertNever(pointInTime, 'moment');
   }
 }
 
@@ -94,7 +94,7 @@ export function planTime(
   runs: readonly Run[],
   durableLsn: Lsn,
   micros: number,
-): Extract<MomentPlan, { kind: 'find' }> | null {
+): Extract<PointInTimePlan, { kind: 'find' }> | null {
   const run = runs.findLast(({ openedAtMicros }) => openedAtMicros > 0 && openedAtMicros <= micros);
   if (run === undefined) return null;
   return { kind: 'find', run: run.id, throughLsn: run.lastLsn ?? durableLsn, throughMicros: micros };
@@ -118,9 +118,9 @@ export function foundPoint(
  * Throws GONE, with the start of the window, if the point is no longer retained. `floorMicros` is the
  * timestamp at the GC horizon, or null if unknown.
  */
-export function requireKept(history: KnownHistory, point: ReadPoint, floorMicros: number | null): void {
+export function requireRetained(history: KnownHistory, point: ReadPoint, floorMicros: number | null): void {
   const { name, runs, retention } = history;
-  if (isKept(runs, retention, point)) return;
+  if (isRetained(runs, retention, point)) return;
   const since = floorMicros === null ? '' : `, ${formatTime(floorMicros)}`;
   throw new TidemarkError(
     'GONE',
@@ -146,7 +146,7 @@ export function timeAgo(nowMicros: number, micros: number, from: AgoFrom): numbe
   return Math.floor(nowMicros / MICROS_PER_SECOND) * MICROS_PER_SECOND - micros;
 }
 
-function planNow({ volume, runs, durableLsn, isNewest }: KnownHistory): MomentPlan {
+function planNow({ volume, runs, durableLsn, isNewest }: KnownHistory): PointInTimePlan {
   const head = headRun(runs);
   if (head.lastLsn !== null && head.openedAtMicros > 0)
     return { kind: 'point', point: { volume, run: head.id, lsn: head.lastLsn } };
@@ -168,7 +168,7 @@ function snapshotPoint({ name, retention }: KnownHistory, snapshot: string): Rea
   });
 }
 
-function planLsn(history: KnownHistory, lsn: Lsn): MomentPlan {
+function planLsn(history: KnownHistory, lsn: Lsn): PointInTimePlan {
   const { volume, runs, durableLsn, isNewest, retention } = history;
   // Below the GC horizon, a pinned point can no longer be found by looking up its commit.
   const pin = retention.pins.find(({ point }) => point.volume === volume && point.lsn === lsn);
@@ -195,12 +195,12 @@ function planLsn(history: KnownHistory, lsn: Lsn): MomentPlan {
   return { kind: 'find', run: run.id, throughLsn: lsn, throughMicros: ANY_TIME };
 }
 
-function planMomentInTime(history: KnownHistory, moment: Moment, micros: number): MomentPlan {
+function planTimestamp(history: KnownHistory, pointInTime: PointInTime, micros: number): PointInTimePlan {
   const { name, runs, durableLsn, isNewest, nowMicros } = history;
   if (micros > nowMicros) {
     throw new TidemarkError(
       'IN_FUTURE',
-      `${formatMoment(moment)} is in the future: the current time is ${formatTime(nowMicros)}`,
+      `${formatPointInTime(pointInTime)} is in the future: the current time is ${formatTime(nowMicros)}`,
       { nextStep: 'Specify a time in the past; a time without a time zone is UTC.' },
     );
   }
@@ -209,9 +209,13 @@ function planMomentInTime(history: KnownHistory, moment: Moment, micros: number)
     const bornMicros = (runs[0] as Run).openedAtMicros;
     if (bornMicros === 0 && !isNewest) return { kind: 'unknown' };
     const since = bornMicros === 0 ? '' : `, which was ${formatTime(bornMicros)}`;
-    throw new TidemarkError('BEFORE_CREATION', `${formatMoment(moment)} is before ${name} was made${since}`, {
-      nextStep: 'Specify a later point in time.',
-    });
+    throw new TidemarkError(
+      'BEFORE_CREATION',
+      `${formatPointInTime(pointInTime)} is before ${name} was made${since}`,
+      {
+        nextStep: 'Specify a later point in time.',
+      },
+    );
   }
   const isOpen = runById(runs, found.run)?.lastLsn === null;
   return isOpen && !isNewest ? { kind: 'unknown' } : found;
@@ -223,7 +227,7 @@ function cutError({ name, runs, durableLsn }: KnownHistory, lsn: Lsn): TidemarkE
   const near = [
     ...(before === undefined ? [] : [before.lastLsn ?? durableLsn]),
     ...(after === undefined ? [] : [startOf(after)]),
-  ].map((moment) => `lsn:${moment}`);
+  ].map((pointInTime) => `lsn:${pointInTime}`);
   return new TidemarkError('CUT', `lsn:${lsn} does not exist: ${name} never had a record with that LSN`, {
     nextStep: `Nearest valid LSNs: ${near.join(' and ')}.`,
   });

@@ -7,7 +7,7 @@ import type { RetentionValue } from '../register/values.ts';
 import type { ReadPoint, Run } from '../log/run.ts';
 import { runById } from './visibility.ts';
 
-export function isKept(
+export function isRetained(
   runs: readonly Run[],
   retention: Pick<RetentionValue, 'floor' | 'pins'>,
   point: ReadPoint,

@@ -82,7 +82,7 @@ export async function openDataDirectory(
       format = identity.format % ENCRYPTED;
       checkIdentity(path, { ...identity, format }, { nodeId, highest });
       vault = identity.format > ENCRYPTED ? await openVault(path, keys) : null;
-      await mendIdentity(path, copies);
+      await repairIdentity(path, copies);
     }
   } catch (cause) {
     if (cause instanceof TidemarkError) throw cause;
@@ -122,7 +122,7 @@ export async function raiseFormat(
 interface IdentityCopies {
   readonly identity: Identity;
   /** The copies that are damaged, missing, or left at a lower format by an interrupted `raiseFormat`. */
-  readonly toMend: readonly string[];
+  readonly toRepair: readonly string[];
 }
 
 /** Reads both checksummed copies; the higher format wins. Returns null if neither exists. */
@@ -137,15 +137,15 @@ async function readIdentity(path: string): Promise<IdentityCopies | null> {
       nextStep: 'Start this storage node with an empty directory; it will recover its data from its peers.',
     });
   }
-  const toMend = IDENTITY_FILES.filter((_, index) => {
+  const toRepair = IDENTITY_FILES.filter((_, index) => {
     const copy = copies[index] ?? null;
     return copy === null || copy === 'damaged' || copy.format < newest.format;
   });
-  return { identity: newest, toMend };
+  return { identity: newest, toRepair };
 }
 
-async function mendIdentity(path: string, { identity, toMend }: IdentityCopies): Promise<void> {
-  for (const name of toMend) await replaceFile(join(path, name), encodeIdentity(identity));
+async function repairIdentity(path: string, { identity, toRepair }: IdentityCopies): Promise<void> {
+  for (const name of toRepair) await replaceFile(join(path, name), encodeIdentity(identity));
 }
 
 async function readCopy(path: string): Promise<Identity | 'damaged' | null> {

@@ -5,7 +5,7 @@
  * A value that cannot be decrypted is returned empty. No valid value is empty, so readers treat it as
  * damaged.
  */
-import type { Sealer } from '../../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
 import type { LevelStore } from './level-store.ts';
 
@@ -13,13 +13,13 @@ export type FileStore = Pick<LevelStore, keyof LevelStore>;
 
 const DAMAGED = new Uint8Array(0);
 
-export class SealedStore implements FileStore {
+export class EncryptedStore implements FileStore {
   readonly #store: FileStore;
-  readonly #sealer: Sealer;
+  readonly #encryptor: Encryptor;
 
-  constructor(store: FileStore, sealer: Sealer) {
+  constructor(store: FileStore, encryptor: Encryptor) {
     this.#store = store;
-    this.#sealer = sealer;
+    this.#encryptor = encryptor;
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -34,14 +34,14 @@ export class SealedStore implements FileStore {
   async range(query: KvRange): Promise<KvEntry[]> {
     const entries = await this.#store.range(query);
     if (query.isKeysOnly === true) return entries;
-    return entries.map(({ key, value }) => ({ key, value: this.#sealer.open(value, key) ?? DAMAGED }));
+    return entries.map(({ key, value }) => ({ key, value: this.#encryptor.open(value, key) ?? DAMAGED }));
   }
 
   batch(ops: readonly KvOp[], options: { readonly sync: boolean }): Promise<void> {
-    const sealed = ops.map((op) =>
-      op.type === 'put' ? { ...op, value: this.#sealer.seal(op.value, op.key) } : op,
+    const encrypted = ops.map((op) =>
+      op.type === 'put' ? { ...op, value: this.#encryptor.seal(op.value, op.key) } : op,
     );
-    return this.#store.batch(sealed, options);
+    return this.#store.batch(encrypted, options);
   }
 
   flush(): Promise<void> {
@@ -61,6 +61,6 @@ export class SealedStore implements FileStore {
   }
 
   #opened(value: Uint8Array | undefined, key: Uint8Array): Uint8Array | undefined {
-    return value === undefined ? undefined : (this.#sealer.open(value, key) ?? DAMAGED);
+    return value === undefined ? undefined : (this.#encryptor.open(value, key) ?? DAMAGED);
   }
 }

@@ -19,11 +19,11 @@ import type { Crc32 } from '../../src/base/crc32.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 
 const MAGIC = 0x3147_4d54;
-const GUARD_FORMAT = 1;
+const HARD_STATE_FORMAT = 1;
 const HEADER_BYTES = 40;
 const RECORD_HEADER_BYTES = 14;
 
-export interface GuardGeneration {
+export interface HardStateGeneration {
   readonly generation: number;
   /** The sequence of the last journal entry that the values include. */
   readonly through: number;
@@ -31,16 +31,16 @@ export interface GuardGeneration {
   readonly values: ReadonlyMap<string, Uint8Array>;
 }
 
-export interface GuardFile extends GuardGeneration {
+export interface HardStateFile extends HardStateGeneration {
   /** Keys whose value was damaged. */
   readonly damagedKeys: readonly string[];
   /** The number of records lost along with their keys, because a record header was damaged. */
   readonly lostRecords: number;
 }
 
-export function encodeGuard(guard: GuardGeneration, crc32: Crc32): Uint8Array {
+export function encodeHardState(hardState: HardStateGeneration, crc32: Crc32): Uint8Array {
   const encoder = new TextEncoder();
-  const records = [...guard.values].map(([key, value]) => ({ key: encoder.encode(key), value }));
+  const records = [...hardState.values].map(([key, value]) => ({ key: encoder.encode(key), value }));
   const sizeBytes = records.reduce(
     (sum, { key, value }) => sum + RECORD_HEADER_BYTES + key.length + value.length,
     HEADER_BYTES,
@@ -48,10 +48,10 @@ export function encodeGuard(guard: GuardGeneration, crc32: Crc32): Uint8Array {
   const bytes = new Uint8Array(sizeBytes);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, MAGIC, true);
-  view.setUint16(4, GUARD_FORMAT, true);
-  view.setBigUint64(8, BigInt(guard.generation), true);
-  view.setBigUint64(16, BigInt(guard.through), true);
-  view.setBigUint64(24, BigInt(guard.storeFlushed), true);
+  view.setUint16(4, HARD_STATE_FORMAT, true);
+  view.setBigUint64(8, BigInt(hardState.generation), true);
+  view.setBigUint64(16, BigInt(hardState.through), true);
+  view.setBigUint64(24, BigInt(hardState.storeFlushed), true);
   view.setUint32(32, records.length, true);
   view.setUint32(36, crc32(bytes.subarray(0, 36)), true);
   let at = HEADER_BYTES;
@@ -72,16 +72,16 @@ export function encodeGuard(guard: GuardGeneration, crc32: Crc32): Uint8Array {
  * Decodes a hard-state file. Returns null if its header is damaged, which makes the whole file unusable.
  * Throws WRONG_FORMAT for an intact file of a newer format.
  */
-export function decodeGuard(bytes: Uint8Array, crc32: Crc32): GuardFile | null {
+export function decodeHardState(bytes: Uint8Array, crc32: Crc32): HardStateFile | null {
   if (bytes.length < HEADER_BYTES) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   if (view.getUint32(0, true) !== MAGIC || view.getUint32(36, true) !== crc32(bytes.subarray(0, 36)))
     return null;
   const format = view.getUint16(4, true);
-  if (format !== GUARD_FORMAT) {
+  if (format !== HARD_STATE_FORMAT) {
     throw new TidemarkError(
       'WRONG_FORMAT',
-      `the hard state has format ${format}; this build supports ${GUARD_FORMAT}`,
+      `the hard state has format ${format}; this build supports ${HARD_STATE_FORMAT}`,
       {
         nextStep: 'Start this storage node with the build that wrote its data directory, or a newer one.',
       },
@@ -117,6 +117,6 @@ export function decodeGuard(bytes: Uint8Array, crc32: Crc32): GuardFile | null {
   };
 }
 
-export function isWhole(file: GuardFile): boolean {
+export function isWhole(file: HardStateFile): boolean {
   return file.damagedKeys.length === 0 && file.lostRecords === 0;
 }

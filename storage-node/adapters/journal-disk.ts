@@ -25,8 +25,8 @@ import { IS_SYNCED_BY_WRITE } from './system-syncs.ts';
  */
 export const SECTOR_BYTES = 4096;
 
-export type GuardCopy = 'guard-a' | 'guard-b';
-export const GUARD_COPIES: readonly GuardCopy[] = ['guard-a', 'guard-b'];
+export type HardStateCopy = 'guard-a' | 'guard-b';
+export const HARD_STATE_COPIES: readonly HardStateCopy[] = ['guard-a', 'guard-b'];
 
 export interface JournalDisk {
   /** The size of the ring, which is a multiple of SECTOR_BYTES. */
@@ -38,9 +38,9 @@ export interface JournalDisk {
   /** Writes to the ring and resolves once durable. The caller must not modify `bytes` until then. */
   writeRing(offset: number, bytes: Uint8Array): Promise<void>;
   /** Returns a hard-state file, or null if it does not exist. */
-  readGuard(copy: GuardCopy): Promise<Uint8Array | null>;
+  readHardState(copy: HardStateCopy): Promise<Uint8Array | null>;
   /** Replaces a hard-state file atomically, and resolves once it is durable. */
-  replaceGuard(copy: GuardCopy, bytes: Uint8Array): Promise<void>;
+  replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -62,7 +62,7 @@ export class FileJournalDisk implements JournalDisk {
    * The writes in flight. `close` waits for them; otherwise one could land in another file, or over data that
    * the next start writes.
    */
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   readonly #times = new WriteTimes();
   #writes = 0;
   #writesMs = 0;
@@ -85,7 +85,7 @@ export class FileJournalDisk implements JournalDisk {
       const existing = await openIfPresent(path);
       if (existing !== null) {
         const { size } = await existing.stat();
-        const isNew = !(await hasGuard(directory)) && (await isBlank(existing, size));
+        const isNew = !(await hasHardState(directory)) && (await isBlank(existing, size));
         return new FileJournalDisk(directory, existing, size - (size % SECTOR_BYTES), isNew);
       }
       const sizeBytes = ringBytes - (ringBytes % SECTOR_BYTES);
@@ -137,7 +137,7 @@ export class FileJournalDisk implements JournalDisk {
     this.#writesMs += elapsedMs;
   }
 
-  async readGuard(copy: GuardCopy): Promise<Uint8Array | null> {
+  async readHardState(copy: HardStateCopy): Promise<Uint8Array | null> {
     const file = await openIfPresent(join(this.#directory, copy));
     if (file === null) return null;
     try {
@@ -147,7 +147,7 @@ export class FileJournalDisk implements JournalDisk {
     }
   }
 
-  replaceGuard(copy: GuardCopy, bytes: Uint8Array): Promise<void> {
+  replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
     return this.#track(async () => {
       try {
         await replaceFile(join(this.#directory, copy), bytes);
@@ -160,18 +160,18 @@ export class FileJournalDisk implements JournalDisk {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    await Promise.allSettled(this.#underWay);
+    await Promise.allSettled(this.#inFlight);
     await this.#ring.close();
   }
 
   async #track(work: () => Promise<void>): Promise<void> {
     if (this.#isClosed) throw diskError('the journal is closed');
     const running = work();
-    this.#underWay.add(running);
+    this.#inFlight.add(running);
     try {
       await running;
     } finally {
-      this.#underWay.delete(running);
+      this.#inFlight.delete(running);
     }
   }
 }
@@ -212,9 +212,9 @@ async function fill(path: string, sizeBytes: number): Promise<void> {
   }
 }
 
-async function hasGuard(directory: string): Promise<boolean> {
+async function hasHardState(directory: string): Promise<boolean> {
   const names = await readdir(directory);
-  return GUARD_COPIES.some((copy) => names.includes(copy));
+  return HARD_STATE_COPIES.some((copy) => names.includes(copy));
 }
 
 /** Returns whether the file is all zeros. An unreadable file is not blank. */

@@ -8,15 +8,15 @@
  *     the torn tail.
  *   - A missing entry is damage if it is still needed and lies below M, or below what a hard-state file or
  *     the store knows to be synced. An entry is no longer needed once its `home` operations are in the
- *     store's tables and its `guard` operations are in both hard-state files.
+ *     store's tables and its `hardState` operations are in both hard-state files.
  *   - An entry that breaks the checksum chain is also damage: a lost write left an older, intact entry.
  *   - M itself may have been in flight when the last process ended or its disk failed, and so may exist only
  *     in the kernel's memory. It must be written again before anything relies on it.
  */
-import type { Sealer } from '../../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import type { DurableOp, JournalRecovery } from '../core/api/effects.ts';
-import { GUARD_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
+import { HARD_STATE_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
 import {
   decodeOps,
   ENTRY_HEADER_BYTES,
@@ -26,24 +26,24 @@ import {
   mayBeginEntry,
   readHeader,
 } from './journal-entry.ts';
-import { decodeGuard, type GuardFile, isWhole } from './hard-state.ts';
+import { decodeHardState, type HardStateFile, isWhole } from './hard-state.ts';
 import type { LiveEntry } from './journal-ring.ts';
-import { openGuard, openPayload } from './journal-encryption.ts';
+import { decryptHardState, decryptPayload } from './journal-encryption.ts';
 
 type HomeOp = Extract<DurableOp, { kind: 'home' }>;
-type GuardOp = Extract<DurableOp, { kind: 'guard' }>;
+type HardStateOp = Extract<DurableOp, { kind: 'guard' }>;
 
 export interface JournalState {
   readonly recovery: JournalRecovery;
   /** The current values of the hard-state keys that the newest entry wrote. The next entry repeats them. */
-  readonly lastGuardOps: readonly GuardOp[];
+  readonly lastHardStateOps: readonly HardStateOp[];
   readonly lastSequence: number;
   readonly lastChecksum: number;
   readonly storeFlushed: number;
-  readonly guardThrough: number;
-  readonly guardGeneration: number;
+  readonly hardStateThrough: number;
+  readonly hardStateGeneration: number;
   /** True if a hard-state file is missing, damaged or older than the other, and must be rewritten soon. */
-  readonly guardNeedsRepair: boolean;
+  readonly hardStateNeedsRepair: boolean;
   /** The newest entry, unless something proves that it was synced. */
   readonly unproven: EntryHeader | null;
   readonly live: readonly LiveEntry[];
@@ -53,7 +53,7 @@ export interface JournalState {
 export interface JournalFiles {
   readonly disk: JournalDisk;
   readonly crc32: Crc32;
-  readonly sealer: Sealer | null;
+  readonly encryptor: Encryptor | null;
 }
 
 /** Recovers the journal. `rememberedSequence` is the newest entry that the store has seen, or 0. */
@@ -61,22 +61,22 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
   const { disk, crc32 } = files;
   const findings: string[] = [];
   const ring = disk.isNew ? [] : await scanRing(disk, crc32, findings);
-  const guardFiles = await readGuardFiles(files, findings);
+  const hardStateFiles = await readHardStateFiles(files, findings);
 
   const newest = ring.at(-1);
   const lastFound = newest?.sequence ?? 0;
   const storeFlushed = Math.max(
     0,
     ...ring.map((e) => e.storeFlushed),
-    ...guardFiles.map((f) => f.storeFlushed),
+    ...hardStateFiles.map((f) => f.storeFlushed),
   );
-  const base = guardBase(guardFiles);
+  const base = hardStateBase(hardStateFiles);
   const knownSynced = Math.max(
     lastFound - 1,
     storeFlushed,
     rememberedSequence - 1,
     ...ring.map((entry) => entry.knownSynced),
-    ...guardFiles.map((file) => file.through),
+    ...hardStateFiles.map((file) => file.through),
   );
   const firstNeeded = Math.min(storeFlushed, base.through) + 1;
   const needed = ring.filter((entry) => entry.sequence >= firstNeeded);
@@ -85,29 +85,29 @@ export async function recoverJournal(files: JournalFiles, rememberedSequence: nu
 
   const decoded: { readonly sequence: number; readonly ops: readonly DurableOp[] }[] = [];
   for (const entry of needed) decoded.push({ sequence: entry.sequence, ops: await readOps(files, entry) });
-  const guard = mergeGuard(guardFiles, base, decoded);
-  findings.push(...guard.findings);
+  const hardState = mergeHardState(hardStateFiles, base, decoded);
+  findings.push(...hardState.findings);
 
   return {
     recovery: {
-      guard: guard.values,
+      hardState: hardState.values,
       entries: decoded
         .filter(({ sequence }) => sequence > storeFlushed)
         .map(({ ops }) => ops.filter((op) => op.kind === 'home'))
         .filter((ops: readonly HomeOp[]) => ops.length > 0),
-      damaged: gaps.length > 0 || guard.findings.length > 0,
+      damaged: gaps.length > 0 || hardState.findings.length > 0,
       findings,
     },
-    lastGuardOps: presentOf(guard.values, decoded.at(-1)?.ops ?? []),
+    lastHardStateOps: presentOf(hardState.values, decoded.at(-1)?.ops ?? []),
     lastSequence: Math.max(lastFound, knownSynced),
     lastChecksum: newest?.checksum ?? 0,
     storeFlushed,
-    guardThrough: base.through,
-    guardGeneration: Math.max(0, ...guardFiles.map((file) => file.generation)),
-    guardNeedsRepair:
-      guardFiles.length < 2 ||
-      new Set(guardFiles.map((f) => f.generation)).size > 1 ||
-      !guardFiles.every(isWhole),
+    hardStateThrough: base.through,
+    hardStateGeneration: Math.max(0, ...hardStateFiles.map((file) => file.generation)),
+    hardStateNeedsRepair:
+      hardStateFiles.length < 2 ||
+      new Set(hardStateFiles.map((f) => f.generation)).size > 1 ||
+      !hardStateFiles.every(isWhole),
     unproven: newest !== undefined && newest.sequence > knownSynced ? newest : null,
     live: needed.map((entry) => ({
       sequence: entry.sequence,
@@ -209,26 +209,26 @@ class RingReader {
   }
 }
 
-async function readOps({ disk, sealer }: JournalFiles, entry: EntryHeader): Promise<readonly DurableOp[]> {
+async function readOps({ disk, encryptor }: JournalFiles, entry: EntryHeader): Promise<readonly DurableOp[]> {
   const payload = await disk.readRing(entry.offset + ENTRY_HEADER_BYTES, entry.payloadBytes);
-  return decodeOps(openPayload(payload, sealer));
+  return decodeOps(decryptPayload(payload, encryptor));
 }
 
-async function readGuardFiles(
-  { disk, crc32, sealer }: JournalFiles,
+async function readHardStateFiles(
+  { disk, crc32, encryptor }: JournalFiles,
   findings: string[],
-): Promise<readonly GuardFile[]> {
-  const files: GuardFile[] = [];
-  for (const copy of GUARD_COPIES) {
+): Promise<readonly HardStateFile[]> {
+  const files: HardStateFile[] = [];
+  for (const copy of HARD_STATE_COPIES) {
     let bytes: Uint8Array | null = null;
     try {
-      bytes = await disk.readGuard(copy);
+      bytes = await disk.readHardState(copy);
       if (bytes === null) continue;
     } catch {
       findings.push(`${copy} cannot be read`);
       continue;
     }
-    const file = openGuard(decodeGuard(bytes, crc32), sealer);
+    const file = decryptHardState(decodeHardState(bytes, crc32), encryptor);
     if (file === null) findings.push(`${copy} is damaged`);
     else files.push(file);
     if (file !== null && !isWhole(file)) {
@@ -238,35 +238,35 @@ async function readGuardFiles(
   return files.sort((a, b) => b.generation - a.generation);
 }
 
-interface GuardBase {
+interface HardStateBase {
   /** The ring entries above this sequence are needed to rebuild the hard state. */
   readonly through: number;
 }
 
-function guardBase(files: readonly GuardFile[]): GuardBase {
+function hardStateBase(files: readonly HardStateFile[]): HardStateBase {
   const [newer, older] = files;
   if (newer === undefined) return { through: 0 };
   if (isWhole(newer) || older === undefined) return { through: newer.through };
   return { through: older.through };
 }
 
-interface MergedGuard {
+interface MergedHardState {
   readonly values: ReadonlyMap<string, Uint8Array>;
   /** Findings about keys whose newest value may be lost. It is empty if the hard state is complete. */
   readonly findings: readonly string[];
 }
 
-function mergeGuard(
-  files: readonly GuardFile[],
-  base: GuardBase,
+function mergeHardState(
+  files: readonly HardStateFile[],
+  base: HardStateBase,
   entries: readonly { readonly sequence: number; readonly ops: readonly DurableOp[] }[],
-): MergedGuard {
+): MergedHardState {
   const [newer, older] = files;
   const values = new Map<string, Uint8Array>();
   const written = new Set<string>();
   const apply = (from: number, through: number): void => {
     for (const { sequence, ops } of entries) {
-      if (sequence > from && sequence <= through) for (const op of ops) applyGuard(values, written, op);
+      if (sequence > from && sequence <= through) for (const op of ops) applyHardState(values, written, op);
     }
   };
   if (newer !== undefined && !isWhole(newer) && older !== undefined) {
@@ -279,8 +279,8 @@ function mergeGuard(
 }
 
 function doubts(
-  newer: GuardFile | undefined,
-  older: GuardFile | undefined,
+  newer: HardStateFile | undefined,
+  older: HardStateFile | undefined,
   values: ReadonlyMap<string, Uint8Array>,
   written: ReadonlySet<string>,
 ): readonly string[] {
@@ -294,7 +294,7 @@ function doubts(
   return findings;
 }
 
-function applyGuard(values: Map<string, Uint8Array>, written: Set<string>, op: DurableOp): void {
+function applyHardState(values: Map<string, Uint8Array>, written: Set<string>, op: DurableOp): void {
   if (op.kind !== 'guard') return;
   written.add(op.key);
   if (op.value === null) values.delete(op.key);
@@ -305,7 +305,10 @@ function applyGuard(values: Map<string, Uint8Array>, written: Set<string>, op: D
  * Returns the current values of the keys in `ops`, not the entry's own. A later change that was too large for
  * the ring is only in the hard-state files.
  */
-function presentOf(values: ReadonlyMap<string, Uint8Array>, ops: readonly DurableOp[]): readonly GuardOp[] {
+function presentOf(
+  values: ReadonlyMap<string, Uint8Array>,
+  ops: readonly DurableOp[],
+): readonly HardStateOp[] {
   const keys = new Set(ops.flatMap((op) => (op.kind === 'guard' ? [op.key] : [])));
   return [...keys].map((key) => ({ kind: 'guard', key, value: values.get(key) ?? null }));
 }

@@ -10,7 +10,7 @@
 import { KIB } from '../../src/base/limits.ts';
 
 const QUICK_MS = 1;
-const REMEMBERED = 16;
+const CACHED = 16;
 const PROBE_EVERY = 64;
 /** A larger write is slow on any disk. */
 const MAX_BYTES = 64 * KIB;
@@ -31,6 +31,6 @@ export class WriteTimes {
   /** Records the duration of a write that blocked the event loop. */
   note(elapsedMs: number): void {
     this.#recentMs.push(elapsedMs);
-    if (this.#recentMs.length > REMEMBERED) this.#recentMs.shift();
+    if (this.#recentMs.length > CACHED) this.#recentMs.shift();
   }
 }

@@ -11,9 +11,9 @@
  *    (group commit).
  * 2. `whenDurable` is called after the entry with its operations is synced, in the order of `append`, and
  *    never after a failure.
- * 3. Sequences: storeFlushed ≤ synced, guardThrough ≤ synced ≤ written. An entry's ring space is reused only
+ * 3. Sequences: storeFlushed ≤ synced, hardStateThrough ≤ synced ≤ written. An entry's ring space is reused only
  *    when its `home` operations are in the store's tables (sequence ≤ storeFlushed) and its `guard`
- *    operations are in both hard-state files (≤ guardThrough).
+ *    operations are in both hard-state files (≤ hardStateThrough).
  * 4. Each entry repeats the previous entry's `guard` operations, so they are soon on disk twice, from
  *    separate syncs. If no entry follows, an empty one is written, which also proves that the last real one
  *    was synced.
@@ -24,11 +24,11 @@
  */
 import { assert } from '../../src/base/assert.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
-import type { Sealer } from '../../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import type { Timer, Timers } from '../../src/env/env.ts';
 import type { DurableOp, JournalRecovery } from '../core/api/effects.ts';
-import { GUARD_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
+import { HARD_STATE_COPIES, type JournalDisk, SECTOR_BYTES } from './journal-disk.ts';
 import {
   encodeOps,
   ENTRY_HEADER_BYTES,
@@ -37,8 +37,8 @@ import {
   putHeader,
   putPayload,
 } from './journal-entry.ts';
-import { encodeGuard } from './hard-state.ts';
-import { sealGuard, sealPayload } from './journal-encryption.ts';
+import { encodeHardState } from './hard-state.ts';
+import { encryptHardState, encryptPayload } from './journal-encryption.ts';
 import { type JournalState, recoverJournal } from './journal-recovery.ts';
 import { RingSpace } from './journal-ring.ts';
 
@@ -65,7 +65,7 @@ export interface JournalOptions {
   readonly disk: JournalDisk;
   readonly crc32: Crc32;
   /** Encrypts payloads and hard-state values. If it is absent, they are stored unencrypted. */
-  readonly sealer?: Sealer | null;
+  readonly encryptor?: Encryptor | null;
   readonly timers: Timers;
   /** Flushes the `home` operations of every `append` so far into the store's synced tables. */
   readonly flushStore: () => Promise<void>;
@@ -85,15 +85,15 @@ interface Waiting {
   readonly sizeBytes: number;
   readonly whenDurable: () => void;
 }
-type GuardOp = Extract<DurableOp, { kind: 'guard' }>;
+type HardStateOp = Extract<DurableOp, { kind: 'guard' }>;
 
 export class Journal {
   readonly #disk: JournalDisk;
   readonly #options: JournalOptions;
   readonly #ring: RingSpace;
   readonly #maxEntryBytes: number;
-  readonly #guard: Map<string, Uint8Array>;
-  readonly #sealer: Sealer | null;
+  readonly #hardState: Map<string, Uint8Array>;
+  readonly #encryptor: Encryptor | null;
 
   #queue: Waiting[] = [];
   #queuedBytes = 0;
@@ -106,15 +106,15 @@ export class Journal {
   #syncedSequence: number;
   #lastChecksum: number;
   #storeFlushed: number;
-  #guardThrough: number;
-  #guardGeneration: number;
-  #toRepeat: readonly GuardOp[];
+  #hardStateThrough: number;
+  #hardStateGeneration: number;
+  #toRepeat: readonly HardStateOp[];
   #isLastEmpty = true;
   #checkpoint: Promise<void> | null = null;
   #mayRelease = false;
   #idleTimer: Timer | null = null;
   #drained: (() => void)[] = [];
-  #guardWrite: Promise<void> = Promise.resolve();
+  #hardStateWrite: Promise<void> = Promise.resolve();
   #buffer: Uint8Array = new Uint8Array(64 * KIB);
 
   private constructor(options: JournalOptions, state: JournalState) {
@@ -123,28 +123,28 @@ export class Journal {
     this.#ring = new RingSpace(options.disk.ringBytes / SECTOR_BYTES);
     this.#ring.restore(state.live, state.headSector);
     this.#maxEntryBytes = Math.min(MAX_ENTRY_BYTES, Math.floor(options.disk.ringBytes * MAX_ENTRY_SHARE));
-    this.#guard = new Map(state.recovery.guard);
-    this.#sealer = options.sealer ?? null;
+    this.#hardState = new Map(state.recovery.hardState);
+    this.#encryptor = options.encryptor ?? null;
     this.#writtenSequence = state.lastSequence;
     this.#syncedSequence = state.lastSequence;
     this.#lastChecksum = state.lastChecksum;
     this.#storeFlushed = state.storeFlushed;
-    this.#guardThrough = state.guardThrough;
-    this.#guardGeneration = state.guardGeneration;
-    this.#toRepeat = state.lastGuardOps;
+    this.#hardStateThrough = state.hardStateThrough;
+    this.#hardStateGeneration = state.hardStateGeneration;
+    this.#toRepeat = state.lastHardStateOps;
   }
 
   /** Opens and recovers the journal. The ring keeps all recovered entries until `replayed` is called. */
   static async open(
     options: JournalOptions,
   ): Promise<{ readonly journal: Journal; readonly recovery: JournalRecovery }> {
-    const { disk, crc32, sealer = null, rememberedSequence = 0 } = options;
-    const state = await recoverJournal({ disk, crc32, sealer }, rememberedSequence);
+    const { disk, crc32, encryptor = null, rememberedSequence = 0 } = options;
+    const state = await recoverJournal({ disk, crc32, encryptor }, rememberedSequence);
     const journal = new Journal(options, state);
     if (state.unproven !== null) await journal.#writeAgain(state.unproven);
     // A damaged journal is left unchanged until its space is needed, so that the damage is found again after
     // another crash.
-    if (state.guardNeedsRepair && !state.recovery.damaged) await journal.#writeGuard();
+    if (state.hardStateNeedsRepair && !state.recovery.damaged) await journal.#writeHardState();
     return { journal, recovery: state.recovery };
   }
 
@@ -184,7 +184,7 @@ export class Journal {
     this.#idleTimer?.cancel();
     await this.#checkpoint;
     if (!this.#hasFailed && this.#mayRelease) await this.#runCheckpoint();
-    await this.#guardWrite;
+    await this.#hardStateWrite;
     await this.#disk.close();
   }
 
@@ -251,9 +251,9 @@ export class Journal {
   }
 
   async #writeEntry(ops: readonly DurableOp[]): Promise<void> {
-    const payload = sealPayload(
+    const payload = encryptPayload(
       encodeOps(this.#toRepeat.length === 0 ? ops : [...this.#toRepeat, ...ops]),
-      this.#sealer,
+      this.#encryptor,
     );
     const sectors = entrySectors(payload.length);
     if (sectors * SECTOR_BYTES > this.#maxEntryBytes) {
@@ -289,7 +289,7 @@ export class Journal {
     this.#syncedSequence = sequence;
     this.#lastChecksum = checksum;
     this.#isLastEmpty = ops.length === 0;
-    this.#toRepeat = this.#applyGuard(ops);
+    this.#toRepeat = this.#applyHardState(ops);
     if (sizeOf(this.#toRepeat) > this.#maxEntryBytes * MAX_REPEATED_SHARE) {
       this.#toRepeat = [];
       void this.#startCheckpoint();
@@ -313,19 +313,19 @@ export class Journal {
   async #persistWithoutRing(ops: readonly DurableOp[]): Promise<void> {
     if (this.#hasFailed) return;
     await this.#options.flushStore();
-    this.#applyGuard(ops);
+    this.#applyHardState(ops);
     // The next entry must not bring back values that these operations have replaced.
     this.#toRepeat = [];
-    await this.#writeGuard();
+    await this.#writeHardState();
   }
 
-  #applyGuard(ops: readonly DurableOp[]): readonly GuardOp[] {
-    const guardOps = ops.filter((op) => op.kind === 'guard');
-    for (const { key, value } of guardOps) {
-      if (value === null) this.#guard.delete(key);
-      else this.#guard.set(key, value);
+  #applyHardState(ops: readonly DurableOp[]): readonly HardStateOp[] {
+    const hardStateOps = ops.filter((op) => op.kind === 'guard');
+    for (const { key, value } of hardStateOps) {
+      if (value === null) this.#hardState.delete(key);
+      else this.#hardState.set(key, value);
     }
-    return guardOps;
+    return hardStateOps;
   }
 
   #entryBuffer(sizeBytes: number): Uint8Array {
@@ -358,28 +358,28 @@ export class Journal {
       await this.#options.flushStore();
       this.#storeFlushed = Math.max(this.#storeFlushed, through);
     }
-    await this.#writeGuard();
-    this.#ring.release(Math.min(this.#storeFlushed, this.#guardThrough));
+    await this.#writeHardState();
+    this.#ring.release(Math.min(this.#storeFlushed, this.#hardStateThrough));
   }
 
   /**
    * Writes the current hard state, as of the newest synced entry, to one copy and then the other. See
    * hard-state.ts.
    */
-  #writeGuard(): Promise<void> {
-    this.#guardWrite = this.#guardWrite.then(async () => {
+  #writeHardState(): Promise<void> {
+    this.#hardStateWrite = this.#hardStateWrite.then(async () => {
       const through = this.#syncedSequence;
-      const generation = this.#guardGeneration + 1;
-      const values = sealGuard(this.#guard, this.#sealer);
-      const bytes = encodeGuard(
+      const generation = this.#hardStateGeneration + 1;
+      const values = encryptHardState(this.#hardState, this.#encryptor);
+      const bytes = encodeHardState(
         { generation, through, storeFlushed: this.#storeFlushed, values },
         this.#options.crc32,
       );
-      for (const copy of GUARD_COPIES) await this.#disk.replaceGuard(copy, bytes);
-      this.#guardGeneration = generation;
-      this.#guardThrough = through;
+      for (const copy of HARD_STATE_COPIES) await this.#disk.replaceHardState(copy, bytes);
+      this.#hardStateGeneration = generation;
+      this.#hardStateThrough = through;
     });
-    return this.#guardWrite;
+    return this.#hardStateWrite;
   }
 
   #armIdle(): void {

@@ -9,10 +9,10 @@ import { beginHydration, copyPages, isCopyDue } from './members/hydration.ts';
 import { lacksSealed, removeData } from './members/membership.ts';
 import { coalesceRound, isBacklogFull, isRoundDue } from './pages/coalesce.ts';
 import { type CollectEnv, collect, isCollectionDue, reclaimAllPages } from './pages/collect.ts';
-import { freshenPages } from './pages/hot-pages.ts';
-import { isFlushDue, makeLasting } from './pages/flush.ts';
+import { refreshHotPages } from './pages/hot-pages.ts';
+import { isFlushDue, flush } from './pages/flush.ts';
 import { isRepairDue, repairPages } from './scrub/repair.ts';
-import type { Program } from './api/coroutine.ts';
+import type { Coroutine } from './api/coroutine.ts';
 import type { Work } from './segment/background-work.ts';
 import type { NodeContext } from './segment/context.ts';
 import type { Segment } from './segment/segment.ts';
@@ -54,15 +54,15 @@ export class Background {
     if (segment.isRemovalDue) this.#begin(segment, 'deletion', removeData(ctx, segment));
     if (hydration !== null && isCopyDue(ctx, segment))
       this.#begin(segment, 'hydration', copyPages(ctx, segment, hydration));
-    if (ctx.diskRoom === 'enough' && isRepairDue(segment, nowMs))
+    if (ctx.freeSpace === 'enough' && isRepairDue(segment, nowMs))
       this.#begin(segment, 'repair', repairPages(ctx, segment));
     if (segment.storedPages.isLearningDue && !work.isRunning('looking for pages'))
       this.#begin(segment, 'looking for pages', learnStoredPages(segment));
     if (!segment.isInForce) return;
-    if (ctx.diskRoom !== 'gone' && isRoundDue(segment, limits, nowMs))
+    if (ctx.freeSpace !== 'gone' && isRoundDue(segment, limits, nowMs))
       this.#begin(segment, 'coalescing', this.#coalescing(segment));
     if (!segment.isDropped && !segment.chains.long.isEmpty && !work.isRunning('freshening'))
-      this.#begin(segment, 'freshening', freshenPages(ctx, segment));
+      this.#begin(segment, 'freshening', refreshHotPages(ctx, segment));
     if (ctx.isShortOfSpace) reclaimAllPages(collectEnv, segment);
     if (isCollectionDue(collectEnv, segment)) {
       work.collectNotBefore(nowMs + limits.collectIntervalMs);
@@ -70,16 +70,16 @@ export class Background {
     }
   }
 
-  #begin(segment: Segment, work: Work, program: Program<unknown>): void {
+  #begin(segment: Segment, work: Work, coroutine: Coroutine<unknown>): void {
     segment.work.begin(work);
-    this.#ctx.run(this.#guarded(segment, work, program));
+    this.#ctx.run(this.#guarded(segment, work, coroutine));
   }
 
   /** Runs a task. If it hits damage, logs the error and pauses the segment's background work. */
-  *#guarded(segment: Segment, work: Work, program: Program<unknown>): Program<void> {
+  *#guarded(segment: Segment, work: Work, coroutine: Coroutine<unknown>): Coroutine<void> {
     const ctx = this.#ctx;
     try {
-      yield* program;
+      yield* coroutine;
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       ctx.log('error', `${work} failed`, { segment: segment.name, code: error.code, why: error.message });
@@ -90,15 +90,15 @@ export class Background {
   }
 
   /** Runs rounds while the backlog fills one. Each waits for the store, which lets foreground work run. */
-  *#coalescing(segment: Segment): Program<void> {
+  *#coalescing(segment: Segment): Coroutine<void> {
     const ctx = this.#ctx;
     do {
       if (!(yield* coalesceRound(ctx, segment, ctx.now.monotonicMs))) return;
     } while (segment.isInForce && isBacklogFull(segment, ctx.limits));
   }
 
-  *#flushing(segments: readonly Segment[]): Program<void> {
-    yield* makeLasting(segments);
+  *#flushing(segments: readonly Segment[]): Coroutine<void> {
+    yield* flush(segments);
     this.#isFlushing = false;
   }
 
@@ -110,7 +110,7 @@ export class Background {
       limits: ctx.limits,
       nowMs: ctx.now.monotonicMs,
       startedAtMs: ctx.startedAtMs,
-      doubtPages: ctx.doubtPages.bind(ctx),
+      markPagesSuspect: ctx.markPagesSuspect.bind(ctx),
       reclaim: (ranges: readonly KvRange[]) => ctx.emit({ kind: 'reclaim', ranges }),
     };
   }

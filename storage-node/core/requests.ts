@@ -29,7 +29,7 @@ import type { NodeContext } from './segment/context.ts';
 import { statusOf } from './status.ts';
 
 /** The parts of the node that handle requests, apart from its segments. */
-export interface Answering {
+export interface Replying {
   readonly registers: Registers;
   readonly exchange: MemoryExchange;
   readonly scrub: Scrub;
@@ -37,7 +37,7 @@ export interface Answering {
 
 export function serve(
   ctx: NodeContext,
-  { registers, exchange, scrub }: Answering,
+  { registers, exchange, scrub }: Replying,
   to: ReplyTo,
   request: NodeRequest,
 ): void {

@@ -12,14 +12,14 @@ import type { NodeRequest, ReplyTo } from './api/effects.ts';
 export type Phase = 'new' | 'starting' | 'loaded' | 'ready';
 
 /** These methods promise and acknowledge nothing, so they need not wait for the peers' responses. */
-const NEED_NO_ANSWERS: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
+const NEED_NO_REPLIES: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
 
 export interface Visit {
   readonly to: ReplyTo;
   readonly request: NodeRequest;
 }
 
-export class Reception {
+export class StartupGate {
   readonly #serve: (visit: Visit) => void;
   readonly #refuse: (visit: Visit) => void;
   readonly #maxWaiting: number;
@@ -62,7 +62,7 @@ export class Reception {
       case 'starting':
         return method === 'exchangeMemory';
       case 'loaded':
-        return method === 'exchangeMemory' || NEED_NO_ANSWERS.has(method);
+        return method === 'exchangeMemory' || NEED_NO_REPLIES.has(method);
       case 'ready':
         return true;
       default:

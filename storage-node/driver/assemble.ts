@@ -3,7 +3,7 @@
  * clock and timers. The process passes real ones (start.ts) and the simulator passes simulated ones, so both
  * run the same code.
  */
-import type { Sealer } from '../../src/adapters/encryption/vault.ts';
+import type { Encryptor } from '../../src/adapters/encryption/vault.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import type { Crc32 } from '../../src/base/crc32.ts';
 import type { Clock, KvRange, KvStore, Timers } from '../../src/env/env.ts';
@@ -38,7 +38,7 @@ export interface NodeParts {
   readonly storeFaults?: StoreFaults;
   readonly journalDisk: JournalDisk;
   /** Encrypts the journal's contents. It is absent if they are not encrypted. */
-  readonly sealer?: Sealer | null;
+  readonly encryptor?: Encryptor | null;
   readonly gauges: DriverOptions['gauges'];
   readonly peer: DriverOptions['peer'];
   /** Receives node addresses. It is absent where every node can be reached by its id alone. */
@@ -86,13 +86,13 @@ export interface OpenedJournal {
 export async function openJournal({
   store,
   journalDisk,
-  sealer = null,
+  encryptor = null,
   crc32,
   timers,
   onFatal,
 }: Pick<
   NodeParts,
-  'store' | 'journalDisk' | 'sealer' | 'crc32' | 'timers' | 'onFatal'
+  'store' | 'journalDisk' | 'encryptor' | 'crc32' | 'timers' | 'onFatal'
 >): Promise<OpenedJournal> {
   const storeWriter = new StoreWriter(store, timers, onFatal);
   const flushStore = async (): Promise<void> => {
@@ -105,7 +105,7 @@ export async function openJournal({
   };
   const { journal, recovery } = await Journal.open({
     disk: journalDisk,
-    sealer,
+    encryptor,
     crc32,
     timers,
     flushStore: flushLog,
@@ -150,7 +150,7 @@ export async function assembleNode(parts: NodeParts): Promise<AssembledNode> {
     recovery: {
       ...recovery,
       findings: [...storeFaults.findings, ...recovery.findings],
-      storeDoubts: storeFaults.doubts,
+      suspectRanges: storeFaults.doubts,
     },
   };
 }

@@ -28,7 +28,7 @@ import type { Journal } from '../adapters/journal.ts';
 import type {
   CoreEffect,
   CoreEvent,
-  DiskRoom,
+  DiskFreeSpace,
   DurableOp,
   KeyRange,
   NodeRecovery,
@@ -90,7 +90,7 @@ export interface DriverOptions {
   readonly reclaim: (range: KvRange) => Promise<void>;
   readonly gauges: Pick<
     Gauges,
-    'diskBytes' | 'memoryBytes' | 'journalWrites' | 'disk' | 'diskRoom' | 'noteWritten'
+    'diskBytes' | 'memoryBytes' | 'journalWrites' | 'disk' | 'freeSpace' | 'noteWritten'
   > &
     Partial<Pick<Gauges, 'masterKey' | 'isKeyUnused'>>;
   readonly peer: (nodeId: NodeId) => StorageNodeClient | null;
@@ -129,7 +129,7 @@ export class StorageNodeDriver implements ServerHandlers {
   #areAppendsPaused = false;
   #isReplayed = false;
   #areFaultsKnown: boolean;
-  #diskRoom: DiskRoom = 'enough';
+  #freeSpace: DiskFreeSpace = 'enough';
   #isShort = false;
   #ticker: Timer | null = null;
 
@@ -151,10 +151,10 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   onRequest = (id: RequestId, request: NodeRequest): void => {
-    const isRoomShort = this.#options.gauges.diskRoom !== 'enough';
+    const isSpaceShort = this.#options.gauges.freeSpace !== 'enough';
     // A take-over's own appends are still accepted. They are few, and without them the volume could not even
     // be read once its writer is gone.
-    if (request.method === 'append' && isRoomShort && !request.body.recovery) {
+    if (request.method === 'append' && isSpaceShort && !request.body.recovery) {
       this.#reply(id, this.#refuseForSpace(request.body));
       return;
     }
@@ -393,17 +393,17 @@ export class StorageNodeDriver implements ServerHandlers {
   }
 
   #reportDisk(): void {
-    const { disk, diskRoom } = this.#options.gauges;
+    const { disk, freeSpace } = this.#options.gauges;
     if ((disk !== null && isShort(disk)) !== this.#isShort) {
       this.#isShort = !this.#isShort;
       this.#post({ kind: 'shortage', isShort: this.#isShort });
     }
-    if (diskRoom === this.#diskRoom) return;
-    this.#diskRoom = diskRoom;
-    this.#post({ kind: 'disk', room: diskRoom });
+    if (freeSpace === this.#freeSpace) return;
+    this.#freeSpace = freeSpace;
+    this.#post({ kind: 'disk', room: freeSpace });
     const { logger } = this.#options;
-    if (diskRoom === 'enough') logger.log('info', 'the disk has free space again: accepting appends');
-    else logger.log('error', 'the disk is nearly full: rejecting appends', { room: diskRoom });
+    if (freeSpace === 'enough') logger.log('info', 'the disk has free space again: accepting appends');
+    else logger.log('error', 'the disk is nearly full: rejecting appends', { room: freeSpace });
   }
 
   #refuseForSpace({ volume, pg, epoch }: AppendRequest): NodeReply {

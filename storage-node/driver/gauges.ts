@@ -16,7 +16,7 @@ import { MIB } from '../../src/base/limits.ts';
 import type { DiskSpace } from '../../src/messages/status.ts';
 import { isShort } from '../../src/messages/shortages.ts';
 import type { JournalWrites } from '../adapters/journal-disk.ts';
-import type { DiskRoom } from '../core/api/effects.ts';
+import type { DiskFreeSpace } from '../core/api/effects.ts';
 
 /**
  * Space is `short` below this much. The records accepted by then, at most 64 MiB, still have to be coalesced.
@@ -96,7 +96,7 @@ export class Gauges {
     return this.#options.masterKey?.() ?? '';
   }
 
-  get diskRoom(): DiskRoom {
+  get freeSpace(): DiskFreeSpace {
     if (this.#space === null) return 'enough';
     const { freeBytes, totalBytes } = this.#space;
     const shortBytes = Math.min(SHORT_BYTES, totalBytes * SHORT_SHARE);
@@ -113,7 +113,7 @@ export class Gauges {
     return { path: this.#options.directory, freeBytes, totalBytes, neededBytes };
   }
 
-  #tellShortage(): void {
+  #reportShortage(): void {
     const { disk } = this;
     const shortage = disk !== null && isShort(disk) ? disk : null;
     if (shortage !== null || this.#wasShort || this.#readings === 0) this.#options.onShortage?.(shortage);
@@ -132,7 +132,7 @@ export class Gauges {
     try {
       this.#space = await this.#options.readSpace();
       this.#writtenBytes -= beforeBytes;
-      this.#tellShortage();
+      this.#reportShortage();
       if (this.#readings++ % USED_EVERY === 0) this.#diskBytes = await this.#options.usedBytes();
     } catch {
       return;

@@ -6,7 +6,7 @@ import type { Client } from '@libsql/client';
 import { connect } from './workload/connection.ts';
 import { percentile } from './report.ts';
 
-export interface PhaseFigures {
+export interface PhaseMetrics {
   readonly phase: string;
   readonly seconds: number;
   readonly commits: number;
@@ -32,7 +32,7 @@ export class Hammer {
   readonly #memoryBytes: () => Promise<number>;
   readonly #clients: Promise<void>[];
   readonly #acknowledged: number[];
-  readonly finished: PhaseFigures[] = [];
+  readonly finished: PhaseMetrics[] = [];
   #phase: Phase;
   #isOver = false;
 
@@ -55,12 +55,12 @@ export class Hammer {
   }
 
   /** Ends the phase and begins the next. */
-  enter(name: string): PhaseFigures {
+  enter(name: string): PhaseMetrics {
     const { latenciesMs, startedMs, failed, peakBytes, name: phase } = this.#phase;
     this.#phase = newPhase(name);
     const seconds = (performance.now() - startedMs) / 1_000;
     const round = (value: number): number => Math.round(value * 100) / 100;
-    const figures = {
+    const metrics = {
       phase,
       seconds: round(seconds),
       commits: latenciesMs.length,
@@ -71,8 +71,8 @@ export class Hammer {
       failed,
       peakComputeMiB: Math.round(peakBytes / 2 ** 20),
     };
-    this.finished.push(figures);
-    return figures;
+    this.finished.push(metrics);
+    return metrics;
   }
 
   /** Ends the clients. Resolves to the acknowledged rows that are not there. */

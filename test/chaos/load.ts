@@ -20,7 +20,7 @@ import { Numbers } from './workload/wishes.ts';
  */
 const SETTLE_MS = 500;
 /** One cause breaks many. */
-const TOLD_PER_RULE = 5;
+const REPORTED_PER_RULE = 5;
 
 export interface LoadOptions {
   readonly urls: readonly string[];
@@ -118,7 +118,7 @@ export class Load {
     const history = await this.history();
     const { violations, counts } = judge(history);
     if (violations.length > 0) this.#options.keepHistory?.(history);
-    this.#tell(violations);
+    this.#report(violations);
     const found = (...rules: readonly string[]): number =>
       violations.filter(({ rule }) => rules.includes(rule)).length;
     return {
@@ -133,14 +133,14 @@ export class Load {
     };
   }
 
-  #tell(violations: readonly Violation[]): void {
-    const told: Record<string, number> = {};
+  #report(violations: readonly Violation[]): void {
+    const reported: Record<string, number> = {};
     for (const { rule, message } of violations) {
-      told[rule] = (told[rule] ?? 0) + 1;
-      if (told[rule] <= TOLD_PER_RULE) this.#options.report(`${rule}: ${message}`);
+      reported[rule] = (reported[rule] ?? 0) + 1;
+      if (reported[rule] <= REPORTED_PER_RULE) this.#options.report(`${rule}: ${message}`);
     }
-    for (const [rule, count] of Object.entries(told))
-      if (count > TOLD_PER_RULE) this.#options.report(`${rule}: ${count - TOLD_PER_RULE} more`);
+    for (const [rule, count] of Object.entries(reported))
+      if (count > REPORTED_PER_RULE) this.#options.report(`${rule}: ${count - REPORTED_PER_RULE} more`);
   }
 
   /** Ends the clients; the last look is part of what they saw. */

@@ -67,7 +67,7 @@ export async function tidemarkOf(main: string, ...args: string[]): Promise<Comma
   } catch (error) {
     const { stderr, message } = error as { stderr?: string; message: string };
     // Above its last words stand those of its progress.
-    const said = (stderr || message).trim();
-    return { isDone: false, said: said.slice(Math.max(0, said.lastIndexOf('Error: '))) };
+    const output = (stderr || message).trim();
+    return { isDone: false, said: output.slice(Math.max(0, output.lastIndexOf('Error: '))) };
   }
 }

@@ -9,10 +9,10 @@ import type { Client } from '@libsql/client';
 import { codeOf, connect, isRefusal } from './workload/connection.ts';
 
 /** Longer than any pause. */
-const ANSWER_TIMEOUT_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 const BEACON_TIMEOUT_MS = 2_000;
 
-export interface ProbeFigures {
+export interface ProbeMetrics {
   readonly asked: number;
   /** Reads that were answered, all of them with what had been acknowledged before. */
   readonly answered: number;
@@ -30,7 +30,7 @@ export class Probe {
    * wakes up.
    */
   readonly #sockets: ReadonlyMap<string, Client>;
-  readonly #asked: Promise<void>[] = [];
+  readonly #requested: Promise<void>[] = [];
   readonly #writes = new Map<number, 'acknowledged' | 'refused' | 'unknown'>();
   readonly #beacon: Promise<void>;
   #isOver = false;
@@ -38,7 +38,7 @@ export class Probe {
   #acknowledged = 0;
   #acknowledgedMs = performance.now();
   #write = 0;
-  #figures = { asked: 0, answered: 0, acknowledgedWrites: 0, refused: 0, staleReads: 0, lostWrites: 0 };
+  #metrics = { asked: 0, answered: 0, acknowledgedWrites: 0, refused: 0, staleReads: 0, lostWrites: 0 };
 
   static async start(urls: readonly string[], report: (violation: string) => void): Promise<Probe> {
     const db = connect(urls[0] as string);
@@ -51,7 +51,9 @@ export class Probe {
   private constructor(urls: readonly string[], report: (violation: string) => void) {
     this.#urls = urls;
     this.#report = report;
-    this.#sockets = new Map(urls.map((url) => [url, connect(url.replace('http', 'ws'), ANSWER_TIMEOUT_MS)]));
+    this.#sockets = new Map(
+      urls.map((url) => [url, connect(url.replace('http', 'ws'), RESPONSE_TIMEOUT_MS)]),
+    );
     this.#beacon = this.#shine();
   }
 
@@ -69,8 +71,8 @@ export class Probe {
   ask(url: string, count: number): void {
     const socket = this.#sockets.get(url) as Client;
     for (let i = 0; i < count; i += 1) {
-      const http = connect(url, ANSWER_TIMEOUT_MS);
-      this.#asked.push(
+      const http = connect(url, RESPONSE_TIMEOUT_MS);
+      this.#requested.push(
         Promise.all([this.#read(socket), this.#read(http), this.#insert(i % 2 === 0 ? socket : http)]).then(
           () => http.close(),
         ),
@@ -79,53 +81,53 @@ export class Probe {
   }
 
   /** When all answers are here, and everything was looked at. */
-  async finish(): Promise<ProbeFigures> {
-    await Promise.all(this.#asked);
+  async finish(): Promise<ProbeMetrics> {
+    await Promise.all(this.#requested);
     this.#isOver = true;
     await this.#beacon;
     for (const socket of this.#sockets.values()) socket.close();
     const there = new Set(await this.#ids());
     for (const [id, outcome] of this.#writes) {
       if (outcome === 'acknowledged' && !there.has(id)) {
-        this.#figures.lostWrites += 1;
+        this.#metrics.lostWrites += 1;
         this.#report(
           `write ${id} was acknowledged by a compute node that may have been deposed, and is lost`,
         );
       }
       if (outcome === 'refused' && there.has(id)) this.#report(`write ${id} was refused and is there`);
     }
-    return this.#figures;
+    return this.#metrics;
   }
 
   async #read(client: Client): Promise<void> {
     const least = this.#acknowledged;
-    this.#figures.asked += 1;
+    this.#metrics.asked += 1;
     try {
       const { rows } = await client.execute('SELECT max(number) AS newest FROM beacon');
       const newest = Number(rows[0]?.newest ?? 0);
-      this.#figures.answered += 1;
+      this.#metrics.answered += 1;
       if (newest >= least) return;
-      this.#figures.staleReads += 1;
+      this.#metrics.staleReads += 1;
       this.#report(
         `a strong read showed the beacon at ${newest} when ${least} had been acknowledged before it was asked`,
       );
     } catch {
-      this.#figures.refused += 1;
+      this.#metrics.refused += 1;
     }
   }
 
   async #insert(client: Client): Promise<void> {
     this.#write += 1;
     const id = this.#write;
-    this.#figures.asked += 1;
+    this.#metrics.asked += 1;
     this.#writes.set(id, 'unknown');
     try {
       await client.execute({ sql: 'INSERT INTO probe VALUES (?)', args: [id] });
       this.#writes.set(id, 'acknowledged');
-      this.#figures.acknowledgedWrites += 1;
+      this.#metrics.acknowledgedWrites += 1;
     } catch (error) {
       if (isRefusal(codeOf(error))) this.#writes.set(id, 'refused');
-      this.#figures.refused += 1;
+      this.#metrics.refused += 1;
     }
   }
 
@@ -152,7 +154,7 @@ export class Probe {
 
   async #ids(): Promise<number[]> {
     for (let attempt = 0; ; attempt += 1) {
-      const db = connect(this.#urls[attempt % this.#urls.length] as string, ANSWER_TIMEOUT_MS);
+      const db = connect(this.#urls[attempt % this.#urls.length] as string, RESPONSE_TIMEOUT_MS);
       try {
         return (await db.execute('SELECT id FROM probe')).rows.map((row) => Number(row.id));
       } catch (error) {

@@ -89,7 +89,7 @@ export function recoveryText(trials: readonly TrialResult[]): string {
  * What one trial was like, line by line; its story when it broke a rule, was slow, or when everything is to
  * be told.
  */
-export function tellTrial(console: Console, what: string, trial: TrialResult): void {
+export function reportTrial(console: Console, what: string, trial: TrialResult): void {
   console.progress(
     `${what}: ${outcomeText([trial])}; ${recoveryText([trial])}; ${(trial.durationMs / 1_000).toFixed(1)} s`,
   );
@@ -106,8 +106,8 @@ export function tellTrial(console: Console, what: string, trial: TrialResult): v
 }
 
 /** Without the stories. */
-export function trialFigures({ story: _, complaints: __, ...figures }: TrialResult): Record<string, unknown> {
-  return figures;
+export function trialMetrics({ story: _, complaints: __, ...metrics }: TrialResult): Record<string, unknown> {
+  return metrics;
 }
 
 export function writeReport(path: string, report: Report): void {

@@ -3,7 +3,7 @@
  * opened for each trial and closed after it, whatever happens.
  */
 import { Networks } from './places/networks.ts';
-import { type CommandContext, tellTrial } from './report.ts';
+import { type CommandContext, reportTrial } from './report.ts';
 import { ALL } from './stage.ts';
 import { runTrial, type Trial, type TrialOptions, type TrialResult } from './trial.ts';
 
@@ -46,7 +46,7 @@ export async function runSeries(context: CommandContext, options: SeriesOptions)
         },
       });
       trials.push(trial);
-      tellTrial(
+      reportTrial(
         context.console,
         `seed ${trial.seed}, rounds ${first + 1} to ${end} of ${options.rounds}`,
         trial,

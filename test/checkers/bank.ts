@@ -56,12 +56,12 @@ class RunningSum {
     }
   }
 
-  before(moment: number): number {
-    return this.#sumOf((at) => at < moment);
+  before(pointInTime: number): number {
+    return this.#sumOf((at) => at < pointInTime);
   }
 
-  until(moment: number): number {
-    return this.#sumOf((at) => at <= moment);
+  until(pointInTime: number): number {
+    return this.#sumOf((at) => at <= pointInTime);
   }
 
   #sumOf(isIn: (at: number) => boolean): number {

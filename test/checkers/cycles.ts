@@ -27,11 +27,11 @@ import type { HistoryIndex } from './history-index.ts';
 import type { Violation } from './violation.ts';
 
 /** Where everything is wrong, more cycles tell nothing more. */
-const CYCLES_TOLD = 10;
+const CYCLES_REPORTED = 10;
 
 export function checkCycles(index: HistoryIndex): Violation[] {
   const graph = dependenciesOf(index);
-  const knots = graph.knots().slice(0, CYCLES_TOLD);
+  const knots = graph.knots().slice(0, CYCLES_REPORTED);
   return [...dirtyReads(index), ...knots.map((knot) => violationOf(index, graph, knot))];
 }
 
@@ -88,13 +88,13 @@ function violationOf(index: HistoryIndex, graph: DependencyGraph, knot: readonly
   ] as const) {
     for (const { rule, first, along, isSpaced = false } of PHENOMENA) {
       const cycle = graph.findCycle({ nodes: knot, first, along: along | order, isSpaced });
-      if (cycle !== null) return told(index, `${rule}${suffix}`, cycle);
+      if (cycle !== null) return reported(index, `${rule}${suffix}`, cycle);
     }
   }
   // Only a search that ran out of its budget comes here.
   const members = knot.filter((node) => node < index.transactions.length);
   const message = `${members.length} transactions depend on each other`;
-  return { rule: 'cycle', message, transactions: members.slice(0, CYCLES_TOLD) };
+  return { rule: 'cycle', message, transactions: members.slice(0, CYCLES_REPORTED) };
 }
 
 const WORDS = new Map([
@@ -106,7 +106,7 @@ const WORDS = new Map([
 ]);
 
 /** Helping nodes are left out: the reason that led into one leads on to the transaction behind it. */
-function told({ transactions }: HistoryIndex, rule: string, cycle: readonly Edge[]): Violation {
+function reported({ transactions }: HistoryIndex, rule: string, cycle: readonly Edge[]): Violation {
   const isTransaction = (node: number): boolean => node < transactions.length;
   const start = cycle.findIndex(({ from }) => isTransaction(from));
   const members: number[] = [];

@@ -109,36 +109,36 @@ function addRealTime(graph: DependencyGraph, { transactions, fates }: HistoryInd
     .map((transaction, node) => ({ node, transaction }))
     .filter(({ transaction }) => mustBeNew(transaction))
     .sort((a, b) => a.transaction.invokedAt - b.transaction.invokedAt);
-  let moment: number | null = null;
+  let pointInTime: number | null = null;
   let next = 0;
   for (const { node, transaction } of begun) {
     const first = next;
     while (next < ended.length && (ended[next]?.completedAt as number) < transaction.invokedAt) next += 1;
     if (next > first) {
-      const before: number | null = moment;
-      moment = graph.addNode();
-      if (before !== null) graph.addEdge(before, moment, REAL_TIME);
-      for (const { node: done } of ended.slice(first, next)) graph.addEdge(done, moment, REAL_TIME);
+      const before: number | null = pointInTime;
+      pointInTime = graph.addNode();
+      if (before !== null) graph.addEdge(before, pointInTime, REAL_TIME);
+      for (const { node: done } of ended.slice(first, next)) graph.addEdge(done, pointInTime, REAL_TIME);
     }
-    if (moment !== null) graph.addEdge(moment, node, REAL_TIME);
+    if (pointInTime !== null) graph.addEdge(pointInTime, node, REAL_TIME);
   }
 }
 
 function addSessions(graph: DependencyGraph, { transactions, fates }: HistoryIndex): void {
-  const moments = new Map<string, number>();
+  const pointsInTime = new Map<string, number>();
   const inOrder = transactions
     .map((transaction, node) => ({ transaction, node }))
     .filter(({ transaction, node }) => !isNothing(transaction, fates[node]))
     .sort((a, b) => a.transaction.invokedAt - b.transaction.invokedAt);
   for (const { transaction, node } of inOrder) {
     const { session, isolation, outcome } = transaction;
-    const before = moments.get(session);
+    const before = pointsInTime.get(session);
     const isAfter = isolation === 'session' || mustBeNew(transaction);
     if (before !== undefined && isAfter) graph.addEdge(before, node, SESSION);
     if (outcome === 'unknown') continue;
-    const moment = graph.addNode();
-    graph.addEdge(node, moment, SESSION);
-    if (before !== undefined) graph.addEdge(before, moment, SESSION);
-    moments.set(session, moment);
+    const pointInTime = graph.addNode();
+    graph.addEdge(node, pointInTime, SESSION);
+    if (before !== undefined) graph.addEdge(before, pointInTime, SESSION);
+    pointsInTime.set(session, pointInTime);
   }
 }

@@ -13,7 +13,7 @@ import {
   isSkipped,
   MAIN,
   openConsole,
-  PATIENCE,
+  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -89,7 +89,7 @@ describe.skipIf(isSkipped)('the basics of the console', () => {
     const clipboard = await page.evaluateHandle(() => navigator.clipboard);
     if (api === 'without')
       await page.evaluate(() => void Object.defineProperty(navigator, 'clipboard', { value: undefined }));
-    const copied = () => expect.poll(() => clipboard.evaluate((real) => real.readText()), PATIENCE);
+    const copied = () => expect.poll(() => clipboard.evaluate((real) => real.readText()), TIMEOUT);
     await page.getByRole('gridcell', { name: /^üüü/ }).click();
     await page.keyboard.press('Control+c');
     await copied().toBe(LONG);

@@ -20,7 +20,7 @@ const QUIET = [
 ];
 
 /** Only to end what hangs: a busy machine takes long. */
-export const PATIENCE = { timeout: 90_000 };
+export const TIMEOUT = { timeout: 90_000 };
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 
@@ -73,9 +73,9 @@ export async function startCluster(
         headers,
         body: JSON.stringify({ statements: [text] }),
       });
-      const [answer] = (await response.json()) as [{ results?: { rows: unknown[][] }; error?: object }];
-      if (answer?.results === undefined) throw new Error(JSON.stringify(answer));
-      return answer.results.rows;
+      const [reply] = (await response.json()) as [{ results?: { rows: unknown[][] }; error?: object }];
+      if (reply?.results === undefined) throw new Error(JSON.stringify(reply));
+      return reply.results.rows;
     },
     async admin(method, path, body) {
       const response = await fetch(`${url}/-/${path}`, {
@@ -102,13 +102,13 @@ export async function startCluster(
 /** Where `up` says that the console is, without its path. */
 function ready(child: ChildProcess): Promise<string> {
   return new Promise((done, fail) => {
-    let said = '';
+    let output = '';
     child.stdout!.on('data', (chunk) => {
-      said += String(chunk);
-      const url = /Console: (\S+)\/-\/.*Ready in/s.exec(said)?.[1];
+      output += String(chunk);
+      const url = /Console: (\S+)\/-\/.*Ready in/s.exec(output)?.[1];
       if (url !== undefined) done(url);
     });
-    child.once('exit', () => fail(new Error(`the cluster did not start:\n${said}`)));
+    child.once('exit', () => fail(new Error(`the cluster did not start:\n${output}`)));
   });
 }
 
@@ -146,7 +146,7 @@ export async function openConsole(
     timezoneId: 'UTC',
     ...options,
   });
-  context.setDefaultTimeout(PATIENCE.timeout);
+  context.setDefaultTimeout(TIMEOUT.timeout);
   const page = await context.newPage();
   const faults: string[] = [];
   page.on('request', (request) => {

@@ -8,7 +8,7 @@ import {
   find,
   isSkipped,
   openConsole,
-  PATIENCE,
+  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -136,7 +136,7 @@ describe.skipIf(isSkipped)('the console', () => {
       const page = await open('#/main/history', { timezoneId });
       await button(page, 'now').click();
       const nextSecond = Math.ceil(Date.now() / 1_000) * 1_000;
-      await expect.poll(Date.now, PATIENCE).toBeGreaterThan(nextSecond);
+      await expect.poll(Date.now, TIMEOUT).toBeGreaterThan(nextSecond);
       const typed = new Date(nextSecond).toLocaleString('sv-SE', { timeZone: timezoneId });
       await page.getByRole('textbox', { name: 'Point in time' }).fill(typed);
       await page.keyboard.press('Enter');
@@ -150,10 +150,10 @@ describe.skipIf(isSkipped)('the console', () => {
     await page.getByRole('textbox', { name: 'SQL' }).waitFor();
     await page.keyboard.press('Control+Enter');
     const running = async () => JSON.stringify(await cluster.admin('GET', 'statements'));
-    await expect.poll(running, PATIENCE).toContain('RECURSIVE');
+    await expect.poll(running, TIMEOUT).toContain('RECURSIVE');
     await button(page, 'Stop').click();
     await page.getByText('Stopped.').waitFor();
-    await expect.poll(running, PATIENCE).not.toContain('RECURSIVE');
+    await expect.poll(running, TIMEOUT).not.toContain('RECURSIVE');
   });
 
   it('asks before it repeats a write whose answer was lost', async () => {

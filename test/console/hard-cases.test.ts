@@ -11,7 +11,7 @@ import {
   isSkipped,
   MAIN,
   openConsole,
-  PATIENCE,
+  TIMEOUT,
   startCluster,
   type TestCluster,
   type TestPage,
@@ -161,16 +161,16 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
         Array.from({ length: 10 }, (_, i) => cluster.admin('POST', 'volumes', { name: `app-${first + i}` })),
       );
     const page = await open('#/main/data');
-    const asked: string[] = [];
-    page.on('request', (request) => asked.push(request.url()));
+    const requested: string[] = [];
+    page.on('request', (request) => requested.push(request.url()));
     const side = page.getByRole('navigation', { name: 'Volumes' });
     await side.getByText('502').waitFor();
     await side.getByRole('link', { name: 'main' }).waitFor();
     expect(await side.getByRole('link').count()).toBeLessThan(80);
     await side.getByRole('searchbox').fill('app-49');
-    await expect.poll(() => side.getByRole('link').count(), PATIENCE).toBe(11);
+    await expect.poll(() => side.getByRole('link').count(), TIMEOUT).toBe(11);
     await page.waitForRequest(/pulse\?volume=main/);
-    expect(asked.join()).not.toContain('app-');
+    expect(requested.join()).not.toContain('app-');
   });
 
   it('reads ten million rows by key, counts to a bound, and asks before it sorts them', LARGE, async () => {
@@ -179,16 +179,16 @@ describe.skipIf(isSkipped)('the console, when it is hard', () => {
     const ones = `json_each('${JSON.stringify(new Array(500).fill(1))}')`;
     for (let i = 0; i < 40; i++) await cluster.sql(`INSERT INTO many(size) SELECT 1 FROM ${ones}, ${ones}`);
     const page = await open('#/main/data/many?sort=-id');
-    const asked: string[] = [];
-    page.on('request', (request) => asked.push(request.postData() ?? ''));
+    const requested: string[] = [];
+    page.on('request', (request) => requested.push(request.postData() ?? ''));
     await page.getByText('more than 10,000 rows').waitFor();
     const grid = page.getByRole('grid');
     await grid.getByText('10000000').waitFor();
     await grid.press('Control+End');
-    await expect.poll(() => grid.getAttribute('aria-rowcount'), PATIENCE).toBe('401');
+    await expect.poll(() => grid.getAttribute('aria-rowcount'), TIMEOUT).toBe('401');
     expect(await grid.getByRole('row').count()).toBeLessThan(80);
-    expect(asked.join()).toContain('"9999801"');
-    expect(asked.join()).not.toMatch(/OFFSET/i);
+    expect(requested.join()).toContain('"9999801"');
+    expect(requested.join()).not.toMatch(/OFFSET/i);
     await button(page, 'Count all').click();
     await page.getByText('10,000,000 rows').waitFor();
     await button(grid, 'size INTEGER').click();

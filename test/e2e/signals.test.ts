@@ -22,14 +22,14 @@ it('closes in order when one wish to end comes as two signals', async () => {
     ],
     { stdio: ['ignore', 'pipe', 'inherit'] },
   );
-  let said = '';
+  let output = '';
   child.stdout.on('data', (text) => {
-    said += text;
-    if (!said.endsWith('ready\n')) return;
+    output += text;
+    if (!output.endsWith('ready\n')) return;
     child.kill('SIGTERM');
     child.kill('SIGHUP');
   });
   const [code] = await once(child, 'close');
   expect(code).toBe(0);
-  expect(said).toContain('stopped');
+  expect(output).toContain('stopped');
 });

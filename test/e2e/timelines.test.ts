@@ -36,18 +36,18 @@ function clientOf(place: string, kind: 'http' | 'ws' = 'http'): Client {
   return client;
 }
 
-interface Told {
+interface Reported {
   readonly code: number;
   readonly out: string;
   readonly err: string;
 }
 
-function tidemark(...args: string[]): Promise<Told> {
+function tidemark(...args: string[]): Promise<Reported> {
   return tidemarkReading('', ...args);
 }
 
 /** `input` comes on its standard input. */
-function tidemarkReading(input: string, ...args: string[]): Promise<Told> {
+function tidemarkReading(input: string, ...args: string[]): Promise<Reported> {
   const env = { ...process.env, TIDEMARK_URL: cluster.url(), NO_COLOR: '1' };
   return new Promise((resolve) => {
     const child = execFile(process.execPath, [MAIN, ...args], { env }, (error, out, err) => {
@@ -58,7 +58,7 @@ function tidemarkReading(input: string, ...args: string[]): Promise<Told> {
 }
 
 /** What it prints, once it has succeeded. */
-async function told(...args: string[]): Promise<string> {
+async function reported(...args: string[]): Promise<string> {
   const { code, out, err } = await tidemark(...args);
   expect({ args, code, err }).toEqual({ args, code: 0, err: '' });
   return out;
@@ -103,10 +103,10 @@ describe('a walk through timelines', () => {
   it(
     'clones them, and breaks the clone alone',
     async () => {
-      const said = await told('clone', 'main', 'dev');
-      expect(said).toMatch(/^Volume dev is a clone of main at lsn:\d+ \(/);
+      const output = await reported('clone', 'main', 'dev');
+      expect(output).toMatch(/^Volume dev is a clone of main at lsn:\d+ \(/);
       // As people do: the URL is copied from what the command said.
-      const dev = createClient({ url: /http:\S+(?=,)/.exec(said)![0] });
+      const dev = createClient({ url: /http:\S+(?=,)/.exec(output)![0] });
       clients.push(dev);
       expect(await count(dev)).toBe(cities.length);
       await dev.execute("UPDATE city SET name = 'nowhere'");
@@ -116,9 +116,9 @@ describe('a walk through timelines', () => {
       await main.execute("INSERT INTO city(name, country) VALUES ('Atlantis', 'XX')");
       expect(await count(dev, "name = 'Atlantis'")).toBe(0);
       await main.execute("DELETE FROM city WHERE name = 'Atlantis'");
-      const tree = await told('volumes');
+      const tree = await reported('volumes');
       expect(tree).toMatch(/^ {2}main .*\n {2}└─ dev .* lsn:\d+$/m);
-      expect(await told('drop', 'dev', '--yes', '--force')).toBe('Dropped volume dev.\n');
+      expect(await reported('drop', 'dev', '--yes', '--force')).toBe('Dropped volume dev.\n');
     },
     SLOW_MS,
   );
@@ -126,7 +126,7 @@ describe('a walk through timelines', () => {
   it(
     'shows what differs in a clone, and merges it: all of it, or nothing',
     async () => {
-      await told('clone', 'main', 'work');
+      await reported('clone', 'main', 'work');
       const work = clientOf('work');
       await work.execute("UPDATE city SET country = 'XX' WHERE id <= 20");
       await work.execute('DELETE FROM city WHERE id = 21');
@@ -134,14 +134,14 @@ describe('a walk through timelines', () => {
       // The other side goes on meanwhile.
       await main.execute("UPDATE city SET name = 'Elsewhere' WHERE id = 1000");
 
-      const differs = await told('diff', 'main', 'work');
+      const differs = await reported('diff', 'main', 'work');
       expect(differs).toMatch(/\n {2}\+ id 900000, name 'Atlantis', country 'XX'\n/);
       expect(differs).toContain('1 inserted, 21 changed, 1 deleted in 1 table\n');
-      const dry = await told('merge', 'work', 'main', '--dry-run');
+      const dry = await reported('merge', 'work', 'main', '--dry-run');
       expect(dry).toContain('city  1 inserted, 20 changed, 1 deleted\n');
       expect(dry).toContain('Dry run: the changes would be merged into main; nothing was changed.');
       expect(await count(main, "country = 'XX'")).toBe(0);
-      expect(await told('merge', 'work', 'main')).toMatch(/Merged into main \(LSN \d+\)\.\n$/);
+      expect(await reported('merge', 'work', 'main')).toMatch(/Merged into main \(LSN \d+\)\.\n$/);
       expect(await count(main, "country = 'XX'")).toBe(21);
       expect(await count(main, "id = 1000 AND name = 'Elsewhere'")).toBe(1);
       expect(await count(main)).toBe(cities.length);
@@ -151,9 +151,9 @@ describe('a walk through timelines', () => {
       const conflict = await tidemark('merge', 'work', 'main');
       expect(conflict).toMatchObject({ code: 1, out: expect.stringContaining('changed on both sides') });
       expect(await count(main, "name = 'theirs'")).toBe(0);
-      await told('merge', 'work', 'main', '--policy', 'theirs');
+      await reported('merge', 'work', 'main', '--policy', 'theirs');
       expect(await count(main, "name = 'theirs'")).toBe(1);
-      await told('drop', 'work', '--yes');
+      await reported('drop', 'work', '--yes');
     },
     SLOW_MS,
   );
@@ -161,12 +161,12 @@ describe('a walk through timelines', () => {
   it(
     'brings deleted rows back without going back with the rest',
     async () => {
-      await told('snapshot', 'create', 'main', 'with-brazil');
+      await reported('snapshot', 'create', 'main', 'with-brazil');
       const there = await count(main, "country = 'BR'");
       expect(there).toBeGreaterThan(0);
       await main.execute("DELETE FROM city WHERE country = 'BR'");
       await main.execute("UPDATE city SET name = 'since then' WHERE id = 2");
-      const restore = await told(
+      const restore = await reported(
         'restore-rows',
         'main@with-brazil',
         "SELECT * FROM city WHERE country = 'BR'",
@@ -174,7 +174,7 @@ describe('a walk through timelines', () => {
       expect(restore).toContain(`${there} rows inserted`);
       expect(await count(main, "country = 'BR'")).toBe(there);
       expect(await count(main, "name = 'since then'")).toBe(1);
-      await told('snapshot', 'drop', 'main', 'with-brazil');
+      await reported('snapshot', 'drop', 'main', 'with-brazil');
     },
     SLOW_MS,
   );
@@ -196,24 +196,24 @@ describe('a walk through timelines', () => {
   it(
     'goes back after a DELETE without WHERE, and forward again',
     async () => {
-      await told('snapshot', 'create', 'main', 'before-mistake');
+      await reported('snapshot', 'create', 'main', 'before-mistake');
       const { rows } = await main.execute('SHOW SNAPSHOTS');
       const before = `lsn:${rows[0]?.lsn}`;
       await main.execute('DELETE FROM city');
       expect(await count(main)).toBe(0);
-      const back = await told('backtrack', 'main', '--to', before);
+      const back = await reported('backtrack', 'main', '--to', before);
       const [, undo] = /It was at (lsn:\d+)\. To undo the backtrack:\n {2}tidemark (.*)\n$/.exec(back) ?? [];
       expect(await count(main)).toBe(cities.length);
       // What was undone can be read where it is.
       expect(await count(clientOf(`main@${undo}`))).toBe(0);
       const file = join(cluster.directory, 'undone.sqlite');
-      await told('export', `main@${undo}`, file);
+      await reported('export', `main@${undo}`, file);
       const exported = createClient({ url: `file:${file}` });
       expect(await count(exported)).toBe(0);
       expect((await exported.execute('PRAGMA integrity_check')).rows[0]?.integrity_check).toBe('ok');
       exported.close();
 
-      const forward = await told(...back.trim().split('\n').at(-1)!.trim().split(' ').slice(1));
+      const forward = await reported(...back.trim().split('\n').at(-1)!.trim().split(' ').slice(1));
       expect(forward).toContain(`Backtracked volume main to ${undo}`);
       expect(await count(main)).toBe(0);
 
@@ -230,10 +230,10 @@ describe('a walk through timelines', () => {
         String(cities.length),
       ]);
       expect(await count(main)).toBe(cities.length);
-      const there = await told('sql', `main@${undo}`, '--csv', '-e', 'SELECT count(*) AS n FROM city');
+      const there = await reported('sql', `main@${undo}`, '--csv', '-e', 'SELECT count(*) AS n FROM city');
       expect(there).toBe('n\n0\n');
 
-      const again = await told(
+      const again = await reported(
         ...['sql', '--csv', '--no-headers', '-e'],
         `BACKTRACK TO '${undo}'; SELECT count(*) FROM city; BACKTRACK TO 'before-mistake'; SELECT count(*) FROM city`,
       );
@@ -241,13 +241,13 @@ describe('a walk through timelines', () => {
       // Whoever is in the middle of a transaction is told, and goes on with the next.
       const session = await clientOf('main', 'ws').transaction('write');
       await session.execute("UPDATE city SET name = 'lost'");
-      await told('backtrack', 'main', '--to', 'before-mistake');
+      await reported('backtrack', 'main', '--to', 'before-mistake');
       await expect(session.execute('SELECT 1')).rejects.toMatchObject({ code: 'BACKTRACKED' });
       session.close();
       expect(await count(clientOf('main', 'ws'), "name = 'lost'")).toBe(0);
       await main.execute("UPDATE city SET name = 'after it' WHERE id = 1");
       expect(await count(main, "name = 'after it'")).toBe(1);
-      await told('snapshot', 'drop', 'main', 'before-mistake');
+      await reported('snapshot', 'drop', 'main', 'before-mistake');
     },
     SLOW_MS,
   );
@@ -289,24 +289,24 @@ describe('what cannot be', () => {
   }
 
   const window = async () =>
-    JSON.parse(await told('window', 'short', '--json')) as { newestLsn: number; floorLsn: number };
+    JSON.parse(await reported('window', 'short', '--json')) as { newestLsn: number; floorLsn: number };
 
   let cut: string;
   let gone: string;
 
   beforeAll(async () => {
-    await told('snapshot', 'create', 'main', 'kept');
+    await reported('snapshot', 'create', 'main', 'kept');
     const { rows } = await main.execute("BACKTRACK TO 'kept'");
     // What a run leaves unused when it is closed never came to be.
     cut = `lsn:${Number(/\d+/.exec(String(rows[0]?.undo))?.[0]) + 1}`;
-    await told('clone', 'main', 'other');
+    await reported('clone', 'main', 'other');
     // A volume whose past nobody reads: a reader would hold it.
-    await told('volumes', 'create', 'short');
+    await reported('volumes', 'create', 'short');
     const short = clientOf('short');
     await short.execute('CREATE TABLE t(a)');
     const { newestLsn } = await window();
     gone = `lsn:${newestLsn}`;
-    await told('window', 'short', '0s');
+    await reported('window', 'short', '0s');
     const deadline = Date.now() + 60_000;
     // It rises to what was durable a moment ago, as writes go on.
     while ((await window()).floorLsn <= newestLsn) {
@@ -320,7 +320,7 @@ describe('what cannot be', () => {
     'is refused with a code of its own, through the command and through SQL, and changes nothing',
     async () => {
       const before = await state();
-      const moments = [
+      const pointsInTime = [
         ['main', '2999-01-01', 'IN_FUTURE'],
         ['main', 'lsn:9000000000000000', 'IN_FUTURE'],
         ['main', '2001-01-01', 'BEFORE_CREATION'],
@@ -329,25 +329,25 @@ describe('what cannot be', () => {
         ['main', '15 minutes ago', 'BAD_REQUEST'],
         ['main', 'missing', 'SNAPSHOT_NOT_FOUND'],
       ] as const;
-      for (const [volume, moment, code] of moments) {
+      for (const [volume, pointInTime, code] of pointsInTime) {
         const codes = {
           clone: [
-            await cliCode('clone', `${volume}@${moment}`, 'new'),
-            await sqlCode(main, `CREATE CLONE new FROM ${volume} AT '${moment}'`),
+            await cliCode('clone', `${volume}@${pointInTime}`, 'new'),
+            await sqlCode(main, `CREATE CLONE new FROM ${volume} AT '${pointInTime}'`),
           ],
           snapshot: [
-            await cliCode('snapshot', 'create', `${volume}@${moment}`, 'new'),
-            await sqlCode(main, `CREATE SNAPSHOT new OF ${volume} AT '${moment}'`),
+            await cliCode('snapshot', 'create', `${volume}@${pointInTime}`, 'new'),
+            await sqlCode(main, `CREATE SNAPSHOT new OF ${volume} AT '${pointInTime}'`),
           ],
           backtrack: [
-            await cliCode('backtrack', volume, '--to', moment),
-            await sqlCode(main, `BACKTRACK ${volume} TO '${moment}'`),
+            await cliCode('backtrack', volume, '--to', pointInTime),
+            await sqlCode(main, `BACKTRACK ${volume} TO '${pointInTime}'`),
           ],
-          open: [await sqlCode(clientOf(`${volume}@${moment}`), 'SELECT 1')],
+          open: [await sqlCode(clientOf(`${volume}@${pointInTime}`), 'SELECT 1')],
         };
         const both = [code, code];
-        expect({ moment, ...codes }).toEqual({
-          moment,
+        expect({ pointInTime, ...codes }).toEqual({
+          pointInTime,
           clone: both,
           snapshot: both,
           backtrack: both,

@@ -1,6 +1,6 @@
 /** Sound values of every format, made from a random source: what mutation starts from. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
-import { encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import {
   type Lsn,
@@ -61,7 +61,7 @@ export function boxcar(random: SeededRandom): Boxcar {
     const lsn = toLsn(prevLsn + 1 + random.below(3));
     const isCpl = random.chance(0.5);
     const commitTimeMicros = isCpl ? random.below(2 ** 40) : 0;
-    const record = sealRecord(
+    const record = checksumRecord(
       { ...pageChange(random), lsn, prevLsn, isCpl, commitTimeMicros },
       context,
       nodeCrc32,

@@ -18,7 +18,7 @@ const FIXTURE = join(import.meta.dirname, '../fixtures/backup-v1.json');
 it.for([
   ['main@both', 'Lisbon,Porto'],
   ['main', 'Lisbon,Faro'],
-] as const)('restores %s', async ([moment, cities], { onTestFinished }) => {
+] as const)('restores %s', async ([pointInTime, cities], { onTestFinished }) => {
   const folder = await mkdtemp(join(tmpdir(), 'tidemark-golden-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const store = new DirectoryStore(folder);
@@ -26,7 +26,9 @@ it.for([
   for (const [key, text] of Object.entries(objects)) await store.put(key, Buffer.from(text, 'base64'));
   const file = join(folder, 'restored');
   const env = { ...process.env, TIDEMARK_ENCRYPTION_KEY: '01'.repeat(32) };
-  await promisify(execFile)(process.execPath, [MAIN, 'restore', folder, moment, '--file', file], { env });
+  await promisify(execFile)(process.execPath, [MAIN, 'restore', folder, pointInTime, '--file', file], {
+    env,
+  });
   const db = createClient({ url: `file:${file}` });
   expect((await db.execute('SELECT group_concat(name) FROM city')).rows[0]?.[0]).toBe(cities);
   db.close();

@@ -3,7 +3,7 @@
  * golden.test.ts.
  */
 import type { GoldenCase } from './golden-case.ts';
-import { guardCases } from './journal-cases.ts';
+import { hardStateCases } from './journal-cases.ts';
 import { LOG_CASES } from './log-cases.ts';
 import { registerCases } from './register-cases.ts';
 import { keyCases, storeValueCases } from './store-cases.ts';
@@ -12,6 +12,6 @@ export const GOLDEN_CASES: readonly GoldenCase[] = [
   ...LOG_CASES,
   ...registerCases(),
   ...storeValueCases(),
-  ...guardCases(),
+  ...hardStateCases(),
   ...keyCases(),
 ];

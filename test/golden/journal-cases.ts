@@ -12,10 +12,10 @@ import {
   putHeader,
   putPayload,
 } from '../../storage-node/adapters/journal-entry.ts';
-import { decodeGuard, encodeGuard } from '../../storage-node/adapters/hard-state.ts';
+import { decodeHardState, encodeHardState } from '../../storage-node/adapters/hard-state.ts';
 import { decodeItem, encodeItem } from '../../storage-node/core/registers/memory-items.ts';
 import type { DurableOp } from '../../storage-node/core/api/effects.ts';
-import { GUARD, segmentGuardKey } from '../../storage-node/core/api/keys.ts';
+import { HARD_STATE, segmentHardStateKey } from '../../storage-node/core/api/keys.ts';
 import { decodeEpoch, decodeLsns, encodeEpoch, encodeLsns } from '../../storage-node/core/api/values.ts';
 import { VOLUME, PG, EPOCH, LSN, keys } from './fixed.ts';
 import type { GoldenCase } from './golden-case.ts';
@@ -25,7 +25,7 @@ const OPS: readonly DurableOp[] = [
   { kind: 'home', key: keys.chunk(toLsn(LSN + 9)), value: null },
   {
     kind: 'guard',
-    key: segmentGuardKey(VOLUME, PG, 'marks'),
+    key: segmentHardStateKey(VOLUME, PG, 'marks'),
     value: encodeLsns(toLsn(LSN), toLsn(LSN - 1), toLsn(5)),
   },
   { kind: 'guard', key: 'register/name/gone', value: null },
@@ -59,12 +59,12 @@ function readEntry(bytes: Uint8Array): unknown {
   return { sequence, offset, knownSynced, storeFlushed, previousChecksum, ops };
 }
 
-const GUARD_VALUES = new Map<string, Uint8Array>([
-  [GUARD.incarnation, new TextEncoder().encode('12')],
-  [segmentGuardKey(VOLUME, PG, 'promise'), encodeEpoch(EPOCH)],
+const HARD_STATE_VALUES = new Map<string, Uint8Array>([
+  [HARD_STATE.incarnation, new TextEncoder().encode('12')],
+  [segmentHardStateKey(VOLUME, PG, 'promise'), encodeEpoch(EPOCH)],
 ]);
 
-export function guardCases(): GoldenCase[] {
+export function hardStateCases(): GoldenCase[] {
   const lsns = [LSN + 4, LSN, LSN - 3];
   const segmentItem = {
     kind: 'segment',
@@ -81,7 +81,12 @@ export function guardCases(): GoldenCase[] {
     acceptedBallot: EPOCH,
     acceptedVersion: 3,
   } as const;
-  const guard = { generation: 41, through: 4_294_967_311, storeFlushed: 4_294_960_000, values: GUARD_VALUES };
+  const hardState = {
+    generation: 41,
+    through: 4_294_967_311,
+    storeFlushed: 4_294_960_000,
+    values: HARD_STATE_VALUES,
+  };
   return [
     { name: 'guard-epoch', encode: () => encodeEpoch(EPOCH), decode: decodeEpoch, value: EPOCH },
     { name: 'guard-marks', encode: () => encodeLsns(...lsns.map(toLsn)), decode: decodeLsns, value: lsns },
@@ -105,9 +110,9 @@ export function guardCases(): GoldenCase[] {
     },
     {
       name: 'journal-guard',
-      encode: () => encodeGuard(guard, nodeCrc32),
-      decode: (bytes) => decodeGuard(bytes, nodeCrc32),
-      value: { ...guard, damagedKeys: [], lostRecords: 0 },
+      encode: () => encodeHardState(hardState, nodeCrc32),
+      decode: (bytes) => decodeHardState(bytes, nodeCrc32),
+      value: { ...hardState, damagedKeys: [], lostRecords: 0 },
     },
   ];
 }

@@ -1,7 +1,7 @@
 /** Redo records, and what stands in them. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { packStrict, unpackStrict } from '../../src/base/strict-msgpack.ts';
-import { decodeBoxcar, encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { decodeBoxcar, encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import { toLsn } from '../../src/log/lsn.ts';
 import { applyChange, diffPage } from '../../src/log/page-diff.ts';
 import { VOLUME, PG, PAGE, EPOCH, LSN, STAMP, pageOf } from './fixed.ts';
@@ -30,7 +30,7 @@ function moveBody(): Uint8Array {
 function records() {
   const context = recordContext(VOLUME, PG, EPOCH, nodeCrc32);
   const seal = (lsn: number, prevLsn: number, isCpl: boolean, isImage: boolean) =>
-    sealRecord(
+    checksumRecord(
       {
         lsn: toLsn(lsn),
         prevLsn: toLsn(prevLsn),

@@ -1,5 +1,5 @@
 /** Values of registers, and what an acceptor keeps of one. */
-import { filledManifest, filledRetention } from '../../compute-node/bulk-load/first-values.ts';
+import { bulkLoadedManifest, bulkLoadedRetention } from '../../compute-node/bulk-load/first-values.ts';
 import { NO_EPOCH } from '../../src/log/epoch.ts';
 import { NO_LSN, type NodeId, type PgIndex, type RunId, toLsn } from '../../src/log/lsn.ts';
 import { decodeAcceptor, encodeAcceptor } from '../../src/register/acceptor.ts';
@@ -101,8 +101,13 @@ const SEALED: ManifestValue = {
 };
 
 const COMPUTE_NODES = [
-  { life: 'compute-1~4k2h9vd0', url: 'http://10.0.0.1:8080', label: null, seenAtMicros: STAMP },
-  { life: 'compute-2~09q8s7t1', url: 'https://db-2.example.com', label: 'reports', seenAtMicros: STAMP + 1 },
+  { incarnation: 'compute-1~4k2h9vd0', url: 'http://10.0.0.1:8080', label: null, seenAtMicros: STAMP },
+  {
+    incarnation: 'compute-2~09q8s7t1',
+    url: 'https://db-2.example.com',
+    label: 'reports',
+    seenAtMicros: STAMP + 1,
+  },
 ];
 const SKEWED_SPANS = [{ afterMicros: 1_790_000_000_000_000, beforeMicros: 1_790_007_200_000_000 }];
 const SETTINGS: SettingsValue = { format: REGISTER_FORMAT, volume: VOLUME, foreignKeys: true };
@@ -139,7 +144,7 @@ export const LEVEL_2_CASES: readonly GoldenCase[] = [
   },
 ];
 
-const FILLED = filledManifest({
+const BULK_LOADED = bulkLoadedManifest({
   volume: VOLUME,
   epoch: EPOCH,
   pgPages: 2_621_440,
@@ -147,22 +152,22 @@ const FILLED = filledManifest({
   committedAtMicros: STAMP - 1_000_000,
   madeAtMicros: STAMP,
 });
-const FILLED_RETENTION = filledRetention(VOLUME, 86_400_000);
+const BULK_LOADED_RETENTION = bulkLoadedRetention(VOLUME, 86_400_000);
 
 /** The registers of a volume that was loaded with pages. Level 3 moved keys to a second store, and has no new value. */
 export const LEVEL_4_CASES: readonly GoldenCase[] = [
   { name: 'register-level', encode: () => encodeLevel(4), decode: decodeLevel, value: 4 },
   {
     name: 'register-manifest-filled',
-    encode: () => encodeManifest(FILLED),
+    encode: () => encodeManifest(BULK_LOADED),
     decode: decodeManifest,
-    value: FILLED,
+    value: BULK_LOADED,
   },
   {
     name: 'register-retention-filled',
-    encode: () => encodeRetention(FILLED_RETENTION),
+    encode: () => encodeRetention(BULK_LOADED_RETENTION),
     decode: decodeRetention,
-    value: FILLED_RETENTION,
+    value: BULK_LOADED_RETENTION,
   },
 ];
 

@@ -4,8 +4,8 @@ import {
   parseGarbageKey,
   parseKey,
   parsePageKey,
-  parseSegmentGuardKey,
-  segmentGuardKey,
+  parseSegmentHardStateKey,
+  segmentHardStateKey,
   trailingLsn,
 } from '../../storage-node/core/api/keys.ts';
 import { VOLUME, PG, PAGE, LSN, STAMP, values, keys, pageOf } from './fixed.ts';
@@ -112,7 +112,7 @@ export function storeValueCases(): GoldenCase[] {
 
 export function keyCases(): GoldenCase[] {
   const segment = { volume: VOLUME, pg: PG };
-  const guardKey = segmentGuardKey(VOLUME, PG, 'promise');
+  const hardStateKey = segmentHardStateKey(VOLUME, PG, 'promise');
   const withLsn = (key: Uint8Array) => ({ ...parseKey(key), lsn: trailingLsn(key) });
   return [
     {
@@ -177,8 +177,8 @@ export function keyCases(): GoldenCase[] {
     },
     {
       name: 'key-guard',
-      encode: () => new TextEncoder().encode(guardKey),
-      decode: (key) => parseSegmentGuardKey(new TextDecoder().decode(key)),
+      encode: () => new TextEncoder().encode(hardStateKey),
+      decode: (key) => parseSegmentHardStateKey(new TextDecoder().decode(key)),
       value: { ...segment, what: 'promise' },
     },
   ];

@@ -45,8 +45,8 @@ beforeAll(async () => {
     resolveVolume: (name, how) => sessionsOf(node, name, how),
     hasVolume: (name) => node.hasVolume(name),
     admin: adminHandler(node, identity),
-    member: { life: node.life, secret: 'of the cluster' },
-    acceptPeer: (request, socket, head) => void peers.accept(node.peerDoor, request, socket, head),
+    member: { incarnation: node.incarnation, secret: 'of the cluster' },
+    acceptPeer: (request, socket, head) => void peers.accept(node.linkAcceptor, request, socket, head),
   });
 }, 120_000);
 
@@ -58,7 +58,7 @@ afterAll(async () => {
 
 const roleOn = (volumes: string, role: Role): Promise<string> => maker.token([{ volumes, role }]);
 
-interface Answer {
+interface Reply {
   readonly status: number;
   readonly code: string | null;
   readonly message: string;
@@ -76,11 +76,11 @@ const BODIES: Readonly<Record<string, object>> = {
   'POST /-/nodes/NAME/replace': { by: NOWHERE },
 };
 
-async function ask(route: string, token: string | null): Promise<Answer> {
+async function sendRequest(route: string, token: string | null): Promise<Reply> {
   const [method = '', pattern = ''] = route.split(' ');
   const query = /^GET \/-\/(?:pulse|insights)$/.test(route) ? `?volume=${NOWHERE}` : '';
   const path = pattern.replace('VOLUME', NOWHERE).replaceAll('NAME', NOWHERE) + query;
-  if (method === 'WebSocket') return askSocket(path, token);
+  if (method === 'WebSocket') return sendOverSocket(path, token);
   const response = await fetch(server.url + path, {
     method,
     headers: { 'content-type': 'application/json', ...bearer(token) },
@@ -92,7 +92,7 @@ async function ask(route: string, token: string | null): Promise<Answer> {
 }
 
 /** A refusal comes instead of the socket, or of the answer to its hello. */
-async function askSocket(path: string, token: string | null): Promise<Answer> {
+async function sendOverSocket(path: string, token: string | null): Promise<Reply> {
   const socket = new WebSocket(server.wsUrl + path, ['hrana3']);
   const refused = await new Promise<number | null>((resolve) => {
     socket.on('unexpected-response', (_request, { statusCode = 0 }) => resolve(statusCode));
@@ -124,15 +124,15 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
       'by another key': await sign(ed25519(), { a: 'rw' }),
     };
     for (const [what, token] of Object.entries(useless)) {
-      const { status, message } = await ask(route, token);
+      const { status, message } = await sendRequest(route, token);
       if ('anybody' in need) expect(status, what).toBe(200);
       else expect(status, `${what}: ${message}`).toBe(401);
     }
     if ('computeNodes' in need) {
-      expect((await ask(route, ADMINISTRATOR)).status).toBe(401);
+      expect((await sendRequest(route, ADMINISTRATOR)).status).toBe(401);
       return;
     }
-    const elsewhere = await ask(route, await roleOn('main', 'admin'));
+    const elsewhere = await sendRequest(route, await roleOn('main', 'admin'));
     const isFree = 'anybody' in need || 'anyToken' in need;
     expect(elsewhere.status === 403, `for another volume: ${elsewhere.message}`).toBe(!isFree);
 
@@ -147,18 +147,18 @@ describe.each(ALL_ROUTES)('%s', (route, need) => {
             ? Object.values({ ...need.body, ...need.optional })
             : [];
     for (const role of ROLES) {
-      const answer = await ask(route, await roleOn(isOfCluster ? '*' : NOWHERE, role));
+      const response = await sendRequest(route, await roleOn(isOfCluster ? '*' : NOWHERE, role));
       const missing = wanted.find((one) => !covers(role, one));
-      const told = `${role}: ${answer.status} ${answer.message}`;
+      const reported = `${role}: ${response.status} ${response.message}`;
       if (missing === undefined) {
-        expect([401, 403], told).not.toContain(answer.status);
-        expect(answer.message, told).not.toMatch(/^there is no endpoint (?:GET|POST|PUT|DELETE) /);
+        expect([401, 403], reported).not.toContain(response.status);
+        expect(response.message, reported).not.toMatch(/^there is no endpoint (?:GET|POST|PUT|DELETE) /);
       } else {
-        expect(answer, told).toMatchObject({ status: 403, code: 'FORBIDDEN' });
-        expect(answer.message, told).toContain(`this operation requires the role '${missing}' on `);
+        expect(response, reported).toMatchObject({ status: 403, code: 'FORBIDDEN' });
+        expect(response.message, reported).toContain(`this operation requires the role '${missing}' on `);
       }
     }
-    expect([401, 403]).not.toContain((await ask(route, ADMINISTRATOR)).status);
+    expect([401, 403]).not.toContain((await sendRequest(route, ADMINISTRATOR)).status);
   });
 });
 
@@ -200,12 +200,14 @@ describe('SQL', () => {
           if (!isAsItWas) await setUp();
           isAsItWas = !isAllowed || entry.role === 'read';
           const error = await run(await roleOn('ma*', role), sql);
-          const told = `${role}: ${sql}: ${error?.message}`;
+          const reported = `${role}: ${sql}: ${error?.message}`;
           if (isAllowed) {
-            expect(error, told).toBeNull();
+            expect(error, reported).toBeNull();
           } else {
-            expect(error?.code, told).toBe('SQLITE_AUTH');
-            expect(error?.message, told).toContain(entry.role === null ? 'not available' : `'${entry.role}'`);
+            expect(error?.code, reported).toBe('SQLITE_AUTH');
+            expect(error?.message, reported).toContain(
+              entry.role === null ? 'not available' : `'${entry.role}'`,
+            );
           }
         }
       }
@@ -343,8 +345,8 @@ describe('a WebSocket', () => {
     await socket.ask({ type: 'open_stream', stream_id: 1 });
     // The request comes while the new token is being checked.
     socket.send({ type: 'hello', ...(await hello({ sub: 'ann', exp: inSeconds(60) })) });
-    const answer = socket.execute(1, 'SELECT 1');
-    expect((await answer).type).toBe('hello_ok');
+    const response = socket.execute(1, 'SELECT 1');
+    expect((await response).type).toBe('hello_ok');
     expect((await socket.next()).type).toBe('response_ok');
     await new Promise((resolve) => setTimeout(resolve, 2_500));
     expect((await socket.execute(1, 'SELECT 1')).type).toBe('response_ok');
@@ -394,7 +396,7 @@ describe('a token for some volumes', () => {
     await node.ensureVolume('hidden-parent');
     await run(ADMINISTRATOR, 'CREATE TABLE t(a)', '/hidden-parent/v2/pipeline');
     const clone = (source: string, name: string) =>
-      node.timelines.clone({ name: source, moment: null }, name);
+      node.timelines.clone({ name: source, pointInTime: null }, name);
     for (const name of ['team-a', 'team-b']) await clone('hidden-parent', name);
     for (const name of ['hidden-clone', 'team-c']) await clone('team-a', name);
     const token = await roleOn('team-*', 'branch');

@@ -59,9 +59,9 @@ describe('a volume that another compute node holds', () => {
   it('takes an import into what is there, and empty', async () => {
     const file = join(cluster.directory, 'main.sqlite');
     await tidemark('compute-1', 'volumes', 'create', 'empty');
-    const holder = createClient({ url: `${cluster.url('compute-1')}/empty` });
-    await holder.execute('SELECT 1');
-    holder.close();
+    const primary = createClient({ url: `${cluster.url('compute-1')}/empty` });
+    await primary.execute('SELECT 1');
+    primary.close();
     await tidemark('compute-2', 'import', file, 'empty');
     expect(await countOf('empty')).toBe(ROWS);
   });
@@ -84,10 +84,10 @@ describe('a volume that another compute node holds', () => {
 
 describe('a volume that nobody uses', () => {
   it('is dropped from any compute node', async () => {
-    const holder = createClient({ url: `${cluster.url('compute-1')}/short-lived` });
+    const primary = createClient({ url: `${cluster.url('compute-1')}/short-lived` });
     await tidemark('compute-1', 'volumes', 'create', 'short-lived');
-    await holder.execute('CREATE TABLE t (a)');
-    holder.close();
+    await primary.execute('CREATE TABLE t (a)');
+    primary.close();
     const dropped = await fetch(`${cluster.url('compute-2')}/-/volumes/short-lived`, { method: 'DELETE' });
     expect(await dropped.json()).toEqual({ name: 'short-lived' });
   });

@@ -61,16 +61,16 @@ async function runProgram(config: object): Promise<string> {
   return (await promisify(execFile)(process.execPath, ['program.mjs'], { cwd: folder })).stderr;
 }
 
-async function ask<T>(path: string, method = 'GET'): Promise<T> {
+async function request<T>(path: string, method = 'GET'): Promise<T> {
   return (await (await fetch(`${real.url()}/-/${path}`, { method })).json()) as T;
 }
 
 function caughtUp(volume: string): Promise<void> {
-  return expect.poll(() => ask(`volumes/${volume}/backup`, 'POST'), WITHIN).toEqual({ isCurrent: true });
+  return expect.poll(() => request(`volumes/${volume}/backup`, 'POST'), WITHIN).toEqual({ isCurrent: true });
 }
 
 async function statusOf(volume: string) {
-  return (await ask<BackupStatus>('backup')).volumes.find(({ name }) => name === volume);
+  return (await request<BackupStatus>('backup')).volumes.find(({ name }) => name === volume);
 }
 
 async function objects(): Promise<string[]> {
@@ -79,7 +79,7 @@ async function objects(): Promise<string[]> {
 }
 
 /** Compression is no encryption: it is undone, wherever in the object it may begin. */
-async function storeTells(text: string): Promise<boolean> {
+async function storeReports(text: string): Promise<boolean> {
   const unpacked = (bytes: Buffer): Buffer => {
     try {
       return inflateRawSync(bytes);
@@ -129,12 +129,12 @@ it(
     await expect(tidemark('restore', 'store', 'main@-3d', 'old')).rejects.toThrow(
       /does not cover.*NO_BACKUP/,
     );
-    expect(await ask('volumes/main/timeline')).toMatchObject({
+    expect(await request('volumes/main/timeline')).toMatchObject({
       backups: [{ fromMicros: expect.any(Number) }],
     });
 
     await sql('dev', `INSERT INTO t VALUES ('${SECRET}')`);
-    await ask('volumes/dev?force=true', 'DELETE');
+    await request('volumes/dev?force=true', 'DELETE');
     await tidemark('restore', store, 'dev', 'again');
     expect(await sql('again', 'SELECT a FROM t')).toEqual([1, 2, SECRET]);
     expect(await sql('again', 'PRAGMA foreign_keys')).toEqual([0]);
@@ -163,7 +163,7 @@ it(
 
     // The same volume id, the same LSNs, and other commits.
     await real.killAll();
-    expect(await storeTells(SECRET)).toBe(true);
+    expect(await storeReports(SECRET)).toBe(true);
     for (const node of STORAGE_NODES) await rm(real.dataDirectory(node), { recursive: true });
     await cp(join(folder, 'disks'), real.directory, { recursive: true });
     await real.startAll();
@@ -209,8 +209,8 @@ it(
     await rename(store, `${store}-gone`);
     await caughtUp('main');
     const nodes = STORAGE_NODES.map((node) => real.listEntry(node)).join();
-    const said = await runProgram({ nodes, volume: 'own', create: true, backup: { url: 'clear' } });
-    expect(said).toMatch(/backup of 'own' is missing the latest commits: the storage nodes are encrypted/);
+    const output = await runProgram({ nodes, volume: 'own', create: true, backup: { url: 'clear' } });
+    expect(output).toMatch(/backup of 'own' is missing the latest commits: the storage nodes are encrypted/);
     expect(await readdir(folder)).not.toContain('clear');
     await tidemark('keys', 'rotate', 'key');
     await expect
@@ -224,7 +224,7 @@ it(
       .toMatchObject({ problem: null });
     await real.killAll();
 
-    expect(await storeTells(SECRET)).toBe(false);
+    expect(await storeReports(SECRET)).toBe(false);
     const restore = ['restore', store, 'main', '--file', 'main.db', '--encryption-key-file'];
     await expect(tidemark(...restore, 'old-key')).rejects.toThrow(/WRONG_KEY/);
     await tidemark(...restore, 'key');

@@ -135,13 +135,13 @@ describe('clients of a load balancer', () => {
   });
 
   it('are told when the compute node of their transaction has died', async () => {
-    const ask = (node: string, baton: string | null, sqls: readonly string[]) =>
+    const request = (node: string, baton: string | null, sqls: readonly string[]) =>
       postJson(`${cluster.url(node)}/v2/pipeline`, { baton, requests: sqls.map((text) => execute(text)) });
-    const open = await ask('compute-3', null, ['BEGIN IMMEDIATE', 'UPDATE accounts SET balance = 0']);
+    const open = await request('compute-3', null, ['BEGIN IMMEDIATE', 'UPDATE accounts SET balance = 0']);
     const { baton } = open.body;
     await cluster.signal('compute-3', 'SIGKILL');
-    const told = await ask('compute-2', baton, ['COMMIT']);
-    expect(told).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
+    const reported = await request('compute-2', baton, ['COMMIT']);
+    expect(reported).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
     const left = createClient({ url: cluster.url('compute-2') });
     const { rows } = await left.execute('SELECT sum(balance) AS total FROM accounts');
     expect(rows[0]?.total).toBe(ACCOUNTS * 100);

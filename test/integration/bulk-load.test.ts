@@ -50,9 +50,9 @@ async function segmentsOf(node: StorageNodeName): Promise<readonly SegmentStatus
 
 /** Ids by name. */
 async function volumes(): Promise<ReadonlyMap<string, string>> {
-  const answer = await (await fetch(`${real.url()}/-/volumes`)).json();
+  const response = await (await fetch(`${real.url()}/-/volumes`)).json();
   const listed = (
-    answer as { readonly volumes: readonly { readonly name: string; readonly volume: string }[] }
+    response as { readonly volumes: readonly { readonly name: string; readonly volume: string }[] }
   ).volumes;
   return new Map(listed.map(({ name, volume }) => [name, volume]));
 }

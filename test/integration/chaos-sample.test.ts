@@ -10,19 +10,19 @@ import type { CommandContext, Report } from '../chaos/report.ts';
 /** Each takes about ten seconds of a machine of its own. */
 const LIMIT_MS = 240_000;
 
-const said: string[] = [];
+const output: string[] = [];
 
 function context(seed: number, { signal }: TestContext): CommandContext {
-  said.length = 0;
+  output.length = 0;
   return {
     seed,
     signal,
-    console: { progress: (line) => said.push(line), isVerbose: false },
+    console: { progress: (line) => output.push(line), isVerbose: false },
   };
 }
 
 function expectKept({ violations, figures }: Report): void {
-  expect(violations, said.join('\n')).toEqual([]);
+  expect(violations, output.join('\n')).toEqual([]);
   expect(figures).toMatchObject({ lost: 0, duplicated: 0, invented: 0 });
   expect(Number(figures.acknowledged)).toBeGreaterThan(10);
 }
@@ -69,7 +69,7 @@ it(
   'restores random instants after kills, a store cut off, a backtrack and a clone',
   async (test) => {
     const { violations, figures } = await runBackups(context(1, test), 5);
-    expect(violations, said.join('\n')).toEqual([]);
+    expect(violations, output.join('\n')).toEqual([]);
     expect(Number(figures.different)).toBeGreaterThan(1);
   },
   LIMIT_MS,

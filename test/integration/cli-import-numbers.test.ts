@@ -75,8 +75,8 @@ it.each([
   ['12.50', '2', '12.50'],
   ['12,50', '1', 12.5],
   ['1,250', '2', 1250],
-])('asks about %s at a terminal, and follows answer %s', async (written, answer, value) => {
-  here.shell.ask = async () => answer;
+])('asks about %s at a terminal, and follows answer %s', async (written, response, value) => {
+  here.shell.ask = async () => response;
   expect(await loadPrices([written])).toContain(`price has values like "${written}"`);
   expect(await prices()).toEqual([value]);
 });

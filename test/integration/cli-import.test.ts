@@ -112,9 +112,11 @@ describe('an import by parts', () => {
     // The connection goes: nobody can say goodbye.
     expect(await countOf('t')).toBe(4_000);
     const again = file('large.csv', `n\n${rows.map(({ values }) => values[0]).join('\n')}\n`);
-    const asked = await here.script(`.import ${again} t`);
-    expect(asked.err).toContain(`an interrupted import already loaded the first 4000 rows of ${path} into t`);
-    expect(asked.err).toContain('--resume (continue after those rows)');
+    const requested = await here.script(`.import ${again} t`);
+    expect(requested.err).toContain(
+      `an interrupted import already loaded the first 4000 rows of ${path} into t`,
+    );
+    expect(requested.err).toContain('--resume (continue after those rows)');
     expect((await here.script(`.import ${again} t --resume`)).out).toMatch(/^1500 rows into t/);
     expect(await query(client, 'SELECT count(*), count(DISTINCT n), sum(n) FROM t')).toEqual([
       [5_500n, 5_500n, BigInt((5_499 * 5_500) / 2)],

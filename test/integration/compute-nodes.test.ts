@@ -96,8 +96,8 @@ describe('a planned failover', () => {
       for (let i = 0; i < 4; i += 1) {
         await new Promise((resolve) => setTimeout(resolve, 300));
         const { nodes } = await topology(cluster.url(i % 2 === 0 ? 'compute-1' : 'compute-2'));
-        const holder = nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'));
-        const moved = await fetch(`${holder?.url}/-/volumes/main/failover`, { method: 'POST', body: '{}' });
+        const primary = nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'));
+        const moved = await fetch(`${primary?.url}/-/volumes/main/failover`, { method: 'POST', body: '{}' });
         expect([moved.status, await moved.json()]).toMatchObject([200, { name: 'main' }]);
       }
     } finally {
@@ -110,20 +110,20 @@ describe('a planned failover', () => {
 
   it('is what a compute node does that is told to stop', async () => {
     const { nodes } = await topology(cluster.url('compute-1'));
-    const holder =
+    const primary =
       nodes.find(({ volumes }) => volumes.some(({ role }) => role === 'holder'))?.computeId ?? '';
-    const other = holder === 'compute-1' ? second : first;
+    const other = primary === 'compute-1' ? second : first;
     const errors: unknown[] = [];
     let isOver = false;
     const writing = (async () => {
       while (!isOver)
         await other.execute('INSERT INTO counted DEFAULT VALUES').catch((error) => errors.push(error));
     })();
-    await cluster.signal(holder, 'SIGTERM');
+    await cluster.signal(primary, 'SIGTERM');
     isOver = true;
     await writing;
     expect(errors).toEqual([]);
-    await cluster.startCompute(holder);
+    await cluster.startCompute(primary);
   });
 });
 

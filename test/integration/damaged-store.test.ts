@@ -80,9 +80,9 @@ it('repairs tables that were damaged while their node was down', async () => {
   expect(await real.log(NODE)).toMatch(/finished checking the store/);
   const nodes = await scrub();
   expect(nodes).toHaveLength(6);
-  for (const { error, scrub: told } of nodes) {
+  for (const { error, scrub: reported } of nodes) {
     expect(error).toBeNull();
-    expect(told).toMatchObject({ running: false, pagesInDoubt: 0, unequalRanges: 0, damagedPages: 0 });
+    expect(reported).toMatchObject({ running: false, pagesInDoubt: 0, unequalRanges: 0, damagedPages: 0 });
   }
   await expect
     .poll(() => real.log(NODE), { timeout: 20_000 })

@@ -59,8 +59,8 @@ async function diff(from: string, to: string, table?: string): Promise<readonly 
     .map((line) => JSON.parse(line) as Line);
 }
 
-async function databaseAt(moment: string): Promise<PlainDatabase> {
-  const past = client(`main@${moment}`);
+async function databaseAt(pointInTime: string): Promise<PlainDatabase> {
+  const past = client(`main@${pointInTime}`);
   const database = await PlainDatabase.open();
   const { rows: schema } = await past.execute('select sql from sqlite_schema where sql is not null');
   for (const { sql } of schema) database.run(String(sql));
@@ -181,17 +181,17 @@ describe('rows brought back', () => {
   it('overwrite only when that is asked for', async () => {
     const before = await lsnNow();
     await main.execute("update city set name = 'wrong' where id in (300, 301)");
-    const wish = {
+    const options = {
       from: `main@lsn:${before}`,
       select: 'select * from city c where c.id < 303 and c.id >= 300;',
     };
-    expect(await (await post('restore-rows', wish)).json()).toMatchObject({
+    expect(await (await post('restore-rows', options)).json()).toMatchObject({
       applied: false,
       different: 2,
       unchanged: 1,
       differentKeys: [[300], [301]],
     });
-    expect(await (await post('restore-rows', { ...wish, overwrite: true })).json()).toMatchObject({
+    expect(await (await post('restore-rows', { ...options, overwrite: true })).json()).toMatchObject({
       applied: true,
       overwritten: 2,
     });

@@ -68,15 +68,15 @@ async function masterKeys(): Promise<readonly (string | undefined)[]> {
 }
 
 async function expectWhole(): Promise<void> {
-  const troubles = async (): Promise<readonly string[]> =>
-    (await status()).nodes.flatMap(({ nodeId, status: told }) =>
-      told === null ||
-      told.segments.length === 0 ||
-      told.segments.some((each) => each.quarantined || !each.hydrated)
+  const problems = async (): Promise<readonly string[]> =>
+    (await status()).nodes.flatMap(({ nodeId, status: reported }) =>
+      reported === null ||
+      reported.segments.length === 0 ||
+      reported.segments.some((each) => each.quarantined || !each.hydrated)
         ? [nodeId]
         : [],
     );
-  await expect.poll(troubles, WITHIN).toEqual([]);
+  await expect.poll(problems, WITHIN).toEqual([]);
 }
 
 /** Looks at the disk when half of the file has come. */

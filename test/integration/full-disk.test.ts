@@ -14,7 +14,7 @@ import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { MIB } from '../../src/base/limits.ts';
-import { encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import { type Lsn, NO_LSN, type PageNumber, type PgIndex, toLsn } from '../../src/log/lsn.ts';
 import type { AppendRequest } from '../../src/messages/log.ts';
 import { type RunningStorageNode, startStorageNode } from '../../storage-node/start.ts';
@@ -125,7 +125,7 @@ class Load {
       const header = { page, lsn, prevLsn: this.lastLsn, isCpl: true, commitTimeMicros: lsn * 10 };
       this.lastLsn = lsn;
       this.pages.set(page, body);
-      return sealRecord({ ...header, kind: 'image', body }, context, nodeCrc32);
+      return checksumRecord({ ...header, kind: 'image', body }, context, nodeCrc32);
     });
     const boxcar = encodeBoxcar(
       { volume: volume.volume, pg: PG, birthEpoch: volume.epoch, records },

@@ -122,10 +122,10 @@ describe('a result that nobody takes', () => {
     const own = await startTestServer({ hranaLimits: { maxBufferedResponseBytes: 60 << 20 } });
     const engine = own.engines.get('main')!;
     await postJson(`${own.url}/v1/execute`, { stmt: { sql: 'create table t (a)' } });
-    const ask = (requests: unknown[], baton: string | null = null) =>
+    const request = (requests: unknown[], baton: string | null = null) =>
       postJson(`${own.url}/v2/pipeline`, { baton, requests });
-    const { baton } = (await ask([execute('select * from t')])).body;
-    const holder = await ask([execute('begin immediate')]);
+    const { baton } = (await request([execute('select * from t')])).body;
+    const primary = await request([execute('begin immediate')]);
     const large = execute('select hex(zeroblob(20000000))');
     const body = JSON.stringify({ baton, requests: [large, execute('insert into t values (1)')] });
     const socket = connect(own.server.port, '127.0.0.1');
@@ -133,8 +133,8 @@ describe('a result that nobody takes', () => {
     await expect.poll(() => engine.waitingWriters).toBe(1);
     socket.destroy();
     await expect.poll(() => engine.waitingWriters).toBe(0);
-    const answer = await ask([execute('rollback'), large, { type: 'close' }], holder.body.baton);
-    expect(answer.body.results[1].type).toBe('ok');
+    const response = await request([execute('rollback'), large, { type: 'close' }], primary.body.baton);
+    expect(response.body.results[1].type).toBe('ok');
     await own.close();
   });
 });

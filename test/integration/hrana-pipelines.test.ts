@@ -176,14 +176,14 @@ describe('pipelines', () => {
     ['a baton of another type', { baton: 5, requests: [] }],
     ['a baton of nobody', { baton: 'AAAA', requests: [] }],
   ])('answer 400 to %s', async (_name, body) => {
-    const answer = await postJson(`${url}/v2/pipeline`, body);
-    expect(answer.status).toBe(400);
-    expect(answer.body.code).toMatch(/BAD_REQUEST|BATON_INVALID/);
+    const response = await postJson(`${url}/v2/pipeline`, body);
+    expect(response.status).toBe(400);
+    expect(response.body.code).toMatch(/BAD_REQUEST|BATON_INVALID/);
   });
 
   it('speak version 2 without what version 3 brought', async () => {
-    const answer = await pipeline([{ type: 'get_autocommit' }], null, 'v2');
-    expect(answer).toMatchObject({
+    const response = await pipeline([{ type: 'get_autocommit' }], null, 'v2');
+    expect(response).toMatchObject({
       status: 400,
       body: { message: expect.stringContaining('requires version 3') },
     });
@@ -232,15 +232,15 @@ describe('a statement that writes and returns too much', () => {
 describe('consistency', () => {
   it('goes to the engine as asked by headers', async () => {
     const runs = test.engines.get('main')!.runs;
-    const ask = (headers: Record<string, string>) =>
+    const request = (headers: Record<string, string>) =>
       postJson(`${url}/v1/execute`, { stmt: { sql: 'select 1' } }, headers);
-    await ask({});
+    await request({});
     expect(runs.at(-1)).toEqual({ consistency: 'strong', minLsn: undefined });
-    await ask({ 'tidemark-consistency': 'session', 'tidemark-min-lsn': '17' });
+    await request({ 'tidemark-consistency': 'session', 'tidemark-min-lsn': '17' });
     expect(runs.at(-1)).toEqual({ consistency: 'session', minLsn: 17 });
-    await ask({ 'tidemark-consistency': 'snapshot' });
+    await request({ 'tidemark-consistency': 'snapshot' });
     expect(runs.at(-1)).toEqual({ consistency: 'snapshot', minLsn: undefined });
-    expect(await ask({ 'tidemark-consistency': 'eventual' })).toMatchObject({ status: 400 });
+    expect(await request({ 'tidemark-consistency': 'eventual' })).toMatchObject({ status: 400 });
   });
 });
 
@@ -248,42 +248,45 @@ describe('streams that nobody goes on with', () => {
   it('tell their transaction was rolled back, once, and go on', async () => {
     const timers = new ManualTimers();
     const own = await startTestServer({ timers });
-    const ask = (requests: unknown[], baton: string | null = null) =>
+    const request = (requests: unknown[], baton: string | null = null) =>
       postJson(`${own.url}/v2/pipeline`, { baton, requests });
     const expire = async (): Promise<void> => {
-      const other = ask([execute('begin immediate'), execute('rollback')]);
+      const other = request([execute('begin immediate'), execute('rollback')]);
       await expect.poll(() => own.engines.get('main')?.waitingWriters).toBe(1);
       await timers.pass(5_000);
       await other;
     };
-    const open = await ask([
+    const open = await request([
       execute('create table t (a)'),
       execute('begin immediate'),
       execute('insert into t values (1)'),
     ]);
     await expire();
-    const told = await ask(
+    const reported = await request(
       [execute('insert into t values (2)'), execute('insert into t values (3)')],
       open.body.baton,
     );
-    expect(told.body.results.map((result: { error: { code: string } }) => result.error.code)).toEqual([
+    expect(reported.body.results.map((result: { error: { code: string } }) => result.error.code)).toEqual([
       'TRANSACTION_TIMEOUT',
       'TRANSACTION_TIMEOUT',
     ]);
-    const after = await ask(
+    const after = await request(
       [execute('rollback'), execute('insert into t values (4)'), execute('select a from t')],
-      told.body.baton,
+      reported.body.baton,
     );
     expect(after.body.results[0].type).toBe('ok');
     expect(after.body.results[2].response.result.rows).toEqual([[integer(4)]]);
-    const again = await ask([execute('begin immediate')], after.body.baton);
+    const again = await request([execute('begin immediate')], after.body.baton);
     await expire();
-    const toldAgain = await ask([execute('insert into t values (5)')], again.body.baton);
-    expect(toldAgain.body.results[0].error.code).toBe('TRANSACTION_TIMEOUT');
-    const last = await ask([execute('insert into t values (6)')], toldAgain.body.baton);
+    const reportedAgain = await request([execute('insert into t values (5)')], again.body.baton);
+    expect(reportedAgain.body.results[0].error.code).toBe('TRANSACTION_TIMEOUT');
+    const last = await request([execute('insert into t values (6)')], reportedAgain.body.baton);
     expect(last.body.results[0].error.code).toBe('TRANSACTION_TIMEOUT');
     await timers.pass(600_000);
-    expect(await ask([], last.body.baton)).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
+    expect(await request([], last.body.baton)).toMatchObject({
+      status: 400,
+      body: { code: 'STREAM_EXPIRED' },
+    });
     await own.close();
   });
 });

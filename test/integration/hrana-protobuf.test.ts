@@ -68,7 +68,7 @@ describe.each(['http', 'ws'] as const)('over %s', (kind) => {
   });
 
   it('every kind of request has the answer that it has in JSON', async () => {
-    const told = async (version: 2 | 3) =>
+    const reported = async (version: 2 | 3) =>
       withStream(kind, version, async (stream, client) => {
         await stream.sequence('drop table if exists p; create table p (id integer primary key, name text)');
         const owner = (kind === 'http' ? stream : client) as HttpStream | WsClient;
@@ -89,7 +89,7 @@ describe.each(['http', 'ws'] as const)('over %s', (kind) => {
           refused: await stream.query('select * from nowhere').catch((error: unknown) => error),
         };
       });
-    const [protobuf, json] = [await told(3), await told(2)];
+    const [protobuf, json] = [await reported(3), await reported(2)];
     expect(protobuf).toEqual(json);
     expect(protobuf).toMatchObject({
       ran: { affectedRowCount: 1, lastInsertRowid: 1n },

@@ -8,7 +8,7 @@ import { peerHeaders } from '../../compute-node/peers/peer-key.ts';
 import { type Balancer, startBalancer } from '../support/balancer.ts';
 import { execute, integer } from '../support/hrana-requests.ts';
 import {
-  type JsonAnswer,
+  type JsonResponse,
   postJson,
   RawWs,
   settled,
@@ -22,7 +22,7 @@ const SECRET = 'of the cluster';
 const engine = new MemoryEngine();
 
 const startNode = (name: string, options: TestServerOptions = {}): Promise<TestServer> =>
-  startTestServer({ engine, member: { life: `${name}~00000001`, secret: SECRET }, ...options });
+  startTestServer({ engine, member: { incarnation: `${name}~00000001`, secret: SECRET }, ...options });
 
 let first: TestServer;
 let second: TestServer;
@@ -44,9 +44,9 @@ const pipeline = (
   requests: unknown[],
   baton: string | null = null,
   headers: Record<string, string> = {},
-): Promise<JsonAnswer> => postJson(`${url}/v2/pipeline`, { baton, requests }, headers);
+): Promise<JsonResponse> => postJson(`${url}/v2/pipeline`, { baton, requests }, headers);
 
-const rowsOf = (answer: JsonAnswer): unknown => answer.body.results.at(-1).response.result.rows;
+const rowsOf = (response: JsonResponse): unknown => response.body.results.at(-1).response.result.rows;
 
 describe('a stream at another compute node', () => {
   it('goes on with its transaction, and answers as if it were here', async () => {
@@ -155,9 +155,9 @@ describe('a compute node that is gone', () => {
     const third = await startNode('three');
     const { body } = await pipeline(third, [execute('begin')]);
     await third.close();
-    const told = await pipeline(first, [execute('commit')], body.baton);
-    expect(told).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
-    expect(told.body.message).toContain('rolled back');
+    const reported = await pipeline(first, [execute('commit')], body.baton);
+    expect(reported).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
+    expect(reported.body.message).toContain('rolled back');
   });
 
   it('leaves a stream with nothing to lose to any other node, where it reads strongly and has no counts', async () => {
@@ -181,10 +181,13 @@ describe('a compute node that is gone', () => {
     const { port } = third.server;
     const { body } = await pipeline(third, [execute('begin')]);
     await third.close();
-    const next = await startNode('three', { port, member: { life: 'three~00000002', secret: SECRET } });
+    const next = await startNode('three', {
+      port,
+      member: { incarnation: 'three~00000002', secret: SECRET },
+    });
     for (const node of [first, next]) {
-      const told = await pipeline(node, [execute('commit')], body.baton);
-      expect(told).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
+      const reported = await pipeline(node, [execute('commit')], body.baton);
+      expect(reported).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
     }
     await next.close();
   });
@@ -193,10 +196,10 @@ describe('a compute node that is gone', () => {
     const third = await startNode('three', { hranaLimits: { closeTimeoutMs: 50 } });
     const { body } = await pipeline(third, [execute('select 1')]);
     const blocker = await pipeline(first, [execute('begin immediate')]);
-    const told = pipeline(second, [execute('create table never (a)')], body.baton);
+    const reported = pipeline(second, [execute('create table never (a)')], body.baton);
     await expect.poll(() => engine.waitingWriters).toBe(1);
     await third.close();
-    expect(await told).toMatchObject({ status: 503, body: { code: 'OUTCOME_UNKNOWN' } });
+    expect(await reported).toMatchObject({ status: 503, body: { code: 'OUTCOME_UNKNOWN' } });
     await pipeline(first, [execute('rollback'), { type: 'close' }], blocker.body.baton);
   });
 });
@@ -212,10 +215,10 @@ describe('a compute node that falls silent', () => {
     });
     const { body } = await pipeline(first, [execute('select 1')]);
     const blocker = await pipeline(first, [execute('begin immediate')]);
-    const told = pipeline(entry, [execute('create table never (a)')], body.baton);
+    const reported = pipeline(entry, [execute('create table never (a)')], body.baton);
     await expect.poll(() => engine.waitingWriters).toBe(1);
     fallSilent();
-    expect(await told).toMatchObject({ status: 503, body: { code: 'OUTCOME_UNKNOWN' } });
+    expect(await reported).toMatchObject({ status: 503, body: { code: 'OUTCOME_UNKNOWN' } });
     await pipeline(first, [execute('rollback'), { type: 'close' }], blocker.body.baton);
     await entry.close();
   });
@@ -226,12 +229,12 @@ describe('a path that names a label', () => {
   let entry: TestServer;
 
   beforeAll(async () => {
-    const life = 'reports~00000001';
+    const incarnation = 'reports~00000001';
     reports = await startNode('reports', { findLabelled: () => Promise.resolve(null) });
     // At the address of the first of them is somebody else by now.
     const nodes = [
-      { life: 'gone~00000001', url: first.url },
-      { life, url: reports.url },
+      { incarnation: 'gone~00000001', url: first.url },
+      { incarnation, url: reports.url },
     ];
     entry = await startNode('entry', {
       findLabelled: (label) => Promise.resolve(label === 'reports' ? nodes : []),
@@ -272,17 +275,17 @@ describe('a path that names a label', () => {
   it('takes WebSockets', async () => {
     const socket = await RawWs.open(`${entry.wsUrl}/main~reports`);
     await socket.ask({ type: 'open_stream', stream_id: 1 });
-    const answer = await socket.execute(1, 'select 6');
-    expect(answer.response.result.rows).toEqual([[integer(6)]]);
+    const response = await socket.execute(1, 'select 6');
+    expect(response.response.result.rows).toEqual([[integer(6)]]);
     expect([entry.server.webSockets, reports.server.webSockets]).toEqual([0, 1]);
     socket.close();
     await expect.poll(() => reports.server.webSockets).toBe(0);
   });
 
   it('is refused where no compute node has it', async () => {
-    const answer = await pipeline({ url: `${entry.url}/main~none` }, [execute('select 1')]);
-    expect(answer).toMatchObject({ status: 503, body: { code: 'UNAVAILABLE' } });
-    expect(answer.body.message).toContain('--label none');
+    const response = await pipeline({ url: `${entry.url}/main~none` }, [execute('select 1')]);
+    expect(response).toMatchObject({ status: 503, body: { code: 'UNAVAILABLE' } });
+    expect(response.body.message).toContain('--label none');
     await expect(RawWs.open(`${entry.wsUrl}/main~none`)).rejects.toThrow('503');
   });
 });
@@ -304,16 +307,16 @@ describe('who may go on with a stream', () => {
   it('is no stranger that calls itself a compute node', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     for (const shown of [peerHeaders('guessed', 'one~00000001'), peerHeaders(SECRET, 'two~00000001')]) {
-      const answer = await pipeline(first, [execute('select 1')], body.baton, shown);
-      expect(answer).toMatchObject({ status: 401, body: { code: 'UNAUTHORIZED' } });
+      const response = await pipeline(first, [execute('select 1')], body.baton, shown);
+      expect(response).toMatchObject({ status: 401, body: { code: 'UNAUTHORIZED' } });
     }
   });
 
   it('passes a request on once', async () => {
     const { body } = await pipeline(first, [execute('select 1')]);
     const shown = peerHeaders(SECRET, 'two~00000001');
-    const answer = await pipeline(second, [execute('select 1')], body.baton, shown);
-    expect(answer).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
+    const response = await pipeline(second, [execute('select 1')], body.baton, shown);
+    expect(response).toMatchObject({ status: 400, body: { code: 'STREAM_EXPIRED' } });
     expect((await pipeline(first, [execute('select 1')], body.baton)).status).toBe(200);
   });
 });
@@ -324,7 +327,7 @@ function cursor(
   baton: string,
 ): Promise<{ readonly lines: readonly unknown[]; readonly trailers: NodeJS.Dict<string> }> {
   return new Promise((resolve, reject) => {
-    const asked = httpRequest(`${url}/v3/cursor`, { method: 'POST' }, (response) => {
+    const requested = httpRequest(`${url}/v3/cursor`, { method: 'POST' }, (response) => {
       let text = '';
       response.setEncoding('utf8').on('data', (chunk: string) => {
         text += chunk;
@@ -334,7 +337,7 @@ function cursor(
         resolve({ lines: lines.map((line) => JSON.parse(line)), trailers: response.trailers });
       });
     });
-    asked.on('error', reject);
-    asked.end(JSON.stringify({ baton, batch: { steps: [{ stmt: { sql } }] } }));
+    requested.on('error', reject);
+    requested.end(JSON.stringify({ baton, batch: { steps: [{ stmt: { sql } }] } }));
   });
 }

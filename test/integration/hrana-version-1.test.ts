@@ -76,8 +76,8 @@ describe('version 1 and the legacy interface', () => {
 
   it('keep nothing of a transaction that is not ended, and say so', async () => {
     await one('create table unended (a)');
-    const answer = await postJson(url, { statements: ['begin', 'insert into unended values (1)'] });
-    expect(answer).toMatchObject({
+    const response = await postJson(url, { statements: ['begin', 'insert into unended values (1)'] });
+    expect(response).toMatchObject({
       status: 400,
       body: { message: expect.stringContaining('left a transaction open') },
     });

@@ -19,7 +19,7 @@ afterAll(() => test.close());
 
 const text = (value: string) => ({ type: 'text', value });
 const integer = (value: number) => ({ type: 'integer', value: `${value}` });
-const rowsOf = (answer: { response: { result: { rows: unknown } } }) => answer.response.result.rows;
+const rowsOf = (response: { response: { result: { rows: unknown } } }) => response.response.result.rows;
 const ENDLESS =
   'with recursive c(n) as (select 1 union all select n+1 from c) select n, hex(zeroblob(500)) from c';
 
@@ -163,32 +163,35 @@ describe('hello', () => {
 describe('requests', () => {
   it('of every kind', async () => {
     const raw = await openStream();
-    const ask = async (request: object) => (await raw.ask({ stream_id: 0, ...request })).response;
-    await ask({
+    const sendRequest = async (request: object) => (await raw.ask({ stream_id: 0, ...request })).response;
+    await sendRequest({
       type: 'sequence',
       sql: 'create table w (id integer primary key, v); insert into w (v) values (10)',
     });
-    expect(await ask({ type: 'store_sql', sql_id: 5, sql: 'select v from w where id = ?' })).toEqual({
+    expect(await sendRequest({ type: 'store_sql', sql_id: 5, sql: 'select v from w where id = ?' })).toEqual({
       type: 'store_sql',
     });
-    expect((await ask({ type: 'execute', stmt: { sql_id: 5, args: [integer(1)] } })).result.rows).toEqual([
-      [integer(10)],
-    ]);
-    expect((await ask({ type: 'describe', sql_id: 5 })).result).toMatchObject({
+    expect(
+      (await sendRequest({ type: 'execute', stmt: { sql_id: 5, args: [integer(1)] } })).result.rows,
+    ).toEqual([[integer(10)]]);
+    expect((await sendRequest({ type: 'describe', sql_id: 5 })).result).toMatchObject({
       params: [{ name: null }],
       is_readonly: true,
     });
-    expect(await ask({ type: 'close_sql', sql_id: 5 })).toEqual({ type: 'close_sql' });
-    expect(await ask({ type: 'close_sql', sql_id: 5 })).toEqual({ type: 'close_sql' });
+    expect(await sendRequest({ type: 'close_sql', sql_id: 5 })).toEqual({ type: 'close_sql' });
+    expect(await sendRequest({ type: 'close_sql', sql_id: 5 })).toEqual({ type: 'close_sql' });
     const batch = {
       steps: [
         { stmt: { sql: 'begin' } },
         { stmt: { sql: 'select 1' }, condition: { type: 'not', cond: { type: 'is_autocommit' } } },
       ],
     };
-    expect((await ask({ type: 'batch', batch })).result.step_results[1].rows).toEqual([[integer(1)]]);
-    expect(await ask({ type: 'get_autocommit' })).toEqual({ type: 'get_autocommit', is_autocommit: false });
-    expect(await ask({ type: 'close_stream' })).toEqual({ type: 'close_stream' });
+    expect((await sendRequest({ type: 'batch', batch })).result.step_results[1].rows).toEqual([[integer(1)]]);
+    expect(await sendRequest({ type: 'get_autocommit' })).toEqual({
+      type: 'get_autocommit',
+      is_autocommit: false,
+    });
+    expect(await sendRequest({ type: 'close_stream' })).toEqual({ type: 'close_stream' });
     raw.close();
   });
 
@@ -209,10 +212,10 @@ describe('requests', () => {
     }
     raw.post({ type: 'execute', stream_id: 1, stmt: { sql: 'select group_concat(a) from ord' } });
     raw.post({ type: 'close_stream', stream_id: 1 });
-    const answers = [];
-    for (let i = 0; i < 24; i++) answers.push(await raw.next());
-    expect(answers.map((answer) => answer.request_id)).toEqual(answers.map((_, i) => i + 1));
-    expect(rowsOf(answers[22])).toEqual([[text('0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19')]]);
+    const responses = [];
+    for (let i = 0; i < 24; i++) responses.push(await raw.next());
+    expect(responses.map((response) => response.request_id)).toEqual(responses.map((_, i) => i + 1));
+    expect(rowsOf(responses[22])).toEqual([[text('0,1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19')]]);
 
     await raw.ask({ type: 'open_stream', stream_id: 1 });
     await raw.ask({ type: 'open_stream', stream_id: 2 });
@@ -314,9 +317,9 @@ describe('volumes', () => {
     raw.post({ type: 'open_stream', stream_id: 1 });
     raw.post({ type: 'execute', stream_id: 1, stmt: { sql: 'select 1' } });
     raw.post({ type: 'close_stream', stream_id: 1 });
-    const answers = [await raw.next(), await raw.next(), await raw.next()];
-    answers.sort((x, y) => x.request_id - y.request_id);
-    expect(answers).toMatchObject([
+    const responses = [await raw.next(), await raw.next(), await raw.next()];
+    responses.sort((x, y) => x.request_id - y.request_id);
+    expect(responses).toMatchObject([
       { error: { code: 'VOLUME_NOT_FOUND' } },
       { error: { code: 'VOLUME_NOT_FOUND' } },
       { response: { type: 'close_stream' } },
@@ -426,10 +429,10 @@ describe('cursors', () => {
     raw.post({ type: 'fetch_cursor', cursor_id: 7, max_count: 1 });
     raw.post({ type: 'close_cursor', cursor_id: 7 });
     raw.post({ type: 'close_stream', stream_id: 0 });
-    const answers = [];
-    for (let i = 0; i < 5; i++) answers.push(await raw.next());
-    answers.sort((a, b) => a.request_id - b.request_id);
-    expect(answers.map(({ type, error }) => error?.code ?? type)).toEqual([
+    const responses = [];
+    for (let i = 0; i < 5; i++) responses.push(await raw.next());
+    responses.sort((a, b) => a.request_id - b.request_id);
+    expect(responses.map(({ type, error }) => error?.code ?? type)).toEqual([
       'OVERLOADED',
       'STREAM_CLOSED',
       'STREAM_CLOSED',
@@ -537,17 +540,17 @@ describe('a cursor that is fetched from slowly', () => {
 
 describe('disconnection', () => {
   it('rolls back at once and leaves the queue of writers', async () => {
-    const holder = await openStream();
-    await holder.execute(0, 'create table disc (a)');
-    await holder.execute(0, 'begin immediate');
-    await holder.execute(0, 'insert into disc values (1)');
+    const primary = await openStream();
+    await primary.execute(0, 'create table disc (a)');
+    await primary.execute(0, 'begin immediate');
+    await primary.execute(0, 'insert into disc values (1)');
     const waiter = await openStream();
     waiter.post({ type: 'execute', stream_id: 0, stmt: { sql: 'insert into disc values (2)' } });
     const engine = test.engines.get('main')!;
     await expect.poll(() => engine.waitingWriters).toBe(1);
     waiter.webSocket.terminate();
     await expect.poll(() => engine.waitingWriters).toBe(0);
-    holder.webSocket.terminate();
+    primary.webSocket.terminate();
     const reader = await openStream();
     await expect
       .poll(async () => rowsOf(await reader.execute(0, 'select count(*) from disc')))
@@ -568,10 +571,10 @@ describe('backpressure', () => {
   it('stops reading requests while too many wait for their answers', async () => {
     const own = await startTestServer({ hranaLimits: { maxOutstandingRequestBytes: 400_000 } });
     const engine = own.engines.get('main')!;
-    const holder = await RawWs.open(own.wsUrl);
-    await holder.ask({ type: 'open_stream', stream_id: 0 });
-    await holder.execute(0, 'create table t (a)');
-    await holder.execute(0, 'begin immediate');
+    const primary = await RawWs.open(own.wsUrl);
+    await primary.ask({ type: 'open_stream', stream_id: 0 });
+    await primary.execute(0, 'create table t (a)');
+    await primary.execute(0, 'begin immediate');
     const raw = await RawWs.open(own.wsUrl);
     const pad = 'x'.repeat(100_000);
     for (let i = 0; i < 100; i++) {
@@ -581,7 +584,7 @@ describe('backpressure', () => {
     await expect.poll(() => engine.waitingWriters).toBeGreaterThan(2);
     await new Promise((resolve) => setTimeout(resolve, 100));
     expect(own.sessions.count).toBeLessThan(20);
-    await holder.execute(0, 'rollback');
+    await primary.execute(0, 'rollback');
     for (let i = 0; i < 200; i++) expect((await raw.next()).type).toBe('response_ok');
     await own.close();
   });
@@ -600,9 +603,11 @@ describe('backpressure', () => {
         raw.post({ type: 'fetch_cursor', cursor_id: i, max_count: 1000 });
     }
     const commit = raw.post({ type: 'execute', stream_id: 0, stmt: { sql: 'commit' } });
-    const answers = [];
-    for (let i = 0; i < 150 * 12 + 1; i++) answers.push(await raw.next());
-    expect(answers.find((answer) => answer.request_id === commit)).toMatchObject({ type: 'response_ok' });
+    const responses = [];
+    for (let i = 0; i < 150 * 12 + 1; i++) responses.push(await raw.next());
+    expect(responses.find((response) => response.request_id === commit)).toMatchObject({
+      type: 'response_ok',
+    });
     await own.close();
   });
 
@@ -648,17 +653,17 @@ describe('a client that does not read its answers', () => {
 describe('the end of the server', () => {
   it('lets running requests finish and says 1001', async () => {
     const own = await startTestServer();
-    const holder = await RawWs.open(own.wsUrl);
-    await holder.ask({ type: 'open_stream', stream_id: 0 });
-    await holder.execute(0, 'create table t (a)');
-    await holder.execute(0, 'begin immediate');
+    const primary = await RawWs.open(own.wsUrl);
+    await primary.ask({ type: 'open_stream', stream_id: 0 });
+    await primary.execute(0, 'create table t (a)');
+    await primary.execute(0, 'begin immediate');
     const writer = await RawWs.open(own.wsUrl);
     await writer.ask({ type: 'open_stream', stream_id: 0 });
     writer.post({ type: 'execute', stream_id: 0, stmt: { sql: 'insert into t values (1)' } });
     await expect.poll(() => own.engines.get('main')!.waitingWriters).toBe(1);
     const closing = own.server.close();
     writer.post({ type: 'execute', stream_id: 0, stmt: { sql: 'insert into t values (2)' } });
-    expect(await holder.closed).toMatchObject({ code: 1001 });
+    expect(await primary.closed).toMatchObject({ code: 1001 });
     expect(await writer.next()).toMatchObject({ type: 'response_ok' });
     expect(await writer.closed).toMatchObject({ code: 1001 });
     await closing;

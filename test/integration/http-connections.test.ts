@@ -26,20 +26,20 @@ describe('HTTP', () => {
   /** Answers to `requests`, sent one after another over one connection. */
   const converse = async (...requests: string[]): Promise<string[]> => {
     const socket = connect(test.server.port, '127.0.0.1');
-    const answers: string[] = [];
+    const responses: string[] = [];
     for (const request of requests) {
       socket.write(request);
-      answers.push(await new Promise((resolve) => socket.once('data', (data) => resolve(String(data)))));
+      responses.push(await new Promise((resolve) => socket.once('data', (data) => resolve(String(data)))));
     }
     socket.destroy();
-    return answers;
+    return responses;
   };
   const body = '{"statements": ["select 42"]}';
   const h2c =
     'host: x\r\nconnection: Upgrade, HTTP2-Settings\r\nupgrade: h2c\r\nhttp2-settings: AAMAAABk\r\n';
 
   it('is answered although the client would rather speak HTTP/2, and the connection lives', async () => {
-    const answers = await converse(
+    const responses = await converse(
       `POST / HTTP/1.1\r\n${h2c}content-length: ${body.length}\r\n\r\n${body}`,
       `GET /v2 HTTP/1.1\r\n${h2c}\r\n`,
       `POST / HTTP/1.1\r\n${h2c}transfer-encoding: chunked\r\n\r\n1d\r\n${body}\r\n0\r\nx-trailer: 1\r\n\r\n`,
@@ -47,21 +47,21 @@ describe('HTTP', () => {
       `GET /-/status HTTP/1.1\r\n${h2c}\r\n`,
       `POST / HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: websocket\r\ncontent-length: ${body.length}\r\n\r\n${body}`,
     );
-    expect(answers.map((answer) => /^HTTP\/1.1 (\d+)/.exec(answer)?.[1])).toEqual([
+    expect(responses.map((response) => /^HTTP\/1.1 (\d+)/.exec(response)?.[1])).toEqual([
       ...['200', '200', '200', '204', '200', '200'],
     ]);
-    for (const at of [0, 2, 5]) expect(answers[at]).toContain('[[42]]');
+    for (const at of [0, 2, 5]) expect(responses[at]).toContain('[[42]]');
   });
 
   it('takes a body that waits to be asked for, and targets with an origin', async () => {
-    const [go, answer, absolute, server] = await converse(
+    const [go, response, absolute, server] = await converse(
       `POST / HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: ${body.length}\r\n\r\n`,
       body,
       'GET http://x:1/v3?a=/b HTTP/1.1\r\nhost: x\r\n\r\n',
       'OPTIONS * HTTP/1.1\r\nhost: x\r\n\r\n',
     );
     expect(go).toContain('100 Continue');
-    expect(answer).toContain('[[42]]');
+    expect(response).toContain('[[42]]');
     expect(absolute).toContain('Hrana over HTTP');
     expect(server).toContain('HTTP/1.1 204');
   });
@@ -78,8 +78,8 @@ describe('HTTP', () => {
 
 describe('limits and damage', () => {
   it.each([1_100_000, 80_000_000])('tell a client that sends %i bytes what the limit is', async (size) => {
-    const answer = await postJson(`${url}/v2/pipeline`, { pad: 'x'.repeat(size) });
-    expect(answer).toMatchObject({
+    const response = await postJson(`${url}/v2/pipeline`, { pad: 'x'.repeat(size) });
+    expect(response).toMatchObject({
       status: 413,
       body: { code: 'TOO_LARGE', message: expect.stringContaining('larger than 1 MiB') },
     });
@@ -102,26 +102,26 @@ describe('limits and damage', () => {
           socket.write(piece, (error) => (error == null ? resolve() : reject(error))),
         );
       }
-      let answer = '';
-      for await (const chunk of socket) answer += String(chunk);
-      expect(answer).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
-      expect(JSON.parse(answer.slice(answer.indexOf('\r\n\r\n')))).toHaveProperty('code');
+      let response = '';
+      for await (const chunk of socket) response += String(chunk);
+      expect(response).toMatch(new RegExp(`^HTTP/1.1 ${status} `));
+      expect(JSON.parse(response.slice(response.indexOf('\r\n\r\n')))).toHaveProperty('code');
     },
   );
 
   it('read a body as UTF-8, or not at all', async () => {
-    const ask = async (body: Uint8Array) => {
+    const request = async (body: Uint8Array) => {
       const response = await fetch(url, { method: 'POST', body: new Uint8Array(body) });
       return { status: response.status, body: await response.json() };
     };
     const text = `{"statements": ["select 'é'"]}`;
-    expect(await ask(Buffer.from(`\ufeff${text}`))).toMatchObject({
+    expect(await request(Buffer.from(`\ufeff${text}`))).toMatchObject({
       status: 200,
       body: [{ results: { rows: [['é']] } }],
     });
     for (const encoding of ['latin1', 'utf16le'] as const) {
       expect(
-        await ask(Buffer.from(`\ufeff${text}`.slice(encoding === 'latin1' ? 1 : 0), encoding)),
+        await request(Buffer.from(`\ufeff${text}`.slice(encoding === 'latin1' ? 1 : 0), encoding)),
       ).toMatchObject({
         status: 400,
         body: { code: 'BAD_REQUEST', message: expect.stringContaining('not in UTF-8') },
@@ -132,12 +132,14 @@ describe('limits and damage', () => {
   const compressed = { gzip: gzipSync, br: brotliCompressSync, deflate: deflateSync, raw: deflateRawSync };
   it.each(Object.entries(compressed))('read a body in %s', async (name, compress) => {
     const headers = { 'content-encoding': name === 'raw' ? 'deflate' : name };
-    const ask = async (body: string) => {
+    const request = async (body: string) => {
       const response = await fetch(url, { method: 'POST', headers, body: new Uint8Array(compress(body)) });
       return { status: response.status, body: await response.json() };
     };
-    expect(await ask('{"statements": ["select 5"]}')).toMatchObject({ body: [{ results: { rows: [[5]] } }] });
-    expect(await ask(`{"pad": "${'x'.repeat(2_000_000)}"}`)).toMatchObject({ status: 413 });
+    expect(await request('{"statements": ["select 5"]}')).toMatchObject({
+      body: [{ results: { rows: [[5]] } }],
+    });
+    expect(await request(`{"pad": "${'x'.repeat(2_000_000)}"}`)).toMatchObject({ status: 413 });
   });
 
   it('refuse a body in another compression, or one that is not what it says', async () => {
@@ -153,7 +155,7 @@ describe('limits and damage', () => {
     ['in the middle of its next request', 'GET /he'],
   ])('close the stream of a client that goes away %s', async (_when, next) => {
     await one('create table if not exists gone (a)');
-    const holder = await pipeline([execute('begin immediate')]);
+    const primary = await pipeline([execute('begin immediate')]);
     const body = JSON.stringify({ requests: [execute('insert into gone values (1)')] });
     const socket = connect(test.server.port, '127.0.0.1');
     const head = `POST /v2/pipeline HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`;
@@ -162,17 +164,17 @@ describe('limits and damage', () => {
     await expect.poll(() => engine.waitingWriters).toBe(1);
     socket.destroy();
     await expect.poll(() => engine.waitingWriters).toBe(0);
-    await pipeline([execute('rollback'), { type: 'close' }], holder.body.baton);
+    await pipeline([execute('rollback'), { type: 'close' }], primary.body.baton);
     expect((await one('select count(*) from gone')).response.result.rows).toEqual([[integer(0)]]);
   });
 
   it('survive garbage instead of HTTP', async () => {
     const socket = connect(test.server.port, '127.0.0.1');
     socket.write('\x16\x03\x01garbage\r\n\r\n');
-    const answer = await new Promise<string>((resolve) =>
+    const response = await new Promise<string>((resolve) =>
       socket.once('data', (data) => resolve(data.toString())),
     );
-    expect(answer).toContain('400');
+    expect(response).toContain('400');
     socket.destroy();
   });
 });
@@ -197,11 +199,11 @@ describe('a connection that breaks off or talks nonsense', () => {
   ])('is told so %s, also when it was kept alive', async (_where, half) => {
     const own = await startTestServer({ hranaLimits: { receiveRequestMs: 300 } });
     const socket = connect(own.server.port, '127.0.0.1');
-    const answers = allFrom(socket);
+    const responses = allFrom(socket);
     socket.write('GET /health HTTP/1.1\r\nhost: x\r\n\r\n');
     await new Promise((resolve) => socket.once('data', resolve));
     socket.write(half);
-    expect((await answers).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 408']);
+    expect((await responses).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 408']);
     await own.close();
   });
 
@@ -218,10 +220,10 @@ describe('a connection that breaks off or talks nonsense', () => {
     socket.write(post('/-/upload', 'half', 8));
     await new Promise((resolve) => setTimeout(resolve, 700));
     socket.write('half');
-    const answer = await new Promise<string>((resolve) =>
+    const reply = await new Promise<string>((resolve) =>
       socket.once('data', (data) => resolve(data.toString())),
     );
-    expect(answer).toMatch(/^HTTP\/1.1 200.*taken/s);
+    expect(reply).toMatch(/^HTTP\/1.1 200.*taken/s);
     socket.destroy();
     await own.close();
   });
@@ -229,18 +231,18 @@ describe('a connection that breaks off or talks nonsense', () => {
   it('gets no second answer into the one that is under way', async () => {
     const endless = 'with recursive c(n) as (select 1 union all select n+1 from c) select n from c';
     const socket = connect(test.server.port, '127.0.0.1');
-    const answers = allFrom(socket);
+    const responses = allFrom(socket);
     socket.write(post('/v3/cursor', JSON.stringify({ batch: { steps: [{ stmt: { sql: endless } }] } })));
     await new Promise((resolve) => socket.once('data', resolve));
     socket.write('garbage\r\n\r\n');
-    expect((await answers).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200']);
+    expect((await responses).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200']);
     await expect.poll(() => test.sessions.busyCount).toBe(0);
   });
 
   it('gets the answer to what it had asked before', async () => {
     const socket = connect(test.server.port, '127.0.0.1');
-    const answers = allFrom(socket);
+    const responses = allFrom(socket);
     socket.write(`${post('/', '{"statements":["select 17"]}')}garbage\r\n\r\n`);
-    expect(await answers).toMatch(/^HTTP\/1.1 200.*\[\[17\]\].*\]$/s);
+    expect(await responses).toMatch(/^HTTP\/1.1 200.*\[\[17\]\].*\]$/s);
   });
 });

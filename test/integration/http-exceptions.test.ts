@@ -16,10 +16,10 @@ let second: TestServer;
 beforeAll(async () => {
   const engine = new MemoryEngine();
   const secret = 'of the cluster';
-  second = await startTestServer({ engine, member: { life: 'two~00000001', secret } });
+  second = await startTestServer({ engine, member: { incarnation: 'two~00000001', secret } });
   first = await startTestServer({
     engine,
-    member: { life: 'one~00000001', secret },
+    member: { incarnation: 'one~00000001', secret },
     acceptPeer: () => Promise.reject(new Error('a bug')),
     admin: (request, response) => {
       if (request.url === '/-/value') toLsn(-1);

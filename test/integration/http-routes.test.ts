@@ -84,10 +84,10 @@ describe('volumes and pages', () => {
 
   it('are not for pages of foreign origins, however the path is written', async () => {
     const headers = { origin: 'https://evil.example', 'content-type': 'text/plain' };
-    const asked = await postJson(`${url}/`, { statements: ['drop volume main'] }, headers);
-    expect(asked).toMatchObject({ status: 403, body: { code: 'FORBIDDEN' } });
+    const requested = await postJson(`${url}/`, { statements: ['drop volume main'] }, headers);
+    expect(requested).toMatchObject({ status: 403, body: { code: 'FORBIDDEN' } });
     // The page learns why.
-    expect(asked.headers.get('access-control-allow-origin')).toBe('*');
+    expect(requested.headers.get('access-control-allow-origin')).toBe('*');
     for (const path of ['/-/volumes/main/backtrack', '//-/-/tree', '/-/-/tree']) {
       const administered = await postJson(url + path, { to: '-23h' }, headers);
       expect(administered).toMatchObject({ status: 403, body: { code: 'FORBIDDEN' } });
@@ -115,15 +115,15 @@ describe('authorization and the end', () => {
       token: 'secret',
       admin: (_request, response) => void response.end(),
     });
-    const ask = (path: string, headers = {}) =>
+    const request = (path: string, headers = {}) =>
       postJson(own.url + path, { requests: [], statements: [] }, headers);
     for (const path of ['/v2/pipeline', '/', '/-/status']) {
-      const answer = await fetch(own.url + path, { method: 'POST', body: '{}' });
-      expect(answer.status).toBe(401);
-      expect(answer.headers.get('www-authenticate')).toBe('Bearer');
+      const response = await fetch(own.url + path, { method: 'POST', body: '{}' });
+      expect(response.status).toBe(401);
+      expect(response.headers.get('www-authenticate')).toBe('Bearer');
     }
-    expect((await ask('/v2/pipeline', { authorization: 'Bearer wrong' })).body.code).toBe('UNAUTHORIZED');
-    expect((await ask('/v2/pipeline', { authorization: 'Bearer secret' })).status).toBe(200);
+    expect((await request('/v2/pipeline', { authorization: 'Bearer wrong' })).body.code).toBe('UNAUTHORIZED');
+    expect((await request('/v2/pipeline', { authorization: 'Bearer secret' })).status).toBe(200);
     expect((await fetch(`${own.url}/metrics`)).status).toBe(401);
     expect((await fetch(`${own.url}/health`)).status).toBe(200);
     await own.close();
@@ -160,16 +160,16 @@ describe('authorization and the end', () => {
 
   it('lets a running request finish, then refuses', async () => {
     const own = await startTestServer();
-    const ask = (requests: unknown[], baton: string | null = null) =>
+    const request = (requests: unknown[], baton: string | null = null) =>
       postJson(`${own.url}/v2/pipeline`, { baton, requests });
-    const holder = await ask([execute('create table t (a)'), execute('begin immediate')]);
-    const waiting = ask([execute('insert into t values (1)'), { type: 'close' }]);
+    const primary = await request([execute('create table t (a)'), execute('begin immediate')]);
+    const waiting = request([execute('insert into t values (1)'), { type: 'close' }]);
     await expect.poll(() => own.engines.get('main')!.waitingWriters).toBe(1);
     const closing = own.server.close();
     await own.sessions.closeAll();
-    void holder;
-    const answer = await waiting;
-    expect(answer.status).toBe(200);
+    void primary;
+    const response = await waiting;
+    expect(response.status).toBe(200);
     await closing;
     await expect(fetch(`${own.url}/health`)).rejects.toThrow();
     await own.close();

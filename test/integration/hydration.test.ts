@@ -24,20 +24,20 @@ afterEach(async () => {
   await real.destroy();
 }, 60_000);
 
-async function asking<Result>(
+async function requesting<Result>(
   node: StorageNodeName,
-  ask: (client: GrpcStorageNodeClient) => Promise<Result>,
+  request: (client: GrpcStorageNodeClient) => Promise<Result>,
 ): Promise<Result> {
   const client = new GrpcStorageNodeClient({ nodeId: node as NodeId, address: real.addressOf(node) });
   try {
-    return await ask(client);
+    return await request(client);
   } finally {
     client.close();
   }
 }
 
 function statusOf(node: StorageNodeName): Promise<StatusReply> {
-  return asking(node, (client) => client.call('status', { clusterId: '' }, { timeoutMs: 2_000 }));
+  return requesting(node, (client) => client.call('status', { clusterId: '' }, { timeoutMs: 2_000 }));
 }
 
 async function segmentOf(node: StorageNodeName): Promise<SegmentStatus> {
@@ -51,9 +51,9 @@ async function expectWhole(nodes: readonly StorageNodeName[]): Promise<void> {
   const look = async (): Promise<string> => {
     const statuses = await Promise.all(nodes.map(statusOf));
     const segments = statuses.flatMap((status) => status.segments);
-    const troubles = segments.filter((segment) => segment.quarantined || !segment.hydrated).length;
+    const problems = segments.filter((segment) => segment.quarantined || !segment.hydrated).length;
     const coalesced = new Set(segments.map((segment) => `${segment.scl}/${segment.coalescedLsn}`));
-    return `${segments.length} segments, ${troubles} not whole, ${coalesced.size} states`;
+    return `${segments.length} segments, ${problems} not whole, ${coalesced.size} states`;
   };
   const wanted = `${nodes.length} segments, 0 not whole, 1 states`;
   await expect.poll(look, { timeout: WHOLE_WITHIN_MS, interval: 200 }).toBe(wanted);
@@ -62,7 +62,7 @@ async function expectWhole(nodes: readonly StorageNodeName[]): Promise<void> {
 async function digestsOf(node: StorageNodeName, pageCount: number, lsn: Lsn): Promise<readonly number[]> {
   const { clusterId } = await statusOf(node);
   const { volume, pg } = await segmentOf(node);
-  return await asking(node, async (client) => {
+  return await requesting(node, async (client) => {
     const digests: number[] = [];
     for (let first = 1; first <= pageCount; first += PAGES) {
       const reply = await client.call(

@@ -26,25 +26,27 @@ async function insights(node: string): Promise<InsightsReport> {
 }
 
 it('are summed by pattern, with what was waited for', async () => {
-  const [holder, other] = NODES.map((node) => createClient({ url: cluster.url(node) })) as [
+  const [primary, other] = NODES.map((node) => createClient({ url: cluster.url(node) })) as [
     ReturnType<typeof createClient>,
     ReturnType<typeof createClient>,
   ];
-  await holder.execute('CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT)');
-  for (const client of [holder, other]) {
+  await primary.execute('CREATE TABLE note (id INTEGER PRIMARY KEY, text TEXT)');
+  for (const client of [primary, other]) {
     await client.execute({ sql: 'INSERT INTO note(text) VALUES (?)', args: [SECRET] });
     await client.execute(`INSERT INTO note(text) VALUES ('${SECRET}')`);
   }
-  await holder.execute(`SELECT * FROM note WHERE text = "${SECRET}"`);
-  await expect(holder.execute(`SELECT "${SECRET}`)).rejects.toThrow();
+  await primary.execute(`SELECT * FROM note WHERE text = "${SECRET}"`);
+  await expect(primary.execute(`SELECT "${SECRET}`)).rejects.toThrow();
   // A writer that has to wait for another one.
-  const transaction = await holder.transaction('write');
+  const transaction = await primary.transaction('write');
   await transaction.execute("INSERT INTO note(text) VALUES ('x')");
   const waiting = other.execute("UPDATE note SET text = 'waited' WHERE id = 1");
   await new Promise((resolve) => setTimeout(resolve, 600));
   await transaction.commit();
   await waiting;
-  await holder.executeMultiple(`INSERT INTO note(text) VALUES ('${SECRET}'); DELETE FROM note WHERE id = 99`);
+  await primary.executeMultiple(
+    `INSERT INTO note(text) VALUES ('${SECRET}'); DELETE FROM note WHERE id = 99`,
+  );
 
   for (const node of NODES) {
     const report = await insights(node);
@@ -74,7 +76,7 @@ it('are summed by pattern, with what was waited for', async () => {
     tookMs: expect.any(Number),
   });
   expect(log).not.toContain(SECRET);
-  for (const client of [holder, other]) client.close();
+  for (const client of [primary, other]) client.close();
 }, 60_000);
 
 it('tell of a page that came from storage', async () => {

@@ -21,19 +21,22 @@ const start = (nodes: readonly NodeId[]) => Promise.all(nodes.map((id) => cluste
 const stop = (nodes: readonly NodeId[]) => Promise.all(nodes.map((id) => cluster.stopStorage(id)));
 const rows = (volume = 'main') => sql(node, volume, 'SELECT group_concat(x) FROM t');
 
-async function ask<T>(nodeId: NodeId, question: (client: GrpcStorageNodeClient) => Promise<T>): Promise<T> {
+async function sendRequest<T>(
+  nodeId: NodeId,
+  question: (client: GrpcStorageNodeClient) => Promise<T>,
+): Promise<T> {
   const address = cluster.nodes.find((known) => known.nodeId === nodeId)?.address ?? '';
   const client = new GrpcStorageNodeClient({ nodeId, address });
   return question(client).finally(() => client.close());
 }
 
 const statusOf = (nodeId: NodeId) =>
-  ask(nodeId, (c) => c.call('status', { clusterId: '' }, { timeoutMs: 20_000 }));
+  sendRequest(nodeId, (c) => c.call('status', { clusterId: '' }, { timeoutMs: 20_000 }));
 
 /** Why the node does not vote; undefined if it does. */
 async function refusalOf(nodeId: NodeId): Promise<string | undefined> {
   const request = { clusterId: '', key: 'cluster', ballot: NO_EPOCH };
-  return (await ask(nodeId, (c) => c.call('registerPrepare', request, { timeoutMs: 20_000 }))).refusal
+  return (await sendRequest(nodeId, (c) => c.call('registerPrepare', request, { timeoutMs: 20_000 }))).refusal
     ?.message;
 }
 
@@ -46,7 +49,7 @@ beforeEach(async () => {
   await reopen();
   await node.createVolume('main');
   await sql(node, 'main', 'CREATE TABLE t AS SELECT 1 AS x, randomblob(100000) AS padding');
-  await node.timelines.clone({ name: 'main', moment: null }, 'copy');
+  await node.timelines.clone({ name: 'main', pointInTime: null }, 'copy');
   await rows('copy');
   await stop(BEHIND);
   await sql(node, 'main', 'INSERT INTO t (x) VALUES (2)');

@@ -41,18 +41,18 @@ async function lsnOf(volume: string): Promise<number> {
   return Number(response.headers.get('tidemark-lsn'));
 }
 
-interface Told {
+interface Reported {
   readonly kind: string;
   readonly key: unknown;
 }
 
 /** Rows alone. */
-async function differing(from: string, to: string): Promise<readonly Told[]> {
+async function differing(from: string, to: string): Promise<readonly Reported[]> {
   const body = JSON.stringify({ from, to, table: 'city' });
   const response = await fetch(`${cluster.url()}/-/diff`, { method: 'POST', body });
   const lines = (await response.text()).trim().split('\n');
-  const told = lines.map((line) => JSON.parse(line) as Told);
-  return told.filter(({ kind }) => kind === 'insert' || kind === 'update' || kind === 'delete');
+  const reported = lines.map((line) => JSON.parse(line) as Reported);
+  return reported.filter(({ kind }) => kind === 'insert' || kind === 'update' || kind === 'delete');
 }
 
 async function rowsOf(from: Client, sql: string): Promise<unknown[][]> {
@@ -196,8 +196,8 @@ describe('a clone merged into what it was made from', () => {
     await right.execute("update city set name = 'right' where id in (601, 602)");
     parent.close();
     await main.execute('drop volume parent');
-    const told = await differing('left', 'right');
-    expect(told.map(({ kind, key }) => [kind, key])).toEqual([
+    const reported = await differing('left', 'right');
+    expect(reported.map(({ kind, key }) => [kind, key])).toEqual([
       ['update', [600]],
       ['update', [601]],
       ['update', [602]],

@@ -15,20 +15,20 @@ import type { Client } from '../../client/types.ts';
 import { buildChanged, clockAhead } from '../support/changed-build.ts';
 import { builtPackage } from '../support/client-target.ts';
 
-interface Answer {
+interface Reply {
   /** Or a moment of one. */
   readonly volume: string;
   readonly sql: string;
   readonly rows: readonly unknown[][];
 }
 
-interface Answers {
+interface Responses {
   readonly encryptionKey?: string | null;
   /** Rows of `last_words` that were acknowledged before the power went. */
   readonly lastWords: readonly number[];
   /** Moments that only the volume's window keeps. */
-  readonly passing: readonly Answer[];
-  readonly kept: readonly Answer[];
+  readonly passing: readonly Reply[];
+  readonly kept: readonly Reply[];
 }
 
 const DAYS_AHEAD = 10;
@@ -49,7 +49,7 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     db = await (await builtPackage(dist)).open({ directory: join(folder, 'data'), intMode: 'string' });
     return db;
   };
-  const ask = async (volume: string, sql: string): Promise<unknown[][]> =>
+  const request = async (volume: string, sql: string): Promise<unknown[][]> =>
     ((await db?.volume(volume).execute(sql))?.rows ?? []).map((row) => Array.from(row));
 
   it('opens whole, is written to, and opens again', async () => {
@@ -57,18 +57,18 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     dist = await buildChanged(join(folder, 'build'), clockAhead(DAYS_AHEAD));
     unpack(join(RELEASES, release, 'data.tar.br'), folder);
     const text = readFileSync(join(RELEASES, release, 'answers.json'), 'utf8');
-    const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Answers;
+    const { kept, passing, lastWords, encryptionKey } = JSON.parse(text) as Responses;
     vi.stubEnv('TIDEMARK_ENCRYPTION_KEY', encryptionKey ?? undefined);
     const readAll = async (): Promise<void> => {
       for (const { volume, sql, rows } of kept)
-        expect(await ask(volume, sql), `${volume}: ${sql}`).toEqual(rows);
-      const found = new Set((await ask('main', 'SELECT id FROM last_words')).map(([id]) => Number(id)));
+        expect(await request(volume, sql), `${volume}: ${sql}`).toEqual(rows);
+      const found = new Set((await request('main', 'SELECT id FROM last_words')).map(([id]) => Number(id)));
       expect(lastWords.filter((id) => !found.has(id))).toEqual([]);
     };
     const readPassing = async (): Promise<void> => {
       for (const { volume, sql, rows } of passing) {
-        const answer = await ask(volume, sql).catch((error: { code: string }) => error.code);
-        if (answer !== 'GONE') expect(answer, volume).toEqual(rows);
+        const response = await request(volume, sql).catch((error: { code: string }) => error.code);
+        if (response !== 'GONE') expect(response, volume).toEqual(rows);
       }
     };
     await open();
@@ -76,16 +76,16 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
     await readPassing();
 
     // What was made of the old data lives on beside it.
-    await ask('main', 'CREATE SNAPSHOT arrived');
-    await ask('main', 'CREATE CLONE today');
-    await ask('main', "CREATE CLONE again FROM main AT 'founded'");
+    await request('main', 'CREATE SNAPSHOT arrived');
+    await request('main', 'CREATE CLONE today');
+    await request('main', "CREATE CLONE again FROM main AT 'founded'");
     const writable = new Set(kept.map(({ volume }) => volume).filter((volume) => !volume.includes('@')));
     for (const volume of [...writable, 'today', 'again'])
       await db?.volume(volume).executeMultiple(`CREATE TABLE new(a); INSERT INTO new VALUES ('${volume}')`);
     // The clone inherits that `main` enforces no foreign keys.
-    await ask('today', 'INSERT INTO child VALUES (100, 12345)');
-    await ask('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
-    await ask('ledger', "BACKTRACK ledger TO 'undone'");
+    await request('today', 'INSERT INTO child VALUES (100, 12345)');
+    await request('again', "UPDATE city SET name = 'changed' WHERE id <= 300");
+    await request('ledger', "BACKTRACK ledger TO 'undone'");
 
     await open();
     const [ledger, others] = [
@@ -93,14 +93,15 @@ describe.each(readdirSync(RELEASES))('data of %s', (release) => {
       kept.filter(({ volume, sql }) => volume !== 'ledger' && !sql.includes('sqlite_schema')),
     ];
     for (const { volume, sql, rows } of others)
-      expect(await ask(volume, sql), `${volume}: ${sql}`).toEqual(rows);
-    for (const { sql } of ledger) expect(await ask('ledger', sql)).toEqual(await ask('ledger@undone', sql));
+      expect(await request(volume, sql), `${volume}: ${sql}`).toEqual(rows);
+    for (const { sql } of ledger)
+      expect(await request('ledger', sql)).toEqual(await request('ledger@undone', sql));
     for (const volume of writable) {
-      if (volume !== 'ledger') expect(await ask(volume, 'SELECT a FROM new')).toEqual([[volume]]);
+      if (volume !== 'ledger') expect(await request(volume, 'SELECT a FROM new')).toEqual([[volume]]);
     }
     await readPassing();
-    expect(await ask('again', "SELECT count(*) FROM city WHERE name = 'changed'")).toEqual([['300']]);
-    expect(await ask('main@arrived', "SELECT count(*) FROM sqlite_schema WHERE name = 'new'")).toEqual([
+    expect(await request('again', "SELECT count(*) FROM city WHERE name = 'changed'")).toEqual([['300']]);
+    expect(await request('main@arrived', "SELECT count(*) FROM sqlite_schema WHERE name = 'new'")).toEqual([
       ['0'],
     ]);
   }, 600_000);

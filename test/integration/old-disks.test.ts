@@ -13,7 +13,7 @@ import type { SegmentStatus } from '../../src/messages/status.ts';
 import { RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
 
 /** The lag of the peers' memory. */
-const TOLD_MS = 1_000;
+const REPORTED_MS = 1_000;
 const HEALED_WITHIN_MS = 40_000;
 let real: RealCluster;
 
@@ -89,7 +89,7 @@ it('old copies of two directories at once, and a lost one: found out, made whole
   await real.signal('compute-1', 'SIGKILL');
   await real.startCompute();
   await insert(20);
-  await new Promise((resolve) => setTimeout(resolve, TOLD_MS));
+  await new Promise((resolve) => setTimeout(resolve, REPORTED_MS));
 
   for (const node of ['az1-a', 'az2-b'] as const) await real.signal(node, 'SIGKILL');
   for (const node of ['az1-a', 'az2-b'] as const) await putBack(node, imageOf(node));

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import { parseMoment } from '../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, runOn, sql } from '../support/in-process-cluster.ts';
 
 let cluster: InProcessCluster;
@@ -35,8 +35,8 @@ async function entryOf(name: string): Promise<Entry> {
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-async function readAt(name: string, moment: string, withCheck = false): Promise<readonly unknown[]> {
-  const opened = await node.timelines.open(name, parseMoment(moment));
+async function readAt(name: string, pointInTime: string, withCheck = false): Promise<readonly unknown[]> {
+  const opened = await node.timelines.open(name, parsePointInTime(pointInTime));
   try {
     const connection = await opened.engine.connect({ readonly: true });
     try {
@@ -53,8 +53,8 @@ async function readAt(name: string, moment: string, withCheck = false): Promise<
 /** Each by its time or by its LSN: they are one moment. */
 async function expectDiary(name: string, diary: readonly Entry[]): Promise<void> {
   for (const [i, { at, lsn, rows }] of diary.entries()) {
-    const moment = i % 2 === 0 ? at : `lsn:${lsn}`;
-    expect(await readAt(name, moment, i === 0), `${name}@${moment}`).toEqual(rows);
+    const pointInTime = i % 2 === 0 ? at : `lsn:${lsn}`;
+    expect(await readAt(name, pointInTime, i === 0), `${name}@${pointInTime}`).toEqual(rows);
   }
 }
 
@@ -73,20 +73,20 @@ describe('moments', () => {
       await insert('back');
       diary.push(await entryOf('back'));
     }
-    const { undo } = await node.timelines.backtrack('back', parseMoment(`lsn:${diary[1]!.lsn}`));
+    const { undo } = await node.timelines.backtrack('back', parsePointInTime(`lsn:${diary[1]!.lsn}`));
     // Of the new run nothing is written yet.
     diary.push(await entryOf('back'));
     expect(diary.at(-1)!.rows).toEqual(diary[1]!.rows);
     await insert('back');
     diary.push(await entryOf('back'));
-    await node.timelines.backtrack('back', parseMoment(undo));
+    await node.timelines.backtrack('back', parsePointInTime(undo));
     diary.push(await entryOf('back'));
     expect(diary.at(-1)!.rows).toEqual(diary[4]!.rows);
     await sql(node, 'back', "update t set text = 'short'");
     diary.push(await entryOf('back'));
     await expectDiary('back', diary.slice(1));
     // To a moment, too, in the middle of what was rewound.
-    await node.timelines.backtrack('back', parseMoment(diary[6]!.at));
+    await node.timelines.backtrack('back', parsePointInTime(diary[6]!.at));
     diary.push(await entryOf('back'));
     expect(diary.at(-1)!.rows).toEqual(diary[6]!.rows);
     await expectDiary('back', diary);
@@ -96,7 +96,7 @@ describe('moments', () => {
     await written('source');
     await insert('source');
     const before = await entryOf('source');
-    await node.timelines.clone({ name: 'source', moment: null }, 'copy');
+    await node.timelines.clone({ name: 'source', pointInTime: null }, 'copy');
     await insert('source');
     const fresh = await entryOf('copy');
     expect(fresh.rows).toEqual(before.rows);
@@ -104,7 +104,9 @@ describe('moments', () => {
     const later = await entryOf('copy');
     await expectDiary('copy', [fresh, later]);
     await expectDiary('source', [before]);
-    await expect(node.timelines.open('copy', parseMoment(before.at))).rejects.toThrow(/before copy was made/);
+    await expect(node.timelines.open('copy', parsePointInTime(before.at))).rejects.toThrow(
+      /before copy was made/,
+    );
   });
 
   it('that are snapshots outlive the window; many are open at once', async () => {
@@ -114,9 +116,9 @@ describe('moments', () => {
       await insert('many');
       diary.push(await entryOf('many'));
     }
-    await node.timelines.createSnapshot('many', 'release', parseMoment(`lsn:${diary[3]!.lsn}`));
+    await node.timelines.createSnapshot('many', 'release', parsePointInTime(`lsn:${diary[3]!.lsn}`));
     const opened = await Promise.all(
-      diary.map(({ lsn }) => node.timelines.open('many', parseMoment(`lsn:${lsn}`))),
+      diary.map(({ lsn }) => node.timelines.open('many', parsePointInTime(`lsn:${lsn}`))),
     );
     const connections = await Promise.all(opened.map(({ engine }) => engine.connect({ readonly: true })));
     await sql(node, 'many', 'delete from t');
@@ -135,11 +137,11 @@ describe('moments', () => {
     await written('gone');
     await insert('gone');
     const { lsn } = await entryOf('gone');
-    const opened = await node.timelines.open('gone', parseMoment(`lsn:${lsn}`));
+    const opened = await node.timelines.open('gone', parsePointInTime(`lsn:${lsn}`));
     const connection = await opened.engine.connect({ readonly: true });
     await node.timelines.drop('gone', { force: true });
     await expect(runOn(connection, ROWS)).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });
-    await expect(node.timelines.open('gone', parseMoment(`lsn:${lsn}`))).rejects.toMatchObject({
+    await expect(node.timelines.open('gone', parsePointInTime(`lsn:${lsn}`))).rejects.toMatchObject({
       code: 'VOLUME_NOT_FOUND',
     });
     opened.release();

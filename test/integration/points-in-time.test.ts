@@ -50,8 +50,8 @@ async function write(commits: number): Promise<void> {
   }
 }
 
-async function countAt(moment: string, protocol: 'http' | 'ws' = 'http'): Promise<number> {
-  const past = client(`main@${moment}`, protocol);
+async function countAt(pointInTime: string, protocol: 'http' | 'ws' = 'http'): Promise<number> {
+  const past = client(`main@${pointInTime}`, protocol);
   try {
     return Number((await past.execute('select count(*) as n from t')).rows[0]?.n);
   } finally {
@@ -105,8 +105,8 @@ describe('the past of a volume', () => {
     const file = new Uint8Array(await response.arrayBuffer());
     expect(file.length).toBe(Number(response.headers.get('content-length')));
     if (!hasStockSqlite) return;
-    const told = stockQuery(file, 'pragma integrity_check; select count(*) from t;');
-    expect(told.split('\n')).toEqual(['ok', String(count)]);
+    const reported = stockQuery(file, 'pragma integrity_check; select count(*) from t;');
+    expect(reported.split('\n')).toEqual(['ok', String(count)]);
   });
 
   it('cannot be written to', async () => {

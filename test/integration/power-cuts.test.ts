@@ -24,7 +24,7 @@ import { KIND } from '../../storage-node/core/api/keys.ts';
 import { type OpenedJournal, openJournal } from '../../storage-node/driver/assemble.ts';
 import { homeOps } from '../../storage-node/driver/driver.ts';
 import { StoreFiles } from '../../storage-node/store-files.ts';
-import { cutPowerAtEach, momentsIn, quickDirectory, writeImage } from '../support/power/cuts.ts';
+import { cutPowerAtEach, pointsInTimeIn, quickDirectory, writeImage } from '../support/power/cuts.ts';
 import { DiskWitness } from '../support/power/disk-witness.ts';
 import { type DiskImage, type DiskStep, VolatileDisk } from '../support/power/volatile-disk.ts';
 
@@ -61,7 +61,7 @@ class NodeFiles {
     try {
       files = await StoreFiles.open({
         directory,
-        sealer: directory.vault,
+        encryptor: directory.vault,
         isExpected: !disk.isNew,
         logger: silentLogger,
         clock: nodeClock,
@@ -112,12 +112,12 @@ class NodeFiles {
    * The greatest number up to which all are there, in the store or to be given to it again, and in the guard.
    */
   async has(): Promise<number> {
-    const { entries, guard } = this.#opened.recovery;
+    const { entries, hardState } = this.#opened.recovery;
     const stored = await this.#files.store.range({ gte: keyOf(0), lt: keyOf(255) });
     const homes = new Set([...stored, ...entries.flat()].map(({ key }) => key[1]));
     let all = 0;
     while (homes.has(all + 1)) all += 1;
-    return Math.min(all, guard.get('newest')?.[0] ?? 0);
+    return Math.min(all, hardState.get('newest')?.[0] ?? 0);
   }
 
   /** As the cluster's level rises. Resolves when it is done, rejects when it never will be. */
@@ -261,7 +261,7 @@ it('keeps what it acknowledged, whenever the power is cut', async () => {
 
 it('keeps what it acknowledged when a process is killed, and the power is cut under the next one', async () => {
   const { steps, numberAt } = await lived();
-  for (const taken of momentsIn(steps)) await expectSuccession(steps.slice(0, taken), numberAt(taken));
+  for (const taken of pointsInTimeIn(steps)) await expectSuccession(steps.slice(0, taken), numberAt(taken));
 });
 
 it('relies on nothing that the disk refused', async () => {

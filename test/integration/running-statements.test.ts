@@ -29,7 +29,7 @@ beforeEach(async () => {
   const node = {
     running: [engine.running],
     timelines: {},
-    askOthers: () => Promise.resolve([]),
+    requestFromOthers: () => Promise.resolve([]),
   } as unknown as ComputeNode;
   const identity = { computeId: 'c1', version: '0', url: '', uptimeMs: 0 };
   server = await startTestServer({ engine, admin: adminHandler(node, identity) });
@@ -41,8 +41,8 @@ afterEach(async () => {
 });
 
 async function statements(): Promise<readonly RunningStatement[]> {
-  const answer = await fetch(`${server.url}/-/statements`);
-  return ((await answer.json()) as { statements: RunningStatement[] }).statements;
+  const response = await fetch(`${server.url}/-/statements`);
+  return ((await response.json()) as { statements: RunningStatement[] }).statements;
 }
 
 /** The one that runs, once it does. */
@@ -77,7 +77,7 @@ async function post(path: string, body: object): Promise<Socket> {
 
 describe('a running statement', () => {
   it('is listed with its age and without the values of its parameters', async () => {
-    const answer = pipeline(`${COUNTED} WHERE ? <> ''`, [SECRET]);
+    const response = pipeline(`${COUNTED} WHERE ? <> ''`, [SECRET]);
     const { id, ...statement } = await running(({ ageMs }) => ageMs > 20);
     expect(statement).toEqual({
       volume: volume.name,
@@ -86,16 +86,16 @@ describe('a running statement', () => {
       sql: `${COUNTED} WHERE ? <> ''`,
     });
     await kill(id);
-    await answer;
+    await response;
   });
 
   it('is ended by its id, and its client is told by whom', async () => {
-    const answer = pipeline(COUNTED);
+    const response = pipeline(COUNTED);
     const { id } = await running();
     const killed = await kill(id);
     expect(killed.status).toBe(200);
     expect(killed.body).toMatchObject({ id, volume: volume.name, sql: COUNTED, ended: true });
-    const [result] = (await answer).body.results;
+    const [result] = (await response).body.results;
     expect(result).toMatchObject({ type: 'error', error: { code: 'KILLED' } });
     expect(result.error.message).toContain('cancelled by an operator');
     expect(await statements()).toEqual([]);
@@ -115,21 +115,21 @@ describe('a running statement', () => {
     });
     const { id } = await running(({ waitsFor }) => waitsFor === 'client');
     expect((await kill(id)).body).toMatchObject({ ended: true, waitsFor: 'client' });
-    let answer = '';
+    let response = '';
     for await (const part of socket) {
-      answer = (answer + String(part)).slice(-2_000);
-      if (answer.includes('"type":"error"')) break;
+      response = (response + String(part)).slice(-2_000);
+      if (response.includes('"type":"error"')) break;
     }
-    expect(answer).toContain('KILLED');
+    expect(response).toContain('KILLED');
   });
 
   it('that has written and waits for its quorum ends with an open outcome', async () => {
     await pipeline('CREATE TABLE t (x)');
     volume.hold();
-    const answer = pipeline('INSERT INTO t VALUES (?)', [SECRET]);
+    const response = pipeline('INSERT INTO t VALUES (?)', [SECRET]);
     const { id } = await running(({ waitsFor }) => waitsFor === 'quorum');
     expect((await kill(id)).body).toMatchObject({ ended: true });
-    expect((await answer).body.results[0].error.code).toBe('OUTCOME_UNKNOWN');
+    expect((await response).body.results[0].error.code).toBe('OUTCOME_UNKNOWN');
     volume.release();
   });
 });

@@ -41,8 +41,8 @@ function clientOf(node: string, volume: string, scheme = 'http'): Client {
 }
 
 async function admin(node: string, path: string, body: object): Promise<void> {
-  const answer = await postJson(`${cluster.url(node)}/-/${path}`, body);
-  expect(answer.status, JSON.stringify(answer.body)).toBeLessThan(300);
+  const response = await postJson(`${cluster.url(node)}/-/${path}`, body);
+  expect(response.status, JSON.stringify(response.body)).toBeLessThan(300);
 }
 
 /** Opened at the first node. */

@@ -267,8 +267,8 @@ describe('startStorageNode', () => {
 
   it('runs on a ring that is reused many times over', async () => {
     const dataDir = await temporaryDirectory();
-    const told: string[] = [];
-    const logger = createLogger({ level: 'warn', write: (line) => void told.push(line) });
+    const reported: string[] = [];
+    const logger = createLogger({ level: 'warn', write: (line) => void reported.push(line) });
     const node = await start({ dataDir, logger });
     const client = new GrpcStorageNodeClient({ nodeId: node.nodeId, address: node.address });
     const volume = new TestVolume();
@@ -285,9 +285,9 @@ describe('startStorageNode', () => {
     await log.until(() => log.replies.length === 700);
     expect(log.replies.at(-1)).toMatchObject({ scl: 5_600, refusal: null });
     // A suspect page would be logged with its reason.
-    expect(told.filter((line) => line.includes('suspect'))).toEqual([]);
+    expect(reported.filter((line) => line.includes('suspect'))).toEqual([]);
     await expectPages(client, volume, 5_600);
-    expect(told.filter((line) => line.includes('suspect'))).toEqual([]);
+    expect(reported.filter((line) => line.includes('suspect'))).toEqual([]);
     client.close();
   }, 60_000);
 

@@ -69,7 +69,7 @@ describe('a compute node that dies', () => {
       const name = `clone${writes}`;
       const mortal = await cluster.openMortal(node);
       mortal.dieAfter(writes);
-      const outcome = await mortal.clone({ name: 'source', moment: null }, name).then(
+      const outcome = await mortal.clone({ name: 'source', pointInTime: null }, name).then(
         () => 'made',
         () => 'failed',
       );
@@ -95,7 +95,7 @@ describe('a compute node that dies', () => {
     let isWhole = false;
     for (let writes = 0; !isWhole; writes += 3) {
       const name = `drop${writes}`;
-      const { volume } = await node.timelines.clone({ name: 'source', moment: null }, name);
+      const { volume } = await node.timelines.clone({ name: 'source', pointInTime: null }, name);
       await insert(name, 1);
       const mortal = await cluster.openMortal(node);
       mortal.dieAfter(writes);
@@ -133,7 +133,7 @@ describe('a dropped parent', () => {
       ['child', 'grandchild'],
       ['family', 'sibling'],
     ] as const) {
-      ids.set(name, (await node.timelines.clone({ name: from, moment: null }, name)).volume);
+      ids.set(name, (await node.timelines.clone({ name: from, pointInTime: null }, name)).volume);
       await insert(name, 3);
     }
     const total = async () => {

@@ -1,8 +1,8 @@
 /** Clones, snapshots, backtracks and drops, over storage nodes with real files and gRPC, and real SQLite. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { ComputeNode } from '../../compute-node/node.ts';
-import type { Moment } from '../../src/timeline/point-in-time.ts';
-import { parseMoment } from '../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, runOn, sql } from '../support/in-process-cluster.ts';
 
 let cluster: InProcessCluster;
@@ -38,13 +38,13 @@ async function check(name: string): Promise<void> {
   expect((await sql(node, name, 'pragma integrity_check'))[0]).toEqual(['ok']);
 }
 
-const at = (text: string): Moment => parseMoment(text);
+const at = (text: string): PointInTime => parsePointInTime(text);
 const lsnOf = async (name: string): Promise<number> => (await node.volume(name)).log.vdl;
 
 describe('a clone', () => {
   it('shows its source as it was, is written to, and neither sees the other’s writes', async () => {
     const source = await volume(40);
-    const { from } = await node.timelines.clone({ name: source, moment: null }, `${source}-dev`);
+    const { from } = await node.timelines.clone({ name: source, pointInTime: null }, `${source}-dev`);
     expect(from.point.lsn).toBe(await lsnOf(source));
     expect(await count(`${source}-dev`)).toBe(40);
     await check(`${source}-dev`);
@@ -62,7 +62,7 @@ describe('a clone', () => {
     let name = root;
     for (let depth = 1; depth <= 10; depth += 1) {
       const next = `${root}-d${depth}`;
-      await node.timelines.clone({ name, moment: null }, next);
+      await node.timelines.clone({ name, pointInTime: null }, next);
       await insert(next, 2);
       name = next;
     }
@@ -78,8 +78,8 @@ describe('a clone', () => {
     const load = (async () => {
       while (!isOver) await insert(source, 1);
     })();
-    await node.timelines.clone({ name: source, moment: at(`lsn:${lsn}`) }, `${source}-old`);
-    const { from } = await node.timelines.clone({ name: source, moment: null }, `${source}-now`);
+    await node.timelines.clone({ name: source, pointInTime: at(`lsn:${lsn}`) }, `${source}-old`);
+    const { from } = await node.timelines.clone({ name: source, pointInTime: null }, `${source}-now`);
     const seen = await count(`${source}-now`);
     isOver = true;
     await load;
@@ -92,9 +92,9 @@ describe('a clone', () => {
 
   it('that was never opened can be cloned and dropped itself', async () => {
     const source = await volume(4);
-    await node.timelines.clone({ name: source, moment: null }, `${source}-a`);
-    await node.timelines.clone({ name: `${source}-a`, moment: null }, `${source}-b`);
-    await node.timelines.clone({ name: source, moment: null }, `${source}-c`);
+    await node.timelines.clone({ name: source, pointInTime: null }, `${source}-a`);
+    await node.timelines.clone({ name: `${source}-a`, pointInTime: null }, `${source}-b`);
+    await node.timelines.clone({ name: source, pointInTime: null }, `${source}-c`);
     await node.timelines.drop(`${source}-c`);
     expect(await count(`${source}-b`)).toBe(4);
   });
@@ -132,23 +132,23 @@ describe('a backtrack', () => {
     const name = await volume(6);
     const lsn = await lsnOf(name);
     await insert(name, 6);
-    await node.timelines.clone({ name, moment: null }, `${name}-dev`);
-    const moment = await node.timelines.open(name, at(`lsn:${await lsnOf(name)}`));
+    await node.timelines.clone({ name, pointInTime: null }, `${name}-dev`);
+    const pointInTime = await node.timelines.open(name, at(`lsn:${await lsnOf(name)}`));
     const session = await (await node.volume(name)).engine.connect({ readonly: false });
     expect(await runOn(session, 'select count(*) from t')).toEqual([[12n]]);
     await node.timelines.backtrack(name, at(`lsn:${lsn}`));
     await expect(runOn(session, 'select count(*) from t')).rejects.toMatchObject({ code: 'BACKTRACKED' });
     expect(await count(name)).toBe(6);
     expect(await count(`${name}-dev`)).toBe(12);
-    const past = await moment.engine.connect({ readonly: true });
+    const past = await pointInTime.engine.connect({ readonly: true });
     expect(await runOn(past, 'select count(*) from t')).toEqual([[12n]]);
     await past.close();
-    moment.release();
+    pointInTime.release();
   });
 
   it('of a clone goes back to where it was cloned, not beyond', async () => {
     const source = await volume(5);
-    await node.timelines.clone({ name: source, moment: null }, `${source}-dev`);
+    await node.timelines.clone({ name: source, pointInTime: null }, `${source}-dev`);
     await insert(`${source}-dev`, 5);
     const runStart = (await node.volume(`${source}-dev`)).log.past.manifest.runs[0]?.firstLsn ?? 0;
     const { undo } = await node.timelines.backtrack(`${source}-dev`, at(`lsn:${runStart - 1}`));
@@ -172,7 +172,7 @@ describe('a snapshot', () => {
       'after',
     ]);
     expect((await node.timelines.snapshots(name))[0]).toEqual(first);
-    await node.timelines.clone({ name, moment: at('before') }, `${name}-dev`);
+    await node.timelines.clone({ name, pointInTime: at('before') }, `${name}-dev`);
     expect(await count(`${name}-dev`)).toBe(3);
     await node.timelines.backtrack(name, at('before'));
     expect(await count(name)).toBe(3);
@@ -191,14 +191,14 @@ describe('a snapshot', () => {
       [() => node.timelines.createSnapshot(name, '2026-11-21', null), 'BAD_NAME'],
       [() => node.timelines.createSnapshot('nobody', 'one', null), 'VOLUME_NOT_FOUND'],
       [() => node.timelines.dropSnapshot(name, 'two'), 'SNAPSHOT_NOT_FOUND'],
-      [() => node.timelines.clone({ name, moment: null }, name), 'CYCLE'],
-      [() => node.timelines.clone({ name, moment: null }, 'taken'), 'VOLUME_EXISTS'],
-      [() => node.timelines.clone({ name, moment: null }, 'V1'), 'BAD_NAME'],
-      [() => node.timelines.clone({ name: 'nobody', moment: null }, 'x'), 'VOLUME_NOT_FOUND'],
-      [() => node.timelines.clone({ name, moment: at('2999-01-01') }, 'x'), 'IN_FUTURE'],
-      [() => node.timelines.clone({ name, moment: at('2001-01-01') }, 'x'), 'BEFORE_CREATION'],
-      [() => node.timelines.clone({ name, moment: at('lsn:900000000') }, 'x'), 'IN_FUTURE'],
-      [() => node.timelines.clone({ name, moment: at('none') }, 'x'), 'SNAPSHOT_NOT_FOUND'],
+      [() => node.timelines.clone({ name, pointInTime: null }, name), 'CYCLE'],
+      [() => node.timelines.clone({ name, pointInTime: null }, 'taken'), 'VOLUME_EXISTS'],
+      [() => node.timelines.clone({ name, pointInTime: null }, 'V1'), 'BAD_NAME'],
+      [() => node.timelines.clone({ name: 'nobody', pointInTime: null }, 'x'), 'VOLUME_NOT_FOUND'],
+      [() => node.timelines.clone({ name, pointInTime: at('2999-01-01') }, 'x'), 'IN_FUTURE'],
+      [() => node.timelines.clone({ name, pointInTime: at('2001-01-01') }, 'x'), 'BEFORE_CREATION'],
+      [() => node.timelines.clone({ name, pointInTime: at('lsn:900000000') }, 'x'), 'IN_FUTURE'],
+      [() => node.timelines.clone({ name, pointInTime: at('none') }, 'x'), 'SNAPSHOT_NOT_FOUND'],
       [() => node.timelines.backtrack(name, at('2999-01-01')), 'IN_FUTURE'],
       [() => node.timelines.backtrack('nobody', at('one')), 'VOLUME_NOT_FOUND'],
       [() => node.timelines.drop('nobody'), 'VOLUME_NOT_FOUND'],
@@ -232,7 +232,7 @@ describe('a volume that another compute node holds', () => {
     await expect(other.timelines.drop(name)).rejects.toMatchObject({ code: 'IN_USE' });
     const lsn = await lsnOf(name);
     await node.timelines.createSnapshot(name, 'mine', null);
-    await other.timelines.clone({ name, moment: at('mine') }, `${name}-dev`);
+    await other.timelines.clone({ name, pointInTime: at('mine') }, `${name}-dev`);
     expect(await count(`${name}-dev`, other)).toBe(3);
     expect(await lsnOf(name)).toBe(lsn);
     const session = await (await node.volume(name)).engine.connect({ readonly: false });
@@ -272,7 +272,7 @@ describe('the window', () => {
 
   it('moves on over clones and snapshots, which stay, and over what nobody has pinned, which goes', async () => {
     const name = await volume(10);
-    await node.timelines.clone({ name, moment: null }, `${name}-dev`);
+    await node.timelines.clone({ name, pointInTime: null }, `${name}-dev`);
     await node.timelines.createSnapshot(name, 'kept', null);
     const pinned = await lsnOf(name);
     await sql(node, name, 'update t set text = hex(randomblob(1500))');
@@ -290,7 +290,7 @@ describe('the window', () => {
       .toBeGreaterThan(loose);
     await expect(node.timelines.resolve(name, at(`lsn:${loose}`))).rejects.toMatchObject({ code: 'GONE' });
     await expect(
-      node.timelines.clone({ name, moment: at(`lsn:${loose}`) }, `${name}-late`),
+      node.timelines.clone({ name, pointInTime: at(`lsn:${loose}`) }, `${name}-late`),
     ).rejects.toMatchObject({ code: 'GONE' });
     // Opened for the first time now.
     expect(await sql(node, `${name}-dev`, "select count(*), sum(text <> 'new') from t")).toEqual([

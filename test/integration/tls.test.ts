@@ -44,10 +44,10 @@ function node(args: readonly string[], env: Record<string, string> = {}) {
 const tidemark = async (...args: string[]) => (await node([MAIN, ...args])).stdout;
 const secureUrl = (name = 'compute-1'): string => `https://${real.addressOf(name)}`;
 
-async function ask(url: string, body?: object, headers = {}): Promise<string> {
+async function sendRequest(url: string, body?: object, headers = {}): Promise<string> {
   const ca = readFileSync(join(real.directory, FILES.clusterCa));
-  const asked = request(url, { ca, agent: false, headers, method: body === undefined ? 'GET' : 'POST' });
-  const [response] = (await once(asked.end(JSON.stringify(body)), 'response')) as [IncomingMessage];
+  const requested = request(url, { ca, agent: false, headers, method: body === undefined ? 'GET' : 'POST' });
+  const [response] = (await once(requested.end(JSON.stringify(body)), 'response')) as [IncomingMessage];
   return text(response);
 }
 
@@ -118,7 +118,7 @@ it('tells who comes the wrong way what to do, and lets probes in', async () => {
     async (path) => (await fetch(real.url() + path)).status,
   );
   expect(await Promise.all(statuses)).toEqual([200, 403, 403, 403, 403]);
-  expect(await ask(`${secureUrl()}/-/status`, undefined, { 'tidemark-peer': 'x' })).toContain(
+  expect(await sendRequest(`${secureUrl()}/-/status`, undefined, { 'tidemark-peer': 'x' })).toContain(
     'none was presented',
   );
   const health = ['health', '--storage-node', real.addressOf('az1-a')];
@@ -129,7 +129,10 @@ it('tells who comes the wrong way what to do, and lets probes in', async () => {
 it('passes streams, WebSockets, questions and files on between compute nodes', async () => {
   const pipeline = async (at: string, baton: string | null, sql: string) =>
     JSON.parse(
-      await ask(`${secureUrl(at)}/v3/pipeline`, { baton, requests: [{ type: 'execute', stmt: { sql } }] }),
+      await sendRequest(`${secureUrl(at)}/v3/pipeline`, {
+        baton,
+        requests: [{ type: 'execute', stmt: { sql } }],
+      }),
     );
   const { baton } = await pipeline('compute-1', null, 'BEGIN');
   expect((await pipeline('compute-2', baton, 'COMMIT')).results).toMatchObject([{ type: 'ok' }]);
@@ -137,14 +140,16 @@ it('passes streams, WebSockets, questions and files on between compute nodes', a
     '42',
   );
   // By the name in the certificate. Only compute-2 knows that it holds the volume.
-  expect(await ask(`${secureUrl()}/-/topology`, undefined, { host: 'db.example.com' })).toContain('"holder"');
-  await ask(`${secureUrl('compute-2')}/-/volumes`, { name: 'copy' });
-  await ask(`${secureUrl('compute-2')}/copy/v1/execute`, { stmt: { sql: 'SELECT 1' } });
+  expect(await sendRequest(`${secureUrl()}/-/topology`, undefined, { host: 'db.example.com' })).toContain(
+    '"holder"',
+  );
+  await sendRequest(`${secureUrl('compute-2')}/-/volumes`, { name: 'copy' });
+  await sendRequest(`${secureUrl('compute-2')}/copy/v1/execute`, { stmt: { sql: 'SELECT 1' } });
   await tidemark('export', 'main', 'main.sqlite', '--url', secureUrl(), ...TRUST);
   await tidemark('import', 'main.sqlite', 'copy', '--url', secureUrl(), ...TRUST);
-  expect(await ask(`${secureUrl()}/copy/v1/execute`, { stmt: { sql: 'SELECT min(id) FROM t' } })).toContain(
-    '"value":"1"',
-  );
+  expect(
+    await sendRequest(`${secureUrl()}/copy/v1/execute`, { stmt: { sql: 'SELECT min(id) FROM t' } }),
+  ).toContain('"value":"1"');
 });
 
 it('serves @libsql/client and open(), whose program ends by itself', async () => {
@@ -175,7 +180,9 @@ it('takes a storage node that joins, and serves its metrics by TLS', async () =>
   });
   await real.startSpare('az1-c');
   await tidemark('node', 'add', real.listEntry('az1-c'), '--url', secureUrl(), ...TRUST);
-  await expect.poll(() => ask(`https://${metrics}/metrics`), WITHIN).toMatch(/^tidemark_storage_up\S* 1$/m);
+  await expect
+    .poll(() => sendRequest(`https://${metrics}/metrics`), WITHIN)
+    .toMatch(/^tidemark_storage_up\S* 1$/m);
   expect((await fetch(`http://${metrics}/metrics`)).status).toBe(403);
 });
 
@@ -188,7 +195,9 @@ it('takes renewed certificates while it runs', async () => {
   for (const name of [...STORAGE_NODES, ...COMPUTE_NODES]) {
     await expect.poll(() => real.log(name), WITHIN).toContain('loaded new certificates');
   }
-  const expiry = /^tidemark_certificate_expiry_seconds (\S+)$/m.exec(await ask(`${secureUrl()}/metrics`));
+  const expiry = /^tidemark_certificate_expiry_seconds (\S+)$/m.exec(
+    await sendRequest(`${secureUrl()}/metrics`),
+  );
   expect((Number(expiry?.[1]) - Date.now() / 1_000) / 86_400).toBeCloseTo(700, 0);
   expect(real.crashes).toEqual([]);
 });

@@ -9,7 +9,7 @@ import { RealCluster } from '../support/real-cluster.ts';
 
 const NODES = ['compute-1', 'compute-2'];
 /** A compute node leaves out what another does not tell it in time; a page asks again, and so do these tests. */
-const ASKING_AGAIN = { timeout: 30_000, interval: 200 };
+const REQUESTING_AGAIN = { timeout: 30_000, interval: 200 };
 
 let cluster: RealCluster;
 
@@ -36,12 +36,12 @@ async function pipeline(node: string, request: object): Promise<any> {
   return body.results[0].response.result;
 }
 
-function holdersPulse(node: string) {
+function primaryLiveStatus(node: string) {
   return vi.waitFor(async () => {
-    const pulse = await get(node, 'pulse?volume=main');
-    expect(pulse.role).toBe('holder');
-    return pulse;
-  }, ASKING_AGAIN);
+    const liveStatus = await get(node, 'pulse?volume=main');
+    expect(liveStatus.role).toBe('holder');
+    return liveStatus;
+  }, REQUESTING_AGAIN);
 }
 
 /** The LSN that the statement has committed. */
@@ -73,15 +73,15 @@ describe.each(NODES)('asked of %s', (node) => {
 
   it('the pulse is that of the holder', async () => {
     const lsn = await run("INSERT INTO note(text) VALUES ('pulse')");
-    const pulse = await holdersPulse(node);
-    expect(pulse).toMatchObject({ volume: 'main', obstacle: null });
-    const { volumes } = await get(pulse.computeId, 'topology?own=true');
+    const liveStatus = await primaryLiveStatus(node);
+    expect(liveStatus).toMatchObject({ volume: 'main', obstacle: null });
+    const { volumes } = await get(liveStatus.computeId, 'topology?own=true');
     expect(volumes).toContainEqual(expect.objectContaining({ name: 'main', role: 'holder' }));
-    expect(pulse.vdl).toBeGreaterThanOrEqual(lsn as number);
-    expect(pulse.headLsn).toBeGreaterThanOrEqual(pulse.vdl);
-    expect(pulse.nodes).toHaveLength(6);
-    expect(pulse.nodes[0]).toMatchObject({ nodeId: 'az1-a', az: 'az1', connected: true });
-    expect(pulse.nodes.every((at: { ackLatencyMs: number }) => at.ackLatencyMs > 0)).toBe(true);
+    expect(liveStatus.vdl).toBeGreaterThanOrEqual(lsn as number);
+    expect(liveStatus.headLsn).toBeGreaterThanOrEqual(liveStatus.vdl);
+    expect(liveStatus.nodes).toHaveLength(6);
+    expect(liveStatus.nodes[0]).toMatchObject({ nodeId: 'az1-a', az: 'az1', connected: true });
+    expect(liveStatus.nodes.every((at: { ackLatencyMs: number }) => at.ackLatencyMs > 0)).toBe(true);
   });
 
   it('commits are listed in pages, the newest first', async () => {
@@ -121,7 +121,7 @@ describe.each(NODES)('asked of %s', (node) => {
 
   it('a diff tells the first rows, and counts the others', async () => {
     const lsn = await run('DELETE FROM note WHERE id > 2000');
-    const before = lsn ?? (await holdersPulse(node)).vdl;
+    const before = lsn ?? (await primaryLiveStatus(node)).vdl;
     await run(
       'WITH RECURSIVE n(i) AS (SELECT 2001 UNION ALL SELECT i + 1 FROM n WHERE i < 2010) INSERT INTO note SELECT i, i FROM n',
     );
@@ -163,7 +163,7 @@ describe.each(NODES)('asked of %s', (node) => {
           endedAtMicros: expect.any(Number),
         });
         expect(operations[0].done).toBe(operations[0].total);
-      }, ASKING_AGAIN);
+      }, REQUESTING_AGAIN);
     }
   });
 });
@@ -180,7 +180,7 @@ it('has a pulse without a quorum, and says what is the matter', async () => {
         obstacle: { code: 'NO_QUORUM', why: expect.stringContaining('az1-a') },
       });
   }
-  const { nodes } = await holdersPulse('compute-1');
+  const { nodes } = await primaryLiveStatus('compute-1');
   const gone = nodes.filter(({ connected }: { connected: boolean }) => !connected);
   expect(gone.map(({ nodeId }: { nodeId: string }) => nodeId)).toEqual(lost);
   await Promise.all(lost.map((name) => cluster.startStorage(name)));

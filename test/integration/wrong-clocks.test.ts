@@ -4,7 +4,7 @@ import { readFacts } from '../../compute-node/backup/upload/volume-facts.ts';
 import type { ComputeNode } from '../../compute-node/node.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
-import { type Moment, parseMoment } from '../../src/timeline/point-in-time.ts';
+import { type PointInTime, parsePointInTime } from '../../src/timeline/point-in-time.ts';
 import { InProcessCluster, sql } from '../support/in-process-cluster.ts';
 
 const HOUR_MS = 3_600_000;
@@ -41,8 +41,9 @@ async function created(name: string): ReturnType<typeof commit> {
   return commit(name);
 }
 
-const time = (micros: number): Moment => ({ kind: 'time', micros });
-const lsnAt = async (name: string, moment: Moment) => (await node.timelines.resolve(name, moment)).point.lsn;
+const time = (micros: number): PointInTime => ({ kind: 'time', micros });
+const lsnAt = async (name: string, pointInTime: PointInTime) =>
+  (await node.timelines.resolve(name, pointInTime)).point.lsn;
 const aheadMs = async (name: string) => (await node.volume(name)).log.status().stampsAheadMs;
 
 it('refuses recent times after one commit with the clock ahead, also when the clock has caught up', async () => {
@@ -54,15 +55,15 @@ it('refuses recent times after one commit with the clock ahead, also when the cl
   const after = await commit(name);
   const hidden = time(nodeClock.now().wallMicros);
   const { timelines } = node;
-  for (const moment of [parseMoment('-1s'), hidden]) {
-    await expect(timelines.open(name, moment)).rejects.toMatchObject(SKEW);
-    await expect(timelines.clone({ name, moment }, 'copy')).rejects.toMatchObject(SKEW);
-    await expect(timelines.backtrack(name, moment)).rejects.toMatchObject(SKEW);
-    await expect(timelines.createSnapshot(name, 'then', moment)).rejects.toMatchObject(SKEW);
+  for (const pointInTime of [parsePointInTime('-1s'), hidden]) {
+    await expect(timelines.open(name, pointInTime)).rejects.toMatchObject(SKEW);
+    await expect(timelines.clone({ name, pointInTime }, 'copy')).rejects.toMatchObject(SKEW);
+    await expect(timelines.backtrack(name, pointInTime)).rejects.toMatchObject(SKEW);
+    await expect(timelines.createSnapshot(name, 'then', pointInTime)).rejects.toMatchObject(SKEW);
   }
   expect(await aheadMs(name)).toBeGreaterThan(HOUR_MS);
   expect(await lsnAt(name, time(before.micros))).toBe(before.lsn);
-  expect(await lsnAt(name, parseMoment(`lsn:${after.lsn}`))).toBe(after.lsn);
+  expect(await lsnAt(name, parsePointInTime(`lsn:${after.lsn}`))).toBe(after.lsn);
   await node.closeHere(name, new TidemarkError('DEPOSED', 'closed by the test'));
   await expect(lsnAt(name, hidden)).rejects.toMatchObject(SKEW);
 
@@ -71,7 +72,7 @@ it('refuses recent times after one commit with the clock ahead, also when the cl
   await expect(other.timelines.resolve(name, hidden)).rejects.toMatchObject(SKEW);
   await cluster.closeCompute(other);
   expect(await aheadMs(name)).toBeUndefined();
-  expect(await lsnAt(name, parseMoment('-0s'))).toBeGreaterThanOrEqual(after.lsn);
+  expect(await lsnAt(name, parsePointInTime('-0s'))).toBeGreaterThanOrEqual(after.lsn);
   const { directory, close } = await cluster.openMortal(node, 20_000);
   const { named } = await timelines.resolve(name, null);
   expect((await readFacts(directory, named)).skewedSpans?.[0]?.afterMicros).toBe(before.micros);
@@ -83,7 +84,7 @@ it('refuses only the times of commits made with the clock behind, once it is set
   const before = await created(name);
   setClock(-2 * HOUR_MS);
   await commit(name);
-  await expect(lsnAt(name, parseMoment('-1s'))).rejects.toMatchObject(SKEW);
+  await expect(lsnAt(name, parsePointInTime('-1s'))).rejects.toMatchObject(SKEW);
   expect(await aheadMs(name)).toBeGreaterThan(HOUR_MS);
   setClock(60_000);
   await expect(lsnAt(name, time(before.micros + 1_000))).rejects.toMatchObject(SKEW);
@@ -101,7 +102,7 @@ it('records the period when a clock that was ahead from the opening is corrected
   await node.volume(name);
   setClock(0);
   await commit(name);
-  await expect(lsnAt(name, parseMoment('-1s'))).rejects.toMatchObject(SKEW);
+  await expect(lsnAt(name, parsePointInTime('-1s'))).rejects.toMatchObject(SKEW);
   setClock(0, 700_000);
   await expect(lsnAt(name, time(before.micros + 300_000_000))).rejects.toMatchObject(SKEW);
   expect(await lsnAt(name, time(before.micros))).toBe(before.lsn);

@@ -74,9 +74,9 @@ class Story {
           epoch,
           recovery: plain.includes('recovery'),
         });
-        this.each(nodes, (node, say) => {
+        this.each(nodes, (node, print) => {
           this.cluster.send(node, 'append', request, (reply) =>
-            say(reply.refusal === null ? `ack scl=${reply.scl}` : refused(reply.refusal)),
+            print(reply.refusal === null ? `ack scl=${reply.scl}` : refused(reply.refusal)),
           );
         });
         return;
@@ -90,18 +90,18 @@ class Story {
         return;
       }
       case 'fence':
-        this.each(plain[0], (node, say) => {
+        this.each(plain[0], (node, print) => {
           this.cluster.send(node, 'fence', this.volume.fence(0, this.epoch(options)), (reply) => {
-            if (reply.refusal !== null) return say(refused(reply.refusal));
+            if (reply.refusal !== null) return print(refused(reply.refusal));
             const { intact, scl, vdl, tail, watermark, entryCount } = reply;
-            say(
+            print(
               `promised${intact ? '' : ', not intact'}; scl=${scl} vdl=${vdl} tail=${tail} watermark=${watermark}, ${entryCount} above`,
             );
           });
         });
         return;
       case 'inventory':
-        this.each(plain[0], (node, say) => {
+        this.each(plain[0], (node, print) => {
           const request = {
             clusterId: TEST_CLUSTER,
             volume: this.volume.volume,
@@ -109,7 +109,7 @@ class Story {
             afterLsn: number('after'),
           };
           this.cluster.send(node, 'inventory', { ...request, epoch: this.epoch(options) }, (reply) =>
-            say(
+            print(
               reply.refusal === null
                 ? `[${reply.entries.map((entry) => entry.lsn).join(' ')}]`
                 : refused(reply.refusal),
@@ -118,23 +118,23 @@ class Story {
         });
         return;
       case 'install':
-        this.each(plain[0], (node, say) => {
+        this.each(plain[0], (node, print) => {
           const retention = this.floor === 0 ? null : this.volume.retention(this.floor);
           this.cluster.send(node, 'install', this.volume.install(0, retention), (reply) =>
-            say(reply.refusal === null ? `installed scl=${reply.scl}` : refused(reply.refusal)),
+            print(reply.refusal === null ? `installed scl=${reply.scl}` : refused(reply.refusal)),
           );
         });
         return;
       case 'install-as':
-        this.each(plain[1], (node, say) => {
+        this.each(plain[1], (node, print) => {
           const epoch = this.announced(plain[0] ?? '');
           this.cluster.send(node, 'install', this.volume.install(0, null, epoch), (reply) =>
-            say(reply.refusal === null ? `installed scl=${reply.scl}` : refused(reply.refusal)),
+            print(reply.refusal === null ? `installed scl=${reply.scl}` : refused(reply.refusal)),
           );
         });
         return;
       case 'heartbeat':
-        this.each(plain[0], (node, say) => {
+        this.each(plain[0], (node, print) => {
           this.sequence += 1;
           const vdl = number('vdl');
           const volume = {
@@ -154,27 +154,27 @@ class Story {
           };
           this.cluster.send(node, 'heartbeat', { ...request, volumes: [volume] }, (reply) => {
             const grant = reply.grants[0];
-            if (grant === undefined) return say('nothing');
-            if (grant.refusal !== null) return say(refused(grant.refusal));
+            if (grant === undefined) return print('nothing');
+            if (grant.refusal !== null) return print(refused(grant.refusal));
             const pgs = grant.pgs
               .map(({ scl, verified }) => `scl=${scl}${verified ? '' : ' unverified'}`)
               .join(' ');
-            say(`${grant.granted ? 'lease' : 'no lease'} ${pgs}`);
+            print(`${grant.granted ? 'lease' : 'no lease'} ${pgs}`);
           });
         });
         return;
       case 'read':
-        this.each(plain[0], (node, say) => {
+        this.each(plain[0], (node, print) => {
           const at = readPoint(options.get('at'));
           const page = number('page');
-          if (at === null) return say('read needs at=RUN@LSN');
+          if (at === null) return print('read needs at=RUN@LSN');
           this.cluster.send(node, 'readPages', this.volume.readPages([page], at), (reply) => {
-            if (reply.refusal !== null) return say(refused(reply.refusal));
+            if (reply.refusal !== null) return print(refused(reply.refusal));
             const version = reply.pages[0];
             const expected = this.volume.replay({ volume: this.volume.volume, ...at }, page);
             const isRight =
               Buffer.compare(version?.data ?? new Uint8Array(0), expected ?? new Uint8Array(0)) === 0;
-            say(`page ${page} of ${version?.lsn}, ${isRight ? 'as replayed' : 'NOT as replayed'}`);
+            print(`page ${page} of ${version?.lsn}, ${isRight ? 'as replayed' : 'NOT as replayed'}`);
           });
         });
         return;
@@ -182,7 +182,7 @@ class Story {
         this.floor = Number(plain[0]);
         return;
       case 'state':
-        this.each(plain[0], (node, say) => say(this.state(node)));
+        this.each(plain[0], (node, print) => print(this.state(node)));
         return;
       case 'advance':
         this.cluster.advance(Number(plain[0]));
@@ -236,7 +236,7 @@ class Story {
     ].join(', ');
   }
 
-  private each(nodes: string | undefined, act: (node: NodeId, say: (text: string) => void) => void): void {
+  private each(nodes: string | undefined, act: (node: NodeId, print: (text: string) => void) => void): void {
     for (const node of this.nodes(nodes)) {
       const output = this.output;
       act(node, (text) => this.say(`${letterOf(node)}: ${this.output === output ? '' : 'late: '}${text}`));

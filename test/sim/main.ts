@@ -24,7 +24,7 @@ const DEFAULT_SEEDS = 200;
 const COVERAGE_SEEDS = 400;
 const DEFAULT_WORKERS = 2;
 /** Failures told in full. */
-const MAX_TOLD = 3;
+const MAX_REPORTED = 3;
 
 interface Options {
   readonly seeds: number;
@@ -90,7 +90,7 @@ async function many(options: Options, isCoverage: boolean): Promise<boolean> {
     pool.close();
   }
   failed.sort((a, b) => a.seed - b.seed);
-  for (const { seed } of failed.slice(0, MAX_TOLD)) console.log(await explain(seed, options.weights));
+  for (const { seed } of failed.slice(0, MAX_REPORTED)) console.log(await explain(seed, options.weights));
   const totals = totalsOf(results, performance.now() - startedMs, cpuMs);
   if (isCoverage) console.log(formatCoverage(totals));
   finish(options, totals, { failed });

@@ -186,7 +186,7 @@ const PAUSES_MS = [20, 60, 120, 120, 200, 200, 300, 300] as const;
 
 function drawScenario(world: World): Scenario {
   const chance = world.chance('scenario');
-  const fillings = world.chance('scenario of fillings');
+  const bulkLoads = world.chance('scenario of fillings');
   return {
     storageNodes: chance.pick([6, 6, 7, 8, 9]),
     spareNodes: chance.pick([0, 1, 2, 3]),
@@ -211,9 +211,9 @@ function drawScenario(world: World): Scenario {
       maxVolumes: chance.integer(3, 7),
       backMs: chance.pick([200, 1_000, 3_000]),
     },
-    fillings: {
-      fillings: fillings.pick([0, 0, 0, 0, 0, 0, 1, 2]),
-      maxPages: fillings.pick([3, 8, 14]),
+    bulkLoads: {
+      bulkLoads: bulkLoads.pick([0, 0, 0, 0, 0, 0, 1, 2]),
+      maxPages: bulkLoads.pick([3, 8, 14]),
     },
     backups: drawBackups(world.chance('scenario of backups')),
     keptRuns: chance.pick([1, 1, 2, 16]),

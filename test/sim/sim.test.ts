@@ -39,15 +39,15 @@ function sim(...args: readonly string[]): Promise<void> {
 /** Passes on what it says; it fails unless it exits with 0. */
 async function run(script: string, ...args: readonly string[]): Promise<void> {
   const child = spawn(process.execPath, [script, ...args], { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
-  let said = '';
+  let output = '';
   child.stdout.on('data', (chunk: Buffer) => {
-    said += chunk.toString();
+    output += chunk.toString();
   });
   child.stderr.pipe(process.stderr);
   const code = await new Promise<number | null>((resolve, reject) => {
     child.on('error', reject);
     child.on('close', resolve);
   });
-  process.stdout.write(said);
-  expect(code, said).toBe(0);
+  process.stdout.write(output);
+  expect(code, output).toBe(0);
 }

@@ -23,8 +23,8 @@ export async function startBalancedNodes(names: readonly string[], script: strin
     await balancer.close();
     await cluster.destroy();
   };
-  const holder = createClient({ url: cluster.url(names[0]!) });
-  await holder.executeMultiple(script);
-  holder.close();
+  const primary = createClient({ url: cluster.url(names[0]!) });
+  await primary.executeMultiple(script);
+  primary.close();
   return { cluster, balancer, client, close };
 }

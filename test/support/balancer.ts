@@ -24,27 +24,29 @@ export async function startBalancer(servers: readonly string[]): Promise<Balance
     counts[at]! += 1;
     return new URL(servers[at]!);
   };
-  const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, (asked, response) => {
+  const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, (requested, response) => {
     const { hostname, port } = next();
-    const { method, url: path, headers } = asked;
-    const passed = request({ hostname, port, method, path, headers, agent: false }, (answer) => {
-      response.writeHead(answer.statusCode ?? 502, answer.headers);
-      answer.pipe(response, { end: false });
-      answer.on('end', () => {
-        response.addTrailers(answer.trailers as Record<string, string>);
+    const { method, url: path, headers } = requested;
+    const passed = request({ hostname, port, method, path, headers, agent: false }, (reply) => {
+      response.writeHead(reply.statusCode ?? 502, reply.headers);
+      reply.pipe(response, { end: false });
+      reply.on('end', () => {
+        response.addTrailers(reply.trailers as Record<string, string>);
         response.end();
       });
-      answer.on('error', () => response.destroy());
+      reply.on('error', () => response.destroy());
     });
     passed.on('error', () => (response.headersSent ? response.destroy() : response.writeHead(502).end()));
     response.on('close', () => passed.destroy());
-    asked.pipe(passed);
+    requested.pipe(passed);
   });
-  server.on('upgrade', (asked: IncomingMessage, socket: Socket, head: Buffer) => {
+  server.on('upgrade', (requested: IncomingMessage, socket: Socket, head: Buffer) => {
     const { hostname, port } = next();
     const behind = connect(Number(port), hostname, () => {
-      const headers = asked.rawHeaders.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join('');
-      behind.write(`${asked.method} ${asked.url} HTTP/1.1\r\n${headers}\r\n`);
+      const headers = requested.rawHeaders
+        .map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`))
+        .join('');
+      behind.write(`${requested.method} ${requested.url} HTTP/1.1\r\n${headers}\r\n`);
       behind.write(head);
       behind.pipe(socket).pipe(behind);
     });

@@ -41,7 +41,7 @@ interface Member extends LivingVolume {
   retention: RetentionValue;
 }
 
-export class CloneLife {
+export class CloneScenario {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   reads = 0;

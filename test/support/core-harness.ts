@@ -4,7 +4,7 @@
  */
 import type {
   EngineLimits,
-  ProgramEvent,
+  BatchEvent,
   SqlError,
   SqlRole,
   SqlValue,
@@ -20,10 +20,10 @@ import type { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
 import type {
   FromWorker,
-  PageAnswer,
+  PageResponse,
   OffloadedRead,
-  ProgramDone,
-  ProgramSource,
+  BatchDone,
+  BatchSource,
   ReadOutcome,
 } from '../../compute-node/engine/worker-messages.ts';
 import { assert } from '../../src/base/assert.ts';
@@ -45,12 +45,12 @@ export const testLimits: EngineLimits = {
 };
 
 export interface ProgramOutput {
-  readonly events: ProgramEvent[];
+  readonly events: BatchEvent[];
   lsn: number;
   needsConfirmation: boolean[];
   /** Posted and not given out. */
   bytes: number;
-  done: ProgramDone | null;
+  done: BatchDone | null;
 }
 
 export interface StepResult {
@@ -83,8 +83,8 @@ export class CoreHarness {
   onOffload: (read: OffloadedRead) => ReadOutcome = () => 'refused';
   readonly pages: SharedPages;
   readonly #offloaded: OffloadedRead[] = [];
-  #answers: PageAnswer[] = [];
-  #answersAtMs = 0;
+  #responses: PageResponse[] = [];
+  #responsesAtMs = 0;
   #mtrBytes = 0;
   readonly #runConnections = new Map<number, number>();
   #lastRun = 0;
@@ -106,16 +106,17 @@ export class CoreHarness {
       vdl: () => volume.vdl,
       isWritable: () => this.writable,
       mtrBytesTaken: () => this.#mtrBytes,
-      wantNews: () => {
+      wantUpdates: () => {
         this.newsWanted = true;
       },
       isInterrupted: (slot, run) => this.interrupted.get(slot) === run,
       post: (message) => this.take(message),
       flush: () => {},
       takeMessages: () => this.onTakeMessages(),
-      nextPageAnswer: (timeoutMs) => {
-        if (this.#answersAtMs > this.nowMs) this.nowMs = Math.min(this.#answersAtMs, this.nowMs + timeoutMs);
-        return this.#answersAtMs > this.nowMs ? null : (this.#answers.shift() ?? null);
+      nextPageResponse: (timeoutMs) => {
+        if (this.#responsesAtMs > this.nowMs)
+          this.nowMs = Math.min(this.#responsesAtMs, this.nowMs + timeoutMs);
+        return this.#responsesAtMs > this.nowMs ? null : (this.#responses.shift() ?? null);
       },
     };
     this.core = new EngineCore(lib, host, {
@@ -158,7 +159,7 @@ export class CoreHarness {
   }
 
   /** Queues a program without giving it a turn. */
-  start(connection: number, source: ProgramSource): number {
+  start(connection: number, source: BatchSource): number {
     this.#lastRun += 1;
     this.outputs.set(this.#lastRun, { events: [], lsn: 0, needsConfirmation: [], bytes: 0, done: null });
     this.#runConnections.set(this.#lastRun, connection);
@@ -280,8 +281,8 @@ export class CoreHarness {
       }
       case 'fetch':
         this.onFetch();
-        this.#answers.push(this.answer(message));
-        this.#answersAtMs = this.nowMs + this.pageMs;
+        this.#responses.push(this.answer(message));
+        this.#responsesAtMs = this.nowMs + this.pageMs;
         return;
       case 'offload':
         this.#offloaded.push(message.read);
@@ -291,7 +292,7 @@ export class CoreHarness {
     }
   }
 
-  answer({ request, at, pages }: Extract<FromWorker, { readonly kind: 'fetch' }>): PageAnswer {
+  answer({ request, at, pages }: Extract<FromWorker, { readonly kind: 'fetch' }>): PageResponse {
     if (this.pageError !== null) return { request, error: this.pageError };
     assert(at <= this.volume.vdl, `a fetch at ${at}, above VDL ${this.volume.vdl}`);
     this.volume.readRequests.push({ at, pages: pages.map(toPageNumber) });

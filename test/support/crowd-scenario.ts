@@ -4,7 +4,7 @@
  * a transaction sees one state, and everybody is answered.
  */
 import { strict as assert } from 'node:assert';
-import type { ProgramSource } from '../../compute-node/engine/worker-messages.ts';
+import type { BatchSource } from '../../compute-node/engine/worker-messages.ts';
 import { LongReads } from '../../compute-node/engine/worker/long-reads.ts';
 import { CoreHarness, resultsOf, type StepResult, stepOf } from './core-harness.ts';
 import { ReaderBeside } from './reader-beside.ts';
@@ -29,7 +29,7 @@ interface Running {
   isStopped: boolean;
 }
 
-export class CrowdLife {
+export class CrowdScenario {
   readonly #random: SeededRandom;
   readonly #harness: CoreHarness;
   readonly #running: Running[] = [];
@@ -43,7 +43,7 @@ export class CrowdLife {
     this.#harness = harness;
   }
 
-  static async create(seed: number): Promise<CrowdLife> {
+  static async create(seed: number): Promise<CrowdScenario> {
     const random = new SeededRandom(seed);
     const harness = await CoreHarness.create({
       limits: {
@@ -56,9 +56,9 @@ export class CrowdLife {
     await ReaderBeside.create(harness);
     const runElsewhere = harness.onOffload;
     harness.onOffload = (read) => (!read.isLong && random.chance(0.3) ? 'returned' : runElsewhere(read));
-    const life = new CrowdLife(random, harness);
-    life.#begin();
-    return life;
+    const scenario = new CrowdScenario(random, harness);
+    scenario.#begin();
+    return scenario;
   }
 
   /** Looks at the others in the middle of statements so far. */
@@ -162,7 +162,7 @@ export class CrowdLife {
     this.#startSource(connection, { kind: 'steps', steps }, group);
   }
 
-  #startSource(connection: number, source: ProgramSource, group: number | null): void {
+  #startSource(connection: number, source: BatchSource, group: number | null): void {
     const run = this.#harness.start(connection, source);
     const steps = source.kind === 'steps' ? source.steps.length - 1 : 0;
     this.#running.push({ run, connection, group, steps, isStopped: false });

@@ -12,14 +12,14 @@ const ROUNDS = 60;
 /** To be closed with the connection, and resizable. */
 const DESERIALIZE_FLAGS = 1 | 2;
 
-interface Answer {
+interface Reply {
   readonly rows: string;
   readonly changes: number;
   readonly failed: boolean;
 }
 
 interface World {
-  answer(sql: string): Answer;
+  answer(sql: string): Reply;
   content(): string;
   close(): void;
 }
@@ -35,7 +35,7 @@ function load(): ReturnType<typeof sqlite3InitModule> {
 }
 
 /** How many answers left early. */
-export async function checkEarlyAnswers(seed: number): Promise<number> {
+export async function checkEarlyResponses(seed: number): Promise<number> {
   const random = new SeededRandom(seed);
   const h = await CoreHarness.create();
   const connections = Array.from({ length: 4 }, () => h.connect());
@@ -118,7 +118,7 @@ async function worldOf(file: Uint8Array): Promise<World> {
     DESERIALIZE_FLAGS,
   );
   assert.equal(code, 0);
-  const answer = (sql: string): Answer => {
+  const answer = (sql: string): Reply => {
     const changes = db.changes(true);
     try {
       const rows = db.exec({ sql, returnValue: 'resultRows', rowMode: 'array' });

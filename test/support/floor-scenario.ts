@@ -8,14 +8,14 @@ import { FloorKeeper, READER_EXPIRY_MS } from '../../compute-node/log/write/io/f
 import type { Registers } from '../../compute-node/cluster/io/registers.ts';
 import { Backtracks } from '../../compute-node/volumes/timelines/backtrack.ts';
 import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
-import type { MomentResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import type { PointInTimeResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
 import { isBacktrackPin } from '../../compute-node/volumes/timelines/pins.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn, NodeId, RunId, VolumeId } from '../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../src/register/codec.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
-import { isKept } from '../../src/timeline/retained.ts';
+import { isRetained } from '../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../src/log/run.ts';
 import { SeededRandom } from './seeded-random.ts';
 import { run } from './takeover-fixtures.ts';
@@ -32,7 +32,7 @@ interface Reader {
   readonly untilMs: number;
 }
 
-export class FloorLife {
+export class FloorScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   raises = 0;
@@ -44,7 +44,7 @@ export class FloorLife {
   #engineLowest: Lsn;
   readonly #readers = new Map<string, Reader>();
   /** From before the opening: it has not told this writer yet. */
-  #untold: string | null = 'from before';
+  #unreported: string | null = 'from before';
   #register: Uint8Array;
   readonly #committed = new Set<string>();
   readonly #backtracks: Backtracks;
@@ -133,10 +133,10 @@ export class FloorLife {
     this.#nowMs += ms;
     this.#vdls.push({ atMs: this.#nowMs, lsn: (this.#vdl + this.#random.below(20)) as Lsn });
     this.#keeper.onDurable(this.#vdl, this.#nowMs);
-    if (this.#untold === null || this.#nowMs < OPENED_MS + READER_EXPIRY_MS / 2) return;
-    const { lsn, untilMs } = this.#readers.get(this.#untold) as Reader;
-    this.#keeper.holdReadPoint(this.#untold, lsn, untilMs);
-    this.#untold = null;
+    if (this.#unreported === null || this.#nowMs < OPENED_MS + READER_EXPIRY_MS / 2) return;
+    const { lsn, untilMs } = this.#readers.get(this.#unreported) as Reader;
+    this.#keeper.holdReadPoint(this.#unreported, lsn, untilMs);
+    this.#unreported = null;
   }
 
   #moveEngine(): void {
@@ -198,7 +198,7 @@ export class FloorLife {
           });
           this.#install = null;
           const { floor, pins } = decodeRetention(this.#register);
-          if (!isKept(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
+          if (!isRetained(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
             this.faults.push(`went back to ${lsn}, and the floor is ${floor}`);
           return { leftAtLsn: this.#vdl };
         },
@@ -219,17 +219,17 @@ export class FloorLife {
         point: { volume: VOLUME, run: 0 as RunId, lsn },
         committedAtMicros: 0,
       }),
-    } as unknown as MomentResolver;
+    } as unknown as PointInTimeResolver;
     return new Backtracks(context, resolver);
   }
 
   #heartbeat(): void {
     const node = this.#random.pick(NODES);
     this.#sequence += 1;
-    const told = this.#keeper.retentionFor(node, this.#sequence);
-    if (told.length > 0 && !this.#committed.has(textOf(told)))
-      this.faults.push(`a node was told of floor ${decodeRetention(told).floor}, which is not committed`);
-    if (this.#random.chance(0.7)) this.#keeper.onHeartbeatAnswered(node, this.#sequence);
+    const reported = this.#keeper.retentionFor(node, this.#sequence);
+    if (reported.length > 0 && !this.#committed.has(textOf(reported)))
+      this.faults.push(`a node was told of floor ${decodeRetention(reported).floor}, which is not committed`);
+    if (this.#random.chance(0.7)) this.#keeper.onHeartbeatResponse(node, this.#sequence);
   }
 
   readonly #changeVolume: Registers['changeVolume'] = async (_register, _volume, place, change) => {

@@ -16,20 +16,20 @@ import type { TestDisk } from './storage-disk.ts';
 import { TestVolume } from './storage-volume.ts';
 
 /** The lag of the peers' memory, and a little. */
-const TOLD_MS = 1_200;
+const REPORTED_MS = 1_200;
 /** A node that lost something has it again by then, with all others up. */
 const HEALED_WITHIN_MS = 20_000;
 const KEYS = ['name/a', 'name/b'];
 
-interface Told {
+interface Reported {
   /** Counter of its newest incarnation. */
-  life: number;
+  incarnation: number;
   promised: Epoch;
   scl: Lsn;
   readonly registers: Map<string, { promised: Epoch; accepted: Epoch }>;
 }
 
-export class ForgetfulLife {
+export class ForgetfulScenario {
   readonly random: SeededRandom;
   readonly cluster: StorageCluster;
   readonly volume = new TestVolume('vol00000', { pgPages: 6 });
@@ -37,9 +37,9 @@ export class ForgetfulLife {
   readonly faults: string[] = [];
   /** How often a node was put back to an image, or lost its disk. */
   lapses = 0;
-  private readonly told = new Map<NodeId, Told>();
+  private readonly told = new Map<NodeId, Reported>();
   /** What was told long enough ago that the peers know of it. */
-  private known = new Map<NodeId, Told>();
+  private known = new Map<NodeId, Reported>();
   private readonly images = new Map<NodeId, TestDisk[]>();
   private ballot = 1;
   private vdl: Lsn = NO_LSN;
@@ -51,7 +51,7 @@ export class ForgetfulLife {
       limits: { roundRecords: 5, roundAgeMs: 50, chainRecords: 3 },
       ringEntries: 4 + this.random.below(30),
     });
-    for (const node of this.cluster.nodeIds) this.told.set(node, nothingTold());
+    for (const node of this.cluster.nodeIds) this.told.set(node, nothingReported());
     const value = encodeCluster({
       format: 1,
       clusterId: TEST_CLUSTER,
@@ -111,27 +111,29 @@ export class ForgetfulLife {
     const ballot = { number: this.ballot++, writerId: 'p' };
     const body = { clusterId: TEST_CLUSTER, key, ballot };
     const isOld = this.random.below(3) === 0;
-    const asked = isOld ? { ...ballot, number: Math.max(1, ballot.number - this.random.below(8)) } : ballot;
+    const requested = isOld
+      ? { ...ballot, number: Math.max(1, ballot.number - this.random.below(8)) }
+      : ballot;
     for (const node of this.cluster.nodeIds) {
       if (this.random.below(4) === 0) continue;
-      const told = this.registerOf(node, key);
-      const prepared = this.cluster.call(node, 'registerPrepare', { ...body, ballot: asked });
+      const reported = this.registerOf(node, key);
+      const prepared = this.cluster.call(node, 'registerPrepare', { ...body, ballot: requested });
       if (prepared === null || prepared.refusal !== null) continue;
-      if (prepared.promised && compareEpochs(asked, told.promised) < 0)
-        this.fault(node, `promised ballot ${asked.number} after ${told.promised.number} for ${key}`);
-      if (compareEpochs(prepared.acceptedBallot ?? NO_EPOCH, told.accepted) < 0)
-        this.fault(node, `forgot what it accepted of ${key} at ballot ${told.accepted.number}`);
-      if (prepared.promised) told.promised = later(told.promised, asked);
+      if (prepared.promised && compareEpochs(requested, reported.promised) < 0)
+        this.fault(node, `promised ballot ${requested.number} after ${reported.promised.number} for ${key}`);
+      if (compareEpochs(prepared.acceptedBallot ?? NO_EPOCH, reported.accepted) < 0)
+        this.fault(node, `forgot what it accepted of ${key} at ballot ${reported.accepted.number}`);
+      if (prepared.promised) reported.promised = later(reported.promised, requested);
       if (!prepared.promised || this.random.below(2) === 0) continue;
-      const value = Uint8Array.of(asked.number);
+      const value = Uint8Array.of(requested.number);
       const accepted = this.cluster.call(node, 'registerAccept', {
         ...body,
-        ballot: asked,
+        ballot: requested,
         version: 1,
         value,
       });
       if (accepted?.accepted !== true) continue;
-      told.accepted = later(told.accepted, asked);
+      reported.accepted = later(reported.accepted, requested);
     }
   }
 
@@ -152,15 +154,15 @@ export class ForgetfulLife {
   private fence(node: NodeId): void {
     const reply = this.cluster.call(node, 'fence', this.volume.fence());
     if (reply === null || !reply.promised) return;
-    const told = this.toldBy(node);
+    const reported = this.toldBy(node);
     if (reply.intact && reply.watermark <= reply.scl) this.noteScl(node, reply.scl, 'called itself intact');
-    told.promised = later(told.promised, this.volume.epoch);
+    reported.promised = later(reported.promised, this.volume.epoch);
   }
 
   private install(node: NodeId): void {
-    const told = this.toldBy(node);
+    const reported = this.toldBy(node);
     const reply = this.cluster.call(node, 'install', this.volume.install());
-    if (reply?.installed === true) told.promised = later(told.promised, this.volume.epoch);
+    if (reply?.installed === true) reported.promised = later(reported.promised, this.volume.epoch);
   }
 
   private takeImages(): void {
@@ -180,7 +182,7 @@ export class ForgetfulLife {
     const records = [this.volume.write(1, this.random.below(999))];
     for (const node of nodes) this.cluster.send(node, 'append', this.volume.append(records), () => {});
     for (let tasks = this.random.below(12); tasks > 0; tasks -= 1) this.cluster.runOne();
-    if (this.cluster.stalledDisks.size > 0) this.cluster.advance(TOLD_MS);
+    if (this.cluster.stalledDisks.size > 0) this.cluster.advance(REPORTED_MS);
     this.cluster.stalledDisks.clear();
     for (const node of nodes) this.cluster.crash(node);
     for (const node of nodes) this.cluster.restart(node, { chance: () => this.random.next() });
@@ -214,7 +216,7 @@ export class ForgetfulLife {
     if (isLonely) this.cluster.advance(400);
     for (const node of nodes) this.look(node);
     if (this.random.chance(0.5)) this.append();
-    if (this.random.chance(0.3)) for (const node of nodes) this.restartInDoubt(node);
+    if (this.random.chance(0.3)) for (const node of nodes) this.restartSuspect(node);
     if (this.random.chance(0.5)) this.vote();
     if (this.random.chance(0.5)) this.takeOver();
     this.heal();
@@ -222,7 +224,7 @@ export class ForgetfulLife {
 
   private putBack(node: NodeId): void {
     const image = this.random.pick([...(this.images.get(node) ?? []), undefined]);
-    this.told.set(node, copyOf(this.known.get(node) ?? nothingTold()));
+    this.told.set(node, copyOf(this.known.get(node) ?? nothingReported()));
     this.images.delete(node);
     if (image === undefined) this.cluster.wipe(node);
     else this.cluster.putBack(node, image);
@@ -254,7 +256,7 @@ export class ForgetfulLife {
   }
 
   /** It crashes again before it is whole, and must not take itself for whole then. */
-  private restartInDoubt(node: NodeId): void {
+  private restartSuspect(node: NodeId): void {
     const wasWhole = this.cluster.core(node)?.isIntact;
     this.cluster.restart(node);
     this.cluster.pump();
@@ -264,14 +266,15 @@ export class ForgetfulLife {
 
   /** Asks for all that a node may not have forgotten. */
   private look(node: NodeId): void {
-    const told = this.toldBy(node);
-    const life = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
-    if (life < told.life) this.fault(node, `goes by life ${life} after ${told.life}`);
-    const old = { number: told.promised.number - 1, writerId: 'old' };
+    const reported = this.toldBy(node);
+    const scenario = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
+    if (scenario < reported.incarnation)
+      this.fault(node, `goes by life ${scenario} after ${reported.incarnation}`);
+    const old = { number: reported.promised.number - 1, writerId: 'old' };
     const reply =
-      told.promised.number === 0 ? null : this.cluster.call(node, 'fence', this.volume.fence(0, old));
+      reported.promised.number === 0 ? null : this.cluster.call(node, 'fence', this.volume.fence(0, old));
     if (reply?.promised === true)
-      this.fault(node, `promised epoch ${old.number} after ${told.promised.number}`);
+      this.fault(node, `promised epoch ${old.number} after ${reported.promised.number}`);
     for (const key of KEYS) {
       const register = this.registerOf(node, key);
       const peek = this.cluster.call(node, 'registerPrepare', {
@@ -313,17 +316,17 @@ export class ForgetfulLife {
 
   /** All have heard of everything. */
   private settle(): void {
-    for (const [node, told] of this.told)
-      told.life = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
-    this.cluster.advance(TOLD_MS);
-    this.known = new Map([...this.told].map(([node, told]) => [node, copyOf(told)]));
+    for (const [node, reported] of this.told)
+      reported.incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
+    this.cluster.advance(REPORTED_MS);
+    this.known = new Map([...this.told].map(([node, reported]) => [node, copyOf(reported)]));
   }
 
   private noteScl(node: NodeId, scl: Lsn, what: string, before: Lsn = this.toldBy(node).scl): void {
-    const told = this.toldBy(node);
+    const reported = this.toldBy(node);
     const clamped = (lsn: Lsn) => clampToRuns(this.volume.runs, 0 as PgIndex, lsn);
     if (clamped(scl) < clamped(before)) this.fault(node, `${what} with SCL ${scl} after ${before}`);
-    told.scl = Math.max(clamped(told.scl), clamped(scl)) as Lsn;
+    reported.scl = Math.max(clamped(reported.scl), clamped(scl)) as Lsn;
   }
 
   /** The VDL: what four have acknowledged at some time. */
@@ -340,8 +343,8 @@ export class ForgetfulLife {
     return register;
   }
 
-  private toldBy(node: NodeId): Told {
-    return this.told.get(node) as Told;
+  private toldBy(node: NodeId): Reported {
+    return this.told.get(node) as Reported;
   }
 
   private anyNode(): NodeId {
@@ -353,12 +356,15 @@ export class ForgetfulLife {
   }
 }
 
-function nothingTold(): Told {
-  return { life: 0, promised: NO_EPOCH, scl: NO_LSN, registers: new Map() };
+function nothingReported(): Reported {
+  return { incarnation: 0, promised: NO_EPOCH, scl: NO_LSN, registers: new Map() };
 }
 
-function copyOf(told: Told): Told {
-  return { ...told, registers: new Map([...told.registers].map(([key, value]) => [key, { ...value }])) };
+function copyOf(reported: Reported): Reported {
+  return {
+    ...reported,
+    registers: new Map([...reported.registers].map(([key, value]) => [key, { ...value }])),
+  };
 }
 
 function later(a: Epoch, b: Epoch): Epoch {

@@ -80,7 +80,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
         engine.connect({ readonly: false, role: roleAt(grants, name) ?? 'read' });
       const { timelines } = options;
       if (timelines === undefined) return { name, connect };
-      const context = { timelines, volume: name, moment: null, grants };
+      const context = { timelines, volume: name, pointInTime: null, grants };
       return { name, connect: () => TimelineConnection.open(connect, context) };
     },
     hasVolume: options.hasVolume ?? (async (name) => engines.has(name)),
@@ -116,7 +116,7 @@ export async function startTestServer(options: TestServerOptions = {}): Promise<
   };
 }
 
-export interface JsonAnswer {
+export interface JsonResponse {
   readonly status: number;
   readonly headers: Headers;
   // biome-ignore lint/suspicious/noExplicitAny: tests look into answers of every shape
@@ -127,7 +127,7 @@ export async function postJson(
   url: string,
   body: unknown,
   headers: Record<string, string> = {},
-): Promise<JsonAnswer> {
+): Promise<JsonResponse> {
   const response = await fetch(url, {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...headers },

@@ -10,7 +10,7 @@ import { openDirectory, type VolumeDirectory } from '../../compute-node/cluster/
 import { type CloneSource, cloneVolume } from '../../compute-node/volumes/timelines/clone.ts';
 import type { TimelineContext } from '../../compute-node/volumes/timelines/context.ts';
 import { Drops } from '../../compute-node/volumes/timelines/drops.ts';
-import { MomentResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import { PointInTimeResolver } from '../../compute-node/volumes/timelines/point-in-time-resolver.ts';
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../../src/adapters/random.ts';
@@ -126,9 +126,9 @@ export class InProcessCluster {
       },
       lookup: (name: string) => directory.lookup(name),
       holder: async () => null,
-      holderElsewhere: async () => null,
+      primaryElsewhere: async () => null,
       end: (name: string, reason: TidemarkError) => node.closeHere(name, reason),
-      endPasts: async () => undefined,
+      endPointsInTime: async () => undefined,
       noteClone: () => undefined,
     };
     const context = {
@@ -137,7 +137,7 @@ export class InProcessCluster {
       clients: mortal.clients,
       volumes,
     } as unknown as TimelineContext;
-    const resolver = new MomentResolver(context);
+    const resolver = new PointInTimeResolver(context);
     const drops = new Drops(context, 0);
     return {
       clone: (source, name) =>

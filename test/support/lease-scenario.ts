@@ -39,7 +39,7 @@ interface Writer extends Clock {
   sequence: number;
 }
 
-export class LeaseLife {
+export class LeaseScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   /** Writers that opened. */

@@ -3,9 +3,9 @@
  * ones, while the level rises (src/level) and they speak with each other at it. Bytes of a level may only
  * reach a process that knows the level, and only a disk whose format refuses builds that do not.
  */
-import { reportLevel, type ToldLevels } from '../../compute-node/cluster/level-report.ts';
+import { reportLevel, type ReportedLevels } from '../../compute-node/cluster/level-report.ts';
 import { FIRST_LEVEL } from '../../src/level/levels.ts';
-import { ProcessLevel, type Told } from '../../src/level/process-level.ts';
+import { ProcessLevel, type Completion } from '../../src/level/process-level.ts';
 import { LevelGate, LevelTeller } from '../../src/level/stream-level.ts';
 import type { NodeId } from '../../src/log/lsn.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -37,10 +37,10 @@ interface Process {
   /** null while it does not run. */
   level: ProcessLevel | null;
   /** Its disk is at it. */
-  keeping: { readonly format: number; readonly then: Told } | null;
+  keyManager: { readonly format: number; readonly then: Completion } | null;
 }
 
-export class LevelLife {
+export class LevelScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   raised = 0;
@@ -58,7 +58,7 @@ export class LevelLife {
       hasDisk: STORAGE.includes(id),
       format: FIRST_LEVEL,
       level: null,
-      keeping: null,
+      keyManager: null,
     }));
     for (const process of this.#processes) this.#start(process);
   }
@@ -77,8 +77,8 @@ export class LevelLife {
 
   /** Again, if it runs; with today's release, mostly. */
   #start(process: Process): void {
-    if (process.keeping !== null && this.#random.chance(0.5)) process.format = process.keeping.format;
-    process.keeping = null;
+    if (process.keyManager !== null && this.#random.chance(0.5)) process.format = process.keyManager.format;
+    process.keyManager = null;
     this.#streams = this.#streams.filter((ends) => ends.every(({ owner }) => owner !== process));
     const highest = this.#random.chance(0.8) ? this.#release : 1 + this.#random.below(this.#release);
     process.level = null;
@@ -89,8 +89,8 @@ export class LevelLife {
       inForce: process.hasDisk ? process.format : FIRST_LEVEL,
       ...(process.hasDisk
         ? {
-            keep: (format: number, then: Told) => {
-              process.keeping = { format, then };
+            keep: (format: number, then: Completion) => {
+              process.keyManager = { format, then };
             },
           }
         : {}),
@@ -100,11 +100,11 @@ export class LevelLife {
   }
 
   #keep(process: Process): void {
-    const { keeping } = process;
-    if (keeping === null) return;
-    process.keeping = null;
-    process.format = keeping.format;
-    keeping.then(null);
+    const { keyManager } = process;
+    if (keyManager === null) return;
+    process.keyManager = null;
+    process.format = keyManager.format;
+    keyManager.then(null);
   }
 
   #open(from: Process, to: Process): void {
@@ -158,8 +158,8 @@ export class LevelLife {
   #raise({ level, hasDisk }: Process): void {
     if (level === null || hasDisk) return;
     const nodes = STORAGE.map((id) => ({ nodeId: id as NodeId, az: '', address: '' }));
-    const told = new Map(nodes.map(({ nodeId }) => [nodeId, this.#toldBy(nodeId)]));
-    const { possible } = reportLevel(level, { nodes, draining: [] }, told);
+    const reported = new Map(nodes.map(({ nodeId }) => [nodeId, this.#reportedBy(nodeId)]));
+    const { possible } = reportLevel(level, { nodes, draining: [] }, reported);
     if (possible <= level.inForce) return;
     this.raised += 1;
     for (const process of this.#processes) {
@@ -170,7 +170,7 @@ export class LevelLife {
     level.rise(possible, () => {});
   }
 
-  #toldBy(nodeId: NodeId): ToldLevels {
+  #reportedBy(nodeId: NodeId): ReportedLevels {
     const highest = this.#processes.find(({ id }) => id === nodeId)?.level?.highest;
     if (highest === undefined) return null;
     const olderProcesses = this.#streams.flatMap(([client, node]) => {

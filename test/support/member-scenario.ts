@@ -34,7 +34,7 @@ const LIMITS: Partial<CoreLimits> = {
   cacheFromRecords: 2,
   collectIntervalMs: 100,
   collectBatch: 3,
-  roundsRemembered: 5,
+  cachedRounds: 5,
   copyReplyBytes: 6_000,
   copyBytesPerSecond: 200_000,
   absentAfterMs: 400,
@@ -69,7 +69,7 @@ const REASONS: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
 ]);
 
-export class MemberLife {
+export class MemberScenario {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   /** How often a segment misses an append. */
@@ -261,13 +261,13 @@ export class MemberLife {
     const segment = this.segment(newcomer);
     const isWhole = segment?.isHydrated === true && segment.scl >= volume.tail(0, this.vdl);
     if (isKept && !isWhole) return;
-    const told = this.hosts;
+    const reported = this.hosts;
     this.stale.push({ fence: volume.fence(), hosts: this.hosts });
     volume.endChange(isKept ? 'new' : 'old');
     // Some of those who leave hear of it by themselves.
-    this.install(told.filter((node) => volume.members.includes(node) || this.chance() < 0.5));
+    this.install(reported.filter((node) => volume.members.includes(node) || this.chance() < 0.5));
     // Asked back before they may have heard that they left.
-    const left = told.find((node) => !volume.members.includes(node));
+    const left = reported.find((node) => !volume.members.includes(node));
     if (mayGoOn && left !== undefined && this.chance() < 0.6) {
       this.write();
       this.propose(left);

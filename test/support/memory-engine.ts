@@ -10,7 +10,7 @@ import type {
   Engine,
   EngineConnection,
   EngineStatus,
-  ProgramResult,
+  BatchResult,
   RunOptions,
   SqlError,
   SqlValue,
@@ -19,7 +19,7 @@ import type {
   Step,
 } from '../../compute-node/engine/api.ts';
 import { SqlFailure } from '../../compute-node/engine/api.ts';
-import { RunningPrograms } from '../../compute-node/engine/running-batches.ts';
+import { RunningBatches } from '../../compute-node/engine/running-batches.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../src/log/lsn.ts';
 
@@ -33,7 +33,7 @@ type Outcome = 'ok' | 'error' | 'skipped';
 
 export class MemoryEngine implements Engine {
   /** None is listed. */
-  readonly running = new RunningPrograms('memory');
+  readonly running = new RunningBatches('memory');
   readonly #file: string;
   /** Keeps the shared database alive. */
   readonly #anchor: Database;
@@ -190,12 +190,12 @@ class MemoryConnection implements EngineConnection {
     return this.holdsWriterLock && this.#engine.waitingWriters > 0;
   }
 
-  run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     this.#engine.runs.push({ consistency: options.consistency, minLsn: options.minLsn });
     return this.#inOrder(() => this.#run(steps, options));
   }
 
-  runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
+  runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     this.#engine.runs.push({ consistency: options.consistency, minLsn: options.minLsn });
     return this.#inOrder(async () => {
       this.#check(options.signal);
@@ -268,7 +268,7 @@ class MemoryConnection implements EngineConnection {
     if (signal?.aborted) throw new TidemarkError('INTERRUPTED', 'the program was stopped');
   }
 
-  async #run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async #run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const outcomes: Outcome[] = [];
     for (const [step, { statement, condition }] of steps.entries()) {
       this.#check(options.signal);
@@ -367,7 +367,7 @@ class MemoryConnection implements EngineConnection {
     this.#engine.unlockWriter(this);
   }
 
-  #result(): ProgramResult {
+  #result(): BatchResult {
     return { lsn: this.#engine.lsn, isAutocommit: this.isAutocommit };
   }
 

@@ -2,11 +2,15 @@
  * A journal disk in memory for tests: what is durable is in `image`, and a power cut can be placed into any
  * write, tearing it at any byte.
  */
-import { GUARD_COPIES, type GuardCopy, type JournalDisk } from '../../storage-node/adapters/journal-disk.ts';
+import {
+  HARD_STATE_COPIES,
+  type HardStateCopy,
+  type JournalDisk,
+} from '../../storage-node/adapters/journal-disk.ts';
 
 export interface JournalImage {
   readonly ring: Uint8Array;
-  readonly guards: ReadonlyMap<GuardCopy, Uint8Array>;
+  readonly guards: ReadonlyMap<HardStateCopy, Uint8Array>;
 }
 
 export function emptyImage(ringBytes: number): JournalImage {
@@ -22,14 +26,14 @@ export function copyImage(image: JournalImage): JournalImage {
  * in it, null: it succeeds.
  */
 export type PowerCut = (write: {
-  readonly target: 'ring' | GuardCopy;
+  readonly target: 'ring' | HardStateCopy;
   readonly sizeBytes: number;
 }) => number | null;
 
 export class MemoryJournalDisk implements JournalDisk {
   readonly isNew: boolean;
   readonly #ring: Uint8Array;
-  readonly #guards: Map<GuardCopy, Uint8Array>;
+  readonly #guards: Map<HardStateCopy, Uint8Array>;
   #isDead = false;
   powerCut: PowerCut = () => null;
   unreadable: { readonly from: number; readonly to: number } | null = null;
@@ -63,11 +67,11 @@ export class MemoryJournalDisk implements JournalDisk {
     this.onRingWritten(offset, bytes);
   }
 
-  async readGuard(copy: GuardCopy): Promise<Uint8Array | null> {
+  async readHardState(copy: HardStateCopy): Promise<Uint8Array | null> {
     return this.#guards.get(copy)?.slice() ?? null;
   }
 
-  async replaceGuard(copy: GuardCopy, bytes: Uint8Array): Promise<void> {
+  async replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
     await this.#arrive(copy, bytes.length, (reached) => {
       // A rename: all or nothing.
       if (reached === bytes.length) this.#guards.set(copy, bytes.slice());
@@ -77,7 +81,7 @@ export class MemoryJournalDisk implements JournalDisk {
   async close(): Promise<void> {}
 
   async #arrive(
-    target: 'ring' | GuardCopy,
+    target: 'ring' | HardStateCopy,
     sizeBytes: number,
     apply: (reached: number) => void,
   ): Promise<void> {
@@ -92,4 +96,4 @@ export class MemoryJournalDisk implements JournalDisk {
   }
 }
 
-export { GUARD_COPIES };
+export { HARD_STATE_COPIES };

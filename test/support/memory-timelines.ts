@@ -7,8 +7,8 @@ import type {
   Backtracked,
   Clone,
   HistoryWindow,
-  OpenedMoment,
-  ResolvedMoment,
+  OpenedPointInTime,
+  ResolvedPointInTime,
   Snapshot,
   Timelines,
   VolumeNode,
@@ -17,13 +17,13 @@ import type {
 import { TidemarkError } from '../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../src/base/limits.ts';
 import { toLsn, toRunId, type VolumeId } from '../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../src/timeline/point-in-time.ts';
 
 const SECOND = 1_000_000;
 
 interface Held {
   readonly volume: VolumeId;
-  readonly parent: ResolvedMoment | null;
+  readonly parent: ResolvedPointInTime | null;
   readonly snapshots: Map<string, number>;
   head: number;
 }
@@ -43,23 +43,23 @@ export class MemoryTimelines implements Timelines {
     for (const name of names) this.#add(name, null, head);
   }
 
-  async resolve(name: string, moment: Moment | null): Promise<ResolvedMoment> {
+  async resolve(name: string, pointInTime: PointInTime | null): Promise<ResolvedPointInTime> {
     const held = this.#held(name);
-    const lsn = this.#lsnOf(name, held, moment);
+    const lsn = this.#lsnOf(name, held, pointInTime);
     const point = { volume: held.volume, run: toRunId(0), lsn: toLsn(lsn) };
     return { name, point, committedAtMicros: lsn * SECOND };
   }
 
-  async open(): Promise<OpenedMoment> {
+  async open(): Promise<OpenedPointInTime> {
     throw new TidemarkError('UNSUPPORTED', 'nothing is in these volumes');
   }
 
   async clone(
-    source: { readonly name: string; readonly moment: Moment | null },
+    source: { readonly name: string; readonly pointInTime: PointInTime | null },
     newName: string,
   ): Promise<Clone> {
-    this.calls.push(`clone ${textOf(source.name, source.moment)} ${newName}`);
-    const from = await this.resolve(source.name, source.moment);
+    this.calls.push(`clone ${textOf(source.name, source.pointInTime)} ${newName}`);
+    const from = await this.resolve(source.name, source.pointInTime);
     checkName(newName);
     if (this.#volumes.has(newName))
       throw new TidemarkError('VOLUME_EXISTS', `there is a volume '${newName}' already`);
@@ -76,7 +76,7 @@ export class MemoryTimelines implements Timelines {
     return { name };
   }
 
-  async backtrack(name: string, to: Moment): Promise<Backtracked> {
+  async backtrack(name: string, to: PointInTime): Promise<Backtracked> {
     this.calls.push(`backtrack ${textOf(name, to)}`);
     const resolved = await this.resolve(name, to);
     const held = this.#held(name);
@@ -85,9 +85,9 @@ export class MemoryTimelines implements Timelines {
     return { name, to: resolved, undo };
   }
 
-  async createSnapshot(name: string, snapshot: string, moment: Moment | null): Promise<Snapshot> {
-    this.calls.push(`snapshot ${textOf(name, moment)} ${snapshot}`);
-    const { point } = await this.resolve(name, moment);
+  async createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
+    this.calls.push(`snapshot ${textOf(name, pointInTime)} ${snapshot}`);
+    const { point } = await this.resolve(name, pointInTime);
     checkName(snapshot);
     const { snapshots } = this.#held(name);
     if (snapshots.has(snapshot))
@@ -154,7 +154,7 @@ export class MemoryTimelines implements Timelines {
     }));
   }
 
-  #add(name: string, parent: ResolvedMoment | null, head: number): Held {
+  #add(name: string, parent: ResolvedPointInTime | null, head: number): Held {
     this.#made += 1;
     const volume = `volume${this.#made}` as VolumeId;
     const held: Held = { volume, parent, snapshots: new Map(), head };
@@ -168,19 +168,19 @@ export class MemoryTimelines implements Timelines {
     return held;
   }
 
-  #lsnOf(name: string, { head, snapshots }: Held, moment: Moment | null): number {
-    if (moment === null) return head;
-    if (moment.kind === 'snapshot') {
-      const lsn = snapshots.get(moment.name);
-      if (lsn === undefined) throw noSnapshot(name, moment.name);
+  #lsnOf(name: string, { head, snapshots }: Held, pointInTime: PointInTime | null): number {
+    if (pointInTime === null) return head;
+    if (pointInTime.kind === 'snapshot') {
+      const lsn = snapshots.get(pointInTime.name);
+      if (lsn === undefined) throw noSnapshot(name, pointInTime.name);
       return lsn;
     }
     const lsn =
-      moment.kind === 'lsn'
-        ? moment.lsn
-        : moment.kind === 'ago'
-          ? head - Math.round(moment.micros / SECOND)
-          : Math.floor(moment.micros / SECOND);
+      pointInTime.kind === 'lsn'
+        ? pointInTime.lsn
+        : pointInTime.kind === 'ago'
+          ? head - Math.round(pointInTime.micros / SECOND)
+          : Math.floor(pointInTime.micros / SECOND);
     if (lsn > 1_000) throw new TidemarkError('IN_FUTURE', 'that moment lies in the future');
     if (lsn < this.floor)
       throw new TidemarkError('GONE', `history begins at LSN ${this.floor}`, {
@@ -190,8 +190,8 @@ export class MemoryTimelines implements Timelines {
   }
 }
 
-function textOf(name: string, moment: Moment | null): string {
-  return moment === null ? name : `${name}@${formatMoment(moment)}`;
+function textOf(name: string, pointInTime: PointInTime | null): string {
+  return pointInTime === null ? name : `${name}@${formatPointInTime(pointInTime)}`;
 }
 
 function snapshotOf(volume: string, name: string, lsn: number): Snapshot {

@@ -252,11 +252,11 @@ export class MemoryVolume implements VolumeLog {
   #advance(vdl: Lsn): void {
     if (vdl <= this.#vdl) return;
     this.#vdl = vdl;
-    const tell = (): void => {
+    const report = (): void => {
       for (const listener of this.#vdlListeners) listener(this.#vdl);
     };
-    if (this.vdlListenerDelayMs === 0) tell();
-    else setTimeout(tell, this.vdlListenerDelayMs);
+    if (this.vdlListenerDelayMs === 0) report();
+    else setTimeout(report, this.vdlListenerDelayMs);
     const due = this.#waiters.filter(({ lsn }) => lsn <= vdl);
     this.#waiters = this.#waiters.filter(({ lsn }) => lsn > vdl);
     for (const { resolve } of due) resolve();

@@ -30,7 +30,7 @@ const SETTLE_MS = 12_000;
  * So many of the newest writes are surely of rounds that are remembered: what the store loses of those is
  * done again, and nobody reads of it.
  */
-const REMEMBERED_WRITES = 3;
+const CACHED_WRITES = 3;
 /** So small that a short life meets all of them. */
 export const LIMITS: Partial<CoreLimits> = {
   roundRecords: 12,
@@ -42,9 +42,9 @@ export const LIMITS: Partial<CoreLimits> = {
   cacheFromRecords: 2,
   collectIntervalMs: 100,
   collectBatch: 3,
-  roundsRemembered: 5,
-  lastingAfterRuns: 1,
-  lastingAfterLogBytes: 3_000,
+  cachedRounds: 5,
+  flushAfterRuns: 1,
+  flushAfterLogBytes: 3_000,
 };
 
 /** A volume, the VDL its writer has reported, and what is kept of it. */
@@ -75,14 +75,14 @@ export function restartNode(
   cluster: StorageCluster,
   node: NodeId,
   chance: () => number,
-  storeDoubts: readonly KeyRange[] = [],
+  suspectRanges: readonly KeyRange[] = [],
 ): void {
-  const loseWrite = chance() < 0.4 ? Math.floor(chance() * REMEMBERED_WRITES) : undefined;
-  cluster.restart(node, { chance, storeDoubts, ...(loseWrite === undefined ? {} : { loseWrite }) });
+  const loseWrite = chance() < 0.4 ? Math.floor(chance() * CACHED_WRITES) : undefined;
+  cluster.restart(node, { chance, suspectRanges, ...(loseWrite === undefined ? {} : { loseWrite }) });
   cluster.pump();
 }
 
-export class PageLife {
+export class PageScenario {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   readonly volume = new TestVolume('vol00000', { pgPages: PAGES });
@@ -321,8 +321,8 @@ export class PageLife {
     this.volume.relist((manifest) => withOldRunsSealed(manifest, options));
     for (const node of this.reached) {
       this.cluster.send(node, 'install', this.volume.install(0, this.retention), (reply) => {
-        const isAsking = reply.refusal?.code === 'UNAVAILABLE';
-        assert.ok(reply.installed || isAsking, reply.refusal?.message);
+        const isRequesting = reply.refusal?.code === 'UNAVAILABLE';
+        assert.ok(reply.installed || isRequesting, reply.refusal?.message);
       });
     }
     this.cluster.pump();

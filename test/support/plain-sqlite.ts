@@ -34,7 +34,7 @@ export async function openPlainSqlite(): Promise<PlainSqlite> {
 }
 
 /** With the engine's own values, and without the package's conversions. */
-export interface PlainAnswers {
+export interface PlainResponses {
   /** Its error, or null. */
   run(sql: string): string | null;
   rows(sql: string): EngineValue[][];
@@ -43,7 +43,7 @@ export interface PlainAnswers {
   query(sql: string): { readonly columns: readonly string[]; readonly rows: EngineValue[][] };
 }
 
-export async function openPlainDatabase(): Promise<PlainAnswers> {
+export async function openPlainDatabase(): Promise<PlainResponses> {
   const database = PlainDatabase.open(await SqliteLibrary.load(), ':memory:');
   const describe = (sql: string): string[] => {
     const prepared = database.prepare(sql);

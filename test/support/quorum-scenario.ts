@@ -37,13 +37,13 @@ const op: fc.Arbitrary<Op> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('propose' as const), leaving: fc.nat(5) }) },
 );
 
-export const LIVES: fc.Arbitrary<readonly Op[]> = fc.array(op, {
+export const SCENARIOS: fc.Arbitrary<readonly Op[]> = fc.array(op, {
   minLength: 40,
   maxLength: 160,
   size: 'max',
 });
 
-export class QuorumLife {
+export class QuorumScenario {
   readonly net = new WriterNet({ spares: SPARES });
   ended = 0;
   private vdl = this.net.writer.vdl;
@@ -140,9 +140,9 @@ export class QuorumLife {
     );
   }
 
-  private tryIt(ask: () => void): void {
+  private tryIt(request: () => void): void {
     try {
-      ask();
+      request();
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
     }
@@ -173,8 +173,8 @@ export class QuorumLife {
     if (writer.vdl === this.vdl) return;
     this.vdl = writer.vdl;
     for (const set of this.sets()) {
-      const holders = set.map((member) => this.net.node(member)).filter((own) => own.isHydrated);
-      const complete = holders.filter((own) => own.segment(PG).scl >= writer.vdl);
+      const primaries = set.map((member) => this.net.node(member)).filter((own) => own.isHydrated);
+      const complete = primaries.filter((own) => own.segment(PG).scl >= writer.vdl);
       assert.ok(complete.length >= 4, `VDL ${writer.vdl} is held by ${complete.length} of ${set.join(', ')}`);
     }
   }

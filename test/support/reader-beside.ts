@@ -10,7 +10,7 @@ import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-li
 import type {
   FromWorker,
   OffloadedRead,
-  PageAnswer,
+  PageResponse,
   ReadOutcome,
 } from '../../compute-node/engine/worker-messages.ts';
 import type { EngineLimits } from '../../compute-node/engine/api.ts';
@@ -29,7 +29,7 @@ export class ReaderBeside {
   readonly #writer: CoreHarness;
   readonly #core: EngineCore;
   #outcome: ReadOutcome | null = null;
-  #answers: PageAnswer[] = [];
+  #responses: PageResponse[] = [];
 
   private constructor(writer: CoreHarness, library: SqliteLibrary, limits: EngineLimits) {
     this.#writer = writer;
@@ -42,12 +42,12 @@ export class ReaderBeside {
       vdl: () => writer.volume.vdl,
       isWritable: () => false,
       mtrBytesTaken: () => 0,
-      wantNews: () => {},
+      wantUpdates: () => {},
       isInterrupted: (slot, run) => writer.interrupted.get(slot) === run,
       post: (message) => this.#take(message),
       flush: () => {},
       takeMessages: () => {},
-      nextPageAnswer: () => this.#answers.shift() ?? null,
+      nextPageResponse: () => this.#responses.shift() ?? null,
     };
     this.#core = new EngineCore(library, host, {
       limits,
@@ -92,7 +92,7 @@ export class ReaderBeside {
         this.#outcome = message.outcome;
         return;
       case 'fetch':
-        this.#answers.push(this.#writer.answer(message));
+        this.#responses.push(this.#writer.answer(message));
         return;
       case 'failed':
         throw new Error(message.stack ?? message.message);

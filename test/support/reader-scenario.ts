@@ -14,7 +14,7 @@ import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-li
 import type {
   FromWorker,
   OffloadedRead,
-  PageAnswer,
+  PageResponse,
   ReadOutcome,
 } from '../../compute-node/engine/worker-messages.ts';
 import { CoreHarness, resultsOf, testLimits } from './core-harness.ts';
@@ -27,7 +27,7 @@ const PADDING = 'x'.repeat(400);
 const LIMITS = { transactionTimeoutMs: 1e9, busyTimeoutMs: 1e9 };
 const READ = 'SELECT id, v, length(pad), pad FROM t ORDER BY id';
 
-export class ReaderLife {
+export class ReaderScenario {
   readonly #random: SeededRandom;
   readonly #writer: CoreHarness;
   readonly #reader: EngineCore;
@@ -40,7 +40,7 @@ export class ReaderLife {
   #readPoint: number | null = null;
   #floor = 0;
   #outcome: ReadOutcome | null = null;
-  #answers: PageAnswer[] = [];
+  #responses: PageResponse[] = [];
   #depth = 0;
 
   private constructor(random: SeededRandom, writer: CoreHarness, library: SqliteLibrary) {
@@ -52,12 +52,12 @@ export class ReaderLife {
       vdl: () => writer.volume.vdl,
       isWritable: () => false,
       mtrBytesTaken: () => 0,
-      wantNews: () => {},
+      wantUpdates: () => {},
       isInterrupted: () => false,
       post: (message) => this.#take(message),
       flush: () => {},
       takeMessages: () => {},
-      nextPageAnswer: () => this.#answers.shift() ?? null,
+      nextPageResponse: () => this.#responses.shift() ?? null,
     };
     this.#reader = new EngineCore(library, host, {
       limits: { ...testLimits, ...LIMITS },
@@ -70,7 +70,7 @@ export class ReaderLife {
     });
   }
 
-  static async create(seed: number): Promise<ReaderLife> {
+  static async create(seed: number): Promise<ReaderScenario> {
     const random = new SeededRandom(seed);
     class SomeReads extends LongReads {
       override has(): boolean {
@@ -81,9 +81,9 @@ export class ReaderLife {
       limits: { ...LIMITS, pageCacheBytes: (8 + random.below(80)) * 4096 },
       longReads: new SomeReads(),
     });
-    const life = new ReaderLife(random, writer, await SqliteLibrary.load());
-    life.#begin();
-    return life;
+    const scenario = new ReaderScenario(random, writer, await SqliteLibrary.load());
+    scenario.#begin();
+    return scenario;
   }
 
   step(): void {
@@ -198,7 +198,7 @@ export class ReaderLife {
           message.at >= this.#floor,
           `a page asked for at ${message.at}, below the floor ${this.#floor}`,
         );
-        this.#answers.push(this.#writer.answer(message));
+        this.#responses.push(this.#writer.answer(message));
         return;
       case 'failed':
         throw new Error(message.stack ?? message.message);

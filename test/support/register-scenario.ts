@@ -41,7 +41,7 @@ interface Writer {
   serial: number;
 }
 
-export class RegisterLife {
+export class RegisterScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   readonly #random: SeededRandom;
@@ -117,13 +117,13 @@ export class RegisterLife {
   }
 
   /** Returns whether it came to that before everybody lost patience. */
-  #pursue(calls: Calls, asking: { decide(): void }, isDone: () => boolean): boolean {
+  #pursue(calls: Calls, requesting: { decide(): void }, isDone: () => boolean): boolean {
     try {
       for (let round = 0; round < ROUNDS && !isDone(); round += 1) {
         calls.nowMs += ROUND_MS;
-        asking.decide();
-        for (let asked = calls.takeOutgoing(); asked.length > 0; asked = calls.takeOutgoing()) {
-          for (const { token, node, method, body } of asked) {
+        requesting.decide();
+        for (let requested = calls.takeOutgoing(); requested.length > 0; requested = calls.takeOutgoing()) {
+          for (const { token, node, method, body } of requested) {
             const reply = this.#exchange(node, method, body);
             if (reply === null) calls.deliver({ kind: 'unanswered', token, message: 'lost' });
             else calls.deliver({ kind: 'answered', token, body: reply as never });

@@ -36,29 +36,29 @@ const stampInto = (frame, lsn) => {
 const isStamped = (data, lsn) =>
   new Int32Array(data.buffer, data.byteOffset, 1024).every((word) => word === lsn);
 
-const told = { reads: 0, hits: 0, wrong: [] };
-const underWay = [];
+const reported = { reads: 0, hits: 0, wrong: [] };
+const inFlight = [];
 
 function read(at) {
   const page = below(10) === 0 ? below(PAGES) : below(PAGES / 5);
   const lsn = versionAt(page, at);
   const data = cache.get(page, at);
-  told.reads += 1;
+  reported.reads += 1;
   // Storage is asked for nothing above VDL: what is newer would have been here.
-  if (data === null) underWay.push({ page, lsn, at: Math.min(at, Atomics.load(vdl, 0)) });
-  else if (isStamped(data, lsn)) told.hits += 1;
-  else told.wrong.push(`page ${page} at ${at}: ${data[0]} for ${lsn}`);
-  if (underWay.length < 1 + below(8)) return;
-  const { page: fetched, lsn: version, at: asked } = underWay.shift();
-  const answer = version === 0 ? null : stampInto(new Uint8Array(4096), version);
-  cache.putFetched(fetched, version, asked, answer, below(2) === 0);
+  if (data === null) inFlight.push({ page, lsn, at: Math.min(at, Atomics.load(vdl, 0)) });
+  else if (isStamped(data, lsn)) reported.hits += 1;
+  else reported.wrong.push(`page ${page} at ${at}: ${data[0]} for ${lsn}`);
+  if (inFlight.length < 1 + below(8)) return;
+  const { page: fetched, lsn: version, at: requested } = inFlight.shift();
+  const response = version === 0 ? null : stampInto(new Uint8Array(4096), version);
+  cache.putFetched(fetched, version, requested, response, below(2) === 0);
 }
 
 let head = 0;
 function write() {
   for (let i = below(20); i >= 0; i -= 1) {
     head += 1;
-    cache.putHandedOver(pageOf(head), head, stampInto(cache.takeFrame(), head));
+    cache.putSubmitted(pageOf(head), head, stampInto(cache.takeFrame(), head));
   }
   if (below(3) === 0) Atomics.store(vdl, 0, head - below(Math.min(head - vdl[0], 40) + 1));
   if (below(2) === 0) cache.advance(vdl[0], () => below(2) === 0);
@@ -70,7 +70,7 @@ function write() {
 
 const endMs = performance.now() + runMs;
 try {
-  while (performance.now() < endMs && told.wrong.length === 0) {
+  while (performance.now() < endMs && reported.wrong.length === 0) {
     for (let i = 0; i < 100; i += 1) {
       if (role === 'writer' && i % 10 === 0) write();
       // The writer's own clients read above VDL, too, where its thread has all that is newer.
@@ -78,6 +78,6 @@ try {
     }
   }
 } catch (error) {
-  told.wrong.push(String(error));
+  reported.wrong.push(String(error));
 }
-parentPort.postMessage(told);
+parentPort.postMessage(reported);

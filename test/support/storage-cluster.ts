@@ -47,7 +47,7 @@ export interface ClusterOptions {
 
 interface Task {
   readonly node: TestStorageNode;
-  readonly life: number;
+  readonly incarnation: number;
   readonly kind: 'durable' | 'query' | 'pause' | 'write' | 'deliver';
   readonly run: () => void;
 }
@@ -55,7 +55,7 @@ interface Task {
 export interface FoundDisk {
   readonly entries: readonly KvEntry[];
   readonly recovery: JournalRecovery;
-  readonly storeDoubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
 }
 
 export interface LogLine {
@@ -70,7 +70,7 @@ interface TestStorageNode {
   disk: TestDisk;
   core: StorageNodeCore | null;
   /** Raised by every crash: tasks of an earlier life are void. */
-  life: number;
+  incarnation: number;
   starts: number;
   readonly toSync: (readonly CoreEffect[])[];
 }
@@ -82,7 +82,7 @@ const REMEMBERS_NOTHING: ExchangeMemoryReply = {
   recalls: { incarnation: '', segments: [], registers: [], after: '', through: '', done: true },
   refusal: null,
 };
-const NO_DAMAGE: JournalRecovery = { guard: new Map(), entries: [], damaged: false, findings: [] };
+const NO_DAMAGE: JournalRecovery = { hardState: new Map(), entries: [], damaged: false, findings: [] };
 /** A pump that does not come to rest by then goes round in circles. */
 const MAX_TASKS = 200_000;
 
@@ -115,7 +115,7 @@ export class StorageCluster {
     for (const { nodeId } of options.nodes ?? TEST_NODES) {
       const image = options.disks?.get(nodeId);
       const disk = image?.copy() ?? new TestDisk(options.ringEntries);
-      const node: TestStorageNode = { nodeId, disk, core: null, life: 0, starts: 0, toSync: [] };
+      const node: TestStorageNode = { nodeId, disk, core: null, incarnation: 0, starts: 0, toSync: [] };
       this.nodes.set(nodeId, node);
       if (options.absent?.includes(nodeId) === true) continue;
       this.boot(node, image === undefined ? NO_DAMAGE : disk.crash({ chance: () => 0 }));
@@ -160,12 +160,12 @@ export class StorageCluster {
     method: M,
     body: StorageNodeMethods[M]['request'],
   ): StorageNodeMethods[M]['reply'] | null {
-    let answer: StorageNodeMethods[M]['reply'] | null = null;
+    let response: StorageNodeMethods[M]['reply'] | null = null;
     this.send(nodeId, method, body, (reply) => {
-      answer = reply;
+      response = reply;
     });
     this.pump();
-    return answer;
+    return response;
   }
 
   /** As call, but there must be a reply. */
@@ -200,7 +200,7 @@ export class StorageCluster {
     const { chance } = this.options;
     const task = runnable[chance === undefined ? 0 : Math.floor(chance() * runnable.length)] as Task;
     this.tasks.splice(this.tasks.indexOf(task), 1);
-    if (task.life === task.node.life) task.run();
+    if (task.incarnation === task.node.incarnation) task.run();
     return true;
   }
 
@@ -229,7 +229,7 @@ export class StorageCluster {
   crash(nodeId: NodeId): void {
     const node = this.node(nodeId);
     node.core = null;
-    node.life += 1;
+    node.incarnation += 1;
     node.toSync.length = 0;
     for (const [to, { target, fail }] of this.callsTo) {
       if (target !== node) continue;
@@ -242,13 +242,13 @@ export class StorageCluster {
   restart(
     nodeId: NodeId,
     {
-      storeDoubts = [],
+      suspectRanges = [],
       ...crash
-    }: Partial<CrashOptions> & { readonly storeDoubts?: readonly KeyRange[] } = {},
+    }: Partial<CrashOptions> & { readonly suspectRanges?: readonly KeyRange[] } = {},
   ): void {
     const node = this.node(nodeId);
     if (node.core !== null) this.crash(nodeId);
-    this.boot(node, node.disk.crash({ chance: () => 0, ...crash }), storeDoubts);
+    this.boot(node, node.disk.crash({ chance: () => 0, ...crash }), suspectRanges);
   }
 
   /** Starts a node from what was found on a disk of another kind: the real files of one, say. */
@@ -256,7 +256,7 @@ export class StorageCluster {
     const node = this.node(nodeId);
     this.crash(nodeId);
     node.disk = TestDisk.of(found.entries, found.recovery);
-    this.boot(node, found.recovery, found.storeDoubts);
+    this.boot(node, found.recovery, found.suspectRanges);
   }
 
   /** Starts a node on an empty disk: everything it had is lost. */
@@ -280,7 +280,7 @@ export class StorageCluster {
   private boot(
     node: TestStorageNode,
     recovery: JournalRecovery,
-    storeDoubts: readonly KeyRange[] = [],
+    suspectRanges: readonly KeyRange[] = [],
   ): void {
     const { leaseTermMs = 500, limits = {}, nodes = TEST_NODES } = this.options;
     const az = nodes.find((member) => member.nodeId === node.nodeId)?.az ?? '';
@@ -296,7 +296,7 @@ export class StorageCluster {
       level: this.options.level,
     });
     const incarnationSeed = `${node.nodeId}.${node.starts}`;
-    this.step(node, { kind: 'start', recovery: { ...recovery, storeDoubts }, incarnationSeed });
+    this.step(node, { kind: 'start', recovery: { ...recovery, suspectRanges }, incarnationSeed });
   }
 
   private now(): Now {
@@ -399,7 +399,7 @@ export class StorageCluster {
   }
 
   private task(node: TestStorageNode, kind: Task['kind'], run: () => void): void {
-    this.tasks.push({ node, life: node.life, kind, run });
+    this.tasks.push({ node, incarnation: node.incarnation, kind, run });
   }
 }
 

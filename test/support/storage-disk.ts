@@ -59,7 +59,7 @@ export class TestDisk {
     const disk = new TestDisk();
     for (const { key, value } of entries) disk.synced.set(text(key), value);
     disk.current = new Map(disk.synced);
-    for (const [key, value] of recovery.guard) disk.checkpoint.set(key, value);
+    for (const [key, value] of recovery.hardState) disk.checkpoint.set(key, value);
     disk.ring = recovery.entries.map((ops) => ({ ops }));
     disk.durable = disk.ring.length;
     return disk;
@@ -130,12 +130,12 @@ export class TestDisk {
       loseDurableEntries > 0 ? Math.max(0, this.durable - loseDurableEntries) : this.durable + survived;
     this.ring = this.ring.slice(0, kept);
     this.durable = this.ring.length;
-    const guard = new Map(this.checkpoint);
+    const hardState = new Map(this.checkpoint);
     for (const { ops } of this.ring) {
-      for (const op of ops) if (op.kind === 'guard') setOrDelete(guard, op.key, op.value);
+      for (const op of ops) if (op.kind === 'guard') setOrDelete(hardState, op.key, op.value);
     }
     return {
-      guard,
+      hardState,
       entries: this.ring.map(({ ops }) => ops.filter((op): op is HomeOp => op.kind === 'home')),
       damaged: loseDurableEntries > 0,
       findings: loseDurableEntries > 0 ? [`${loseDurableEntries} entries lost`] : [],

@@ -5,7 +5,7 @@
  */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
-import { encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
 import {
   type Lsn,
@@ -138,7 +138,7 @@ export class TestVolume {
   private record(change: PageChange, isCpl: boolean): TestRecord {
     const pg = pgOfPage(change.page, this.pgPages);
     const lsn = toLsn(this.nextLsn++);
-    const record = sealRecord(
+    const record = checksumRecord(
       {
         ...change,
         lsn,

@@ -9,7 +9,7 @@ import {
   type TakeOverEvent,
   type TakeOverOutcome,
 } from '../../compute-node/log/take-over/take-over.ts';
-import { type NewTerm, originManifest } from '../../compute-node/cluster/manifests.ts';
+import { type NewEpoch, originManifest } from '../../compute-node/cluster/manifests.ts';
 import { NODES, NODE_IDS, VOLUME } from './takeover-fixtures.ts';
 import { LEASE_TERM_MS, type SimCluster } from './takeover-cluster.ts';
 
@@ -49,7 +49,7 @@ export function simOrigin(): ManifestValue {
 export interface AttemptOptions {
   readonly epoch: Epoch;
   readonly timeoutMs?: number;
-  readonly rewindTo?: NewTerm['rewindTo'];
+  readonly rewindTo?: NewEpoch['rewindTo'];
   /** The candidate's process dies so long after its start. */
   readonly diesAfterMs?: number;
   readonly keptRuns?: number;

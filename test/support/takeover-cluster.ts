@@ -20,7 +20,7 @@ import { decodeBoxcar } from '../../src/log/codec.ts';
 import { type Epoch, NO_EPOCH } from '../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../../src/log/lsn.ts';
 import { type AcceptorState, decodeAcceptor } from '../../src/register/acceptor.ts';
-import { GUARD, SegmentKeys } from '../../storage-node/core/api/keys.ts';
+import { HARD_STATE, SegmentKeys } from '../../storage-node/core/api/keys.ts';
 import { MemoryKv } from './memory-kv.ts';
 import { NODES } from './takeover-fixtures.ts';
 
@@ -34,8 +34,8 @@ const LIMITS = {
   gossipQuietIntervalMs: 40,
   gapAgeMs: 10,
   maxInventoryEntries: 7,
-  lastingAfterRuns: 1,
-  lastingAfterLogBytes: 1_000,
+  flushAfterRuns: 1,
+  flushAfterLogBytes: 1_000,
 };
 const CHUNK_KIND = 0x4c;
 const PEER_TIMEOUT_MS = 60;
@@ -82,8 +82,8 @@ interface Life {
 interface SimNode {
   readonly nodeId: NodeId;
   durable: MemoryKv;
-  guard: Map<string, Uint8Array>;
-  life: Life | null;
+  hardState: Map<string, Uint8Array>;
+  incarnation: Life | null;
   lives: number;
 }
 
@@ -120,7 +120,13 @@ export class SimCluster {
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
     for (const { nodeId } of NODES) {
-      this.#nodes.set(nodeId, { nodeId, durable: new MemoryKv(), guard: new Map(), life: null, lives: 0 });
+      this.#nodes.set(nodeId, {
+        nodeId,
+        durable: new MemoryKv(),
+        hardState: new Map(),
+        incarnation: null,
+        lives: 0,
+      });
       this.start(nodeId);
     }
   }
@@ -133,7 +139,7 @@ export class SimCluster {
   }
 
   coreOf(nodeId: NodeId): StorageNodeCore | null {
-    return this.#node(nodeId).life?.core ?? null;
+    return this.#node(nodeId).incarnation?.core ?? null;
   }
 
   later(delayMs: number, run: () => void): void {
@@ -190,14 +196,14 @@ export class SimCluster {
     };
     this.later(timeoutMs, () => end(null));
     this.#travel(() => {
-      const { life } = this.#node(node);
-      if (life === null) {
+      const { incarnation } = this.#node(node);
+      if (incarnation === null) {
         this.#travel(() => end(null));
         return;
       }
       const replyTo = this.#nextReplyTo++;
-      life.pendingReplies.set(replyTo, (reply) => this.#travel(() => end(reply)));
-      this.#step(this.#node(node), life, { kind: 'request', replyTo, request });
+      incarnation.pendingReplies.set(replyTo, (reply) => this.#travel(() => end(reply)));
+      this.#step(this.#node(node), incarnation, { kind: 'request', replyTo, request });
     });
   }
 
@@ -220,7 +226,7 @@ export class SimCluster {
   }
 
   #acceptor(nodeId: NodeId, key: string): AcceptorState | null {
-    const state = this.#node(nodeId).guard.get(`${GUARD.registerPrefix}${key}`);
+    const state = this.#node(nodeId).hardState.get(`${HARD_STATE.registerPrefix}${key}`);
     return state === undefined ? null : decodeAcceptor(state);
   }
 
@@ -229,12 +235,12 @@ export class SimCluster {
    * start.
    */
   forgetRegister(nodeId: NodeId, key: string): void {
-    this.#node(nodeId).guard.delete(`${GUARD.registerPrefix}${key}`);
+    this.#node(nodeId).hardState.delete(`${HARD_STATE.registerPrefix}${key}`);
   }
 
   crash(nodeId: NodeId, options: { readonly loseChunks?: number } = {}): void {
     const node = this.#node(nodeId);
-    node.life = null;
+    node.incarnation = null;
     if (options.loseChunks === undefined) return;
     const chunks = node.durable.rangeNow({
       gte: Uint8Array.of(CHUNK_KIND),
@@ -247,7 +253,7 @@ export class SimCluster {
 
   start(nodeId: NodeId): void {
     const node = this.#node(nodeId);
-    if (node.life !== null) return;
+    if (node.incarnation !== null) return;
     node.lives += 1;
     const { az } = NODES.find((candidate) => candidate.nodeId === nodeId) ?? { az: '' };
     const core = new StorageNodeCore({
@@ -266,17 +272,17 @@ export class SimCluster {
       isWriting: false,
       view: node.durable.copy(),
     };
-    node.life = life;
+    node.incarnation = life;
     const recovery = {
-      guard: new Map(node.guard),
+      hardState: new Map(node.hardState),
       entries: [],
       damaged: false,
       findings: [],
-      storeDoubts: [],
+      suspectRanges: [],
     };
     this.#step(node, life, { kind: 'start', recovery, incarnationSeed: this.random.id(8) });
     const tick = () => {
-      if (node.life !== life) return;
+      if (node.incarnation !== life) return;
       this.#step(node, life, { kind: 'tick' });
       this.later(TICK_MS, tick);
     };
@@ -284,7 +290,7 @@ export class SimCluster {
   }
 
   #step(node: SimNode, life: Life, event: CoreEvent): void {
-    if (node.life !== life) return;
+    if (node.incarnation !== life) return;
     for (const effect of life.core.step(event, this.now)) this.#execute(node, life, effect);
   }
 
@@ -363,14 +369,14 @@ export class SimCluster {
     if (next === undefined || life.isWriting) return;
     life.isWriting = true;
     this.later(this.random.next(), () => {
-      if (node.life !== life) return;
+      if (node.incarnation !== life) return;
       life.isWriting = false;
       life.disk.shift();
       applyHome(node.durable, next.ops);
       for (const op of next.ops) {
         if (op.kind !== 'guard') continue;
-        if (op.value === null) node.guard.delete(op.key);
-        else node.guard.set(op.key, op.value.slice());
+        if (op.value === null) node.hardState.delete(op.key);
+        else node.hardState.set(op.key, op.value.slice());
       }
       next.then();
       this.#writeNext(node, life);

@@ -33,7 +33,7 @@ const CALM_ATTEMPTS = 6;
 const CALM_MS = 3_000;
 const WRITE_QUORUM = 4;
 
-export class TakeOverLife {
+export class TakeOverScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   takeOvers = 0;
@@ -54,7 +54,7 @@ export class TakeOverLife {
   /** What candidates have asked acceptors to take as the volume's manifest, by ballot and version. */
   readonly #proposals = new Map<string, RegisterAcceptRequest>();
 
-  readonly #losesWhatWasTold: boolean;
+  readonly #losesWhatWasReported: boolean;
 
   /**
    * `judgesInstalls`: what is installed must be committed already, whether or not segments would make good
@@ -62,7 +62,7 @@ export class TakeOverLife {
    * reaches those two.
    */
   constructor(seed: number, { judgesInstalls = false, losesWhatWasTold = false } = {}) {
-    this.#losesWhatWasTold = losesWhatWasTold;
+    this.#losesWhatWasReported = losesWhatWasTold;
     this.#sim = new SimCluster(seed);
     this.#sim.intercept = (node, request) => {
       if (request.method === 'install') this.#onInstall(request.body, judgesInstalls);
@@ -74,7 +74,7 @@ export class TakeOverLife {
 
   step(): void {
     const { random } = this.#sim;
-    if (this.#losesWhatWasTold && random.chance(0.1)) this.#loseWhatWasTold();
+    if (this.#losesWhatWasReported && random.chance(0.1)) this.#loseWhatWasReported();
     const drawn = random.next();
     if (drawn < 0.35) this.#write();
     else if (drawn < 0.5) this.#changeNetwork();
@@ -208,7 +208,7 @@ export class TakeOverLife {
    * Four of six have what is acknowledged; two of the four lose it. Who takes over then hears of those two and
    * of the two that never had it: only that they know of their loss keeps the commits.
    */
-  #loseWhatWasTold(): void {
+  #loseWhatWasReported(): void {
     const [writer] = this.#writers;
     if (writer === undefined || this.#down.size > 0 || this.#hurt().length > 0) return;
     const { random } = this.#sim;
@@ -327,11 +327,11 @@ export class TakeOverLife {
 
   /** What is installed cuts: four acceptors have it by then, or had it and hold something newer. */
   #judgeInstall({ epoch: by }: ManifestValue): void {
-    const holders = NODE_IDS.filter(
+    const primaries = NODE_IDS.filter(
       (node) => compareEpochs(this.#sim.acceptedBallot(node, MANIFEST_KEY), by) >= 0,
     );
-    if (holders.length < WRITE_QUORUM)
-      this.faults.push(`the manifest of epoch ${by.number} was installed with ${holders.length} acceptors`);
+    if (primaries.length < WRITE_QUORUM)
+      this.faults.push(`the manifest of epoch ${by.number} was installed with ${primaries.length} acceptors`);
   }
 
   #hasInstalled(node: NodeId, pg: PgIndex, { takenOver }: SimWriter): boolean {

@@ -5,7 +5,7 @@
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
-import { encodeBoxcar, recordContext, sealRecord } from '../../src/log/codec.ts';
+import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import { type Epoch, compareEpochs, formatEpoch, NO_EPOCH } from '../../src/log/epoch.ts';
 import {
   type Lsn,
@@ -177,7 +177,7 @@ export class SimWriter {
     if (change === null) throw new Error('no change');
     this.#pages.set(page, next);
     const lsn = toLsn(this.#head + 1);
-    const record = sealRecord(
+    const record = checksumRecord(
       {
         ...change,
         lsn,

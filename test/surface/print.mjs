@@ -74,7 +74,7 @@ async function commandTree() {
 }
 
 /** @param {Command} command @param {string} path */
-function tellCommand(command, path) {
+function reportCommand(command, path) {
   const places = command.registeredArguments;
   const least = places.filter(({ required }) => required).length;
   const most = places.some(({ variadic }) => variadic) ? least + 3 : places.length;
@@ -87,7 +87,7 @@ function tellCommand(command, path) {
   }
   if (!command.options.some(({ mandatory }) => mandatory)) words.push('leave-out-all');
   promise(`command ${path}`, words);
-  for (const sub of command.commands) tellCommand(sub, `${path} ${sub.name()}`);
+  for (const sub of command.commands) reportCommand(sub, `${path} ${sub.name()}`);
 }
 
 function variables() {
@@ -246,7 +246,7 @@ const COMMANDS = [
 ];
 
 /** @param {string} url */
-async function tellAnswers(url) {
+async function reportResponses(url) {
   for (const [method, path, body] of REQUESTS) {
     const response = await fetch(url + path, {
       method,
@@ -281,7 +281,7 @@ async function tellAnswers(url) {
   }
 }
 
-async function tellExits(/** @type {string} */ url) {
+async function reportExits(/** @type {string} */ url) {
   const file = join(mkdtempSync(join(tmpdir(), 'tidemark-surface-')), 'no.sqlite');
   writeFileSync(file, 'no database');
   const words = [];
@@ -327,8 +327,8 @@ async function withCluster() {
       ))
     )
       await new Promise((done) => setTimeout(done, 100));
-    await tellAnswers(url);
-    const exits = await tellExits(url);
+    await reportResponses(url);
+    const exits = await reportExits(url);
     const ended = once(up, 'exit');
     up.kill('SIGINT');
     promise('exit', [...exits, `up,_interrupted→${(await ended)[0]}`]);
@@ -364,7 +364,7 @@ else {
     all(readFileSync(join(dist, 'src/base/errors.d.ts'), 'utf8').split(';')[0] ?? '', /'([A-Z_]+)'/g),
   );
   const program = await commandTree();
-  tellCommand(program, 'tidemark');
+  reportCommand(program, 'tidemark');
   variables();
   await withCluster();
   process.stdout.write(table());

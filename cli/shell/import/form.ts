@@ -48,7 +48,7 @@ export function findForm(
   const even = several.filter(({ above, regular }) => above === 0 && regular === 1);
   if (even.length > 0) {
     const best = even.find(({ form }) => form.separator === first) ?? even[0]!;
-    if (best.form.separator !== first) refuseDoubt(best, even);
+    if (best.form.separator !== first) refuseAmbiguity(best, even);
     return best;
   }
   // No separator fits every row. Use the one that fits most, or fall back to the comma.
@@ -58,7 +58,7 @@ export function findForm(
 }
 
 /** Throws an ImportQuestion for rows like `1;2,5`, whose comma may be a decimal comma or a separator. */
-function refuseDoubt(best: Cut, even: readonly Cut[]): void {
+function refuseAmbiguity(best: Cut, even: readonly Cut[]): void {
   const other = even.find((candidate) => candidate !== best);
   if (other === undefined || best.form.separator !== ',') return;
   const data = best.rows.slice(1).length === 0 ? best.rows : best.rows.slice(1);

@@ -53,8 +53,8 @@ export function objectCodec(keys: DataKeys): ObjectCodec {
       const packed = await deflate(content, { level: constants.Z_BEST_SPEED, chunkSize: chunkFor(content) });
       const key = await keys.toWrite();
       if (key === null) return Buffer.concat([Buffer.of(PLAIN), randomBytes(NONCE_BYTES), packed]);
-      const sealed = key.vault.seal(packed, Buffer.from(place));
-      return Buffer.concat([Buffer.of(ENCRYPTED), Buffer.from(key.id, 'hex'), sealed]);
+      const encrypted = key.vault.seal(packed, Buffer.from(place));
+      return Buffer.concat([Buffer.of(ENCRYPTED), Buffer.from(key.id, 'hex'), encrypted]);
     },
     decode: async (stored, place) => {
       const packed = await decrypted(stored, place);

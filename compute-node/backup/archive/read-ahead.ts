@@ -1,23 +1,23 @@
 /** Hides a store's latency by keeping several requests in flight. Results are yielded in order. */
 
-const UNDER_WAY = 4;
+const IN_FLIGHT = 4;
 
 /** Waits for all requests in flight before it ends, even after an error or an early return. */
 export async function* readAhead<T, Result>(
   items: Iterable<T>,
   act: (item: T, index: number) => Promise<Result>,
 ): AsyncGenerator<Result> {
-  const underWay: Promise<Result>[] = [];
+  const inFlight: Promise<Result>[] = [];
   let index = 0;
   try {
     for (const item of items) {
       const result = act(item, index++);
       // A rejection is thrown later, when this result is awaited.
       result.catch(() => undefined);
-      if (underWay.push(result) === UNDER_WAY) yield await (underWay.shift() as Promise<Result>);
+      if (inFlight.push(result) === IN_FLIGHT) yield await (inFlight.shift() as Promise<Result>);
     }
-    while (underWay.length > 0) yield await (underWay.shift() as Promise<Result>);
+    while (inFlight.length > 0) yield await (inFlight.shift() as Promise<Result>);
   } finally {
-    await Promise.allSettled(underWay);
+    await Promise.allSettled(inFlight);
   }
 }

@@ -59,7 +59,7 @@ export class VolumeArchive {
   readonly #root: string;
   #ownLabel: string | null = null;
   /** The key of a failed upload, which may exist in the store but was not read back. */
-  #doubtfulKey: string | null = null;
+  #suspectKey: string | null = null;
 
   constructor(store: ObjectStore, codec: ObjectCodec, place: ArchivePlace) {
     this.#store = store;
@@ -200,13 +200,13 @@ export class VolumeArchive {
   async #put(folder: string, stem: string, content: Uint8Array): Promise<string> {
     const place = `${this.#root}/${folder}/${stem}`;
     // Probe reads first, so that retries do not pile up objects in a store that only accepts writes.
-    if (this.#doubtfulKey !== null) await this.#store.get(this.#doubtfulKey);
-    this.#doubtfulKey = null;
+    if (this.#suspectKey !== null) await this.#store.get(this.#suspectKey);
+    this.#suspectKey = null;
     const stored = await this.#codec.encode(content, place);
     const hash = await this.#codec.hash(stored);
     const key = `${place}_${hash}`;
     await putChecked(this.#store, key, stored).catch(async (error: unknown) => {
-      this.#doubtfulKey = key;
+      this.#suspectKey = key;
       if (isTidemarkError(error, 'CORRUPT')) await this.#store.delete(key);
       throw error;
     });

@@ -3,14 +3,14 @@ import { type Bound, gapsOf, isWithin } from '../../../src/backup/catalogue.ts';
 import type { State } from '../../../src/backup/piece.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
-import { formatMoment, formatTime, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, formatTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { Archive } from '../archive/archive.ts';
 import { type ArchiveSurvey, isCutOff } from '../archive/volume-archive.ts';
 
-export interface RestoreWish {
+export interface RestoreSelection {
   readonly name: string;
   /** The point in time to restore, or null for the newest state. */
-  readonly moment: Moment | null;
+  readonly pointInTime: PointInTime | null;
   /** The backup's id or a prefix of it, for when several volumes had this name. */
   readonly id: string | null;
 }
@@ -22,32 +22,34 @@ export interface ChosenState {
   readonly isPastEnd: boolean;
 }
 
-type FixedMoment = Exclude<Moment, { readonly kind: 'ago' }>;
+type FixedPointInTime = Exclude<PointInTime, { readonly kind: 'ago' }>;
 
 const SEE_LIST = '`tidemark backup list` shows what can be restored.';
 
 /** Rejects with NO_BACKUP, CORRUPT, SNAPSHOT_NOT_FOUND, IN_FUTURE, CLOCK_SKEW or BAD_REQUEST. */
 export async function chooseState(
   archive: Archive,
-  wish: RestoreWish,
+  selection: RestoreSelection,
   nowMicros: number,
 ): Promise<ChosenState> {
-  const { name, id } = wish;
-  const moment =
-    wish.moment?.kind === 'ago'
-      ? { kind: 'time' as const, micros: nowMicros - wish.moment.micros }
-      : wish.moment;
+  const { name, id } = selection;
+  const pointInTime =
+    selection.pointInTime?.kind === 'ago'
+      ? { kind: 'time' as const, micros: nowMicros - selection.pointInTime.micros }
+      : selection.pointInTime;
   const all = (await archive.survey(name)).filter((survey) => survey.archive.id.startsWith(id ?? ''));
-  const then = moment?.kind === 'time' ? all.filter((survey) => wasThere(survey, moment.micros)) : all;
-  const isRelative = wish.moment?.kind === 'ago';
+  const then =
+    pointInTime?.kind === 'time' ? all.filter((survey) => wasThere(survey, pointInTime.micros)) : all;
+  const isRelative = selection.pointInTime?.kind === 'ago';
   const outcomes = (then.length > 0 ? then : all).map(
-    (survey) => clockError(survey, moment, isRelative, nowMicros) ?? stateIn(survey, moment, nowMicros),
+    (survey) =>
+      clockError(survey, pointInTime, isRelative, nowMicros) ?? stateIn(survey, pointInTime, nowMicros),
   );
   const [first, ...others] = outcomes.filter((outcome): outcome is ChosenState => 'bound' in outcome);
-  if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, wish));
+  if (first === undefined) throw outcomes[0] ?? (await noBackup(archive, selection));
   // A snapshot or an LSN that exists in only one of the backups identifies that backup.
-  const isTold = moment?.kind === 'snapshot' || moment?.kind === 'lsn';
-  if (others.length === 0 && (isTold || outcomes.length === 1)) return first;
+  const isReported = pointInTime?.kind === 'snapshot' || pointInTime?.kind === 'lsn';
+  if (others.length === 0 && (isReported || outcomes.length === 1)) return first;
   throw new TidemarkError(
     'BAD_REQUEST',
     `the backup contains several volumes named '${name}': ${all.map(described).join('; ')}`,
@@ -67,26 +69,26 @@ function wasThere({ catalogue, label }: ArchiveSurvey, micros: number): boolean 
 /** Returns an error if clock skew could map the time to a state that clients did not see then, else null. */
 function clockError(
   { archive, catalogue, label }: ArchiveSurvey,
-  moment: FixedMoment | null,
+  pointInTime: FixedPointInTime | null,
   isRelative: boolean,
   nowMicros: number,
 ): TidemarkError | null {
-  if (moment?.kind !== 'time') return null;
+  if (pointInTime?.kind !== 'time') return null;
   const what = `the backup of '${archive.place.name}'`;
   const newestMicros = catalogue.newest?.micros ?? 0;
   if (stampLeadMicros(newestMicros, nowMicros) > 0) {
     // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
     const isBeforeRightStamp = catalogue.pieces
       .flatMap(({ from, to }) => [from.micros, to.micros])
-      .some((stamp) => moment.micros <= stamp && stamp <= nowMicros);
+      .some((stamp) => pointInTime.micros <= stamp && stamp <= nowMicros);
     if (isRelative || !isBeforeRightStamp) return clockBehindError(what, newestMicros, nowMicros);
   }
-  return skewedTimeError(what, label?.skewedSpans ?? [], moment.micros);
+  return skewedTimeError(what, label?.skewedSpans ?? [], pointInTime.micros);
 }
 
 function stateIn(
   survey: ArchiveSurvey,
-  moment: FixedMoment | null,
+  pointInTime: FixedPointInTime | null,
   nowMicros: number,
 ): ChosenState | TidemarkError {
   const { catalogue, label } = survey;
@@ -99,40 +101,44 @@ function stateIn(
     });
   }
   const end: Bound = { by: 'lsn', value: newest.lsn };
-  if (moment === null)
+  if (pointInTime === null)
     return isCutOff(survey) ? cutOff(survey, newest) : { survey, bound: end, isPastEnd: false };
-  if (moment.kind === 'time' && moment.micros > newest.micros && !isCutOff(survey)) {
-    if (moment.micros <= nowMicros) return { survey, bound: end, isPastEnd: true };
+  if (pointInTime.kind === 'time' && pointInTime.micros > newest.micros && !isCutOff(survey)) {
+    if (pointInTime.micros <= nowMicros) return { survey, bound: end, isPastEnd: true };
     return new TidemarkError(
       'IN_FUTURE',
-      `${formatMoment(moment)} is in the future: the current time is ${formatTime(nowMicros)}`,
+      `${formatPointInTime(pointInTime)} is in the future: the current time is ${formatTime(nowMicros)}`,
       {
         nextStep: 'Specify a time in the past; a time without a time zone is UTC.',
       },
     );
   }
-  const bound = boundOf(survey, moment);
+  const bound = boundOf(survey, pointInTime);
   if (bound === null) {
     const known = label?.snapshots.map(({ name }) => name).join(', ');
-    return new TidemarkError('SNAPSHOT_NOT_FOUND', `${what} has no snapshot '${formatMoment(moment)}'`, {
-      nextStep: known
-        ? `Available snapshots: ${known}.`
-        : 'It has no snapshots. Specify a time or an LSN instead.',
-    });
+    return new TidemarkError(
+      'SNAPSHOT_NOT_FOUND',
+      `${what} has no snapshot '${formatPointInTime(pointInTime)}'`,
+      {
+        nextStep: known
+          ? `Available snapshots: ${known}.`
+          : 'It has no snapshots. Specify a time or an LSN instead.',
+      },
+    );
   }
-  if (moment.kind === 'snapshot' && survey.hasDamagedLabel === true) {
+  if (pointInTime.kind === 'snapshot' && survey.hasDamagedLabel === true) {
     return new TidemarkError('CORRUPT', `the newest list of snapshots in ${what} is damaged`, {
-      nextStep: `In an older list, '${moment.name}' is lsn:${bound.value}. Restore that LSN if the snapshot was not created again since.`,
+      nextStep: `In an older list, '${pointInTime.name}' is lsn:${bound.value}. Restore that LSN if the snapshot was not created again since.`,
     });
   }
   if (catalogue.covers(bound)) return { survey, bound, isPastEnd: false };
   const gap = gapsOf(catalogue.spans).find((span) => isWithin(span, bound));
   const oldest = catalogue.spans[0]?.from ?? newest;
   return gap === undefined
-    ? new TidemarkError('NO_BACKUP', `${what} does not cover ${formatMoment(moment)}`, {
+    ? new TidemarkError('NO_BACKUP', `${what} does not cover ${formatPointInTime(pointInTime)}`, {
         nextStep: `Specify a point in time from ${stateText(oldest)} to ${stateText(newest)}.`,
       })
-    : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatMoment(moment)}`, {
+    : new TidemarkError('NO_BACKUP', `${what} has a gap at ${formatPointInTime(pointInTime)}`, {
         nextStep: `The nearest restorable points are ${stateText(gap.from)} and ${stateText(gap.to)}.`,
       });
 }
@@ -148,14 +154,16 @@ function cutOff({ archive }: ArchiveSurvey, newest: State): TidemarkError {
   );
 }
 
-function boundOf({ label }: ArchiveSurvey, moment: FixedMoment): Bound | null {
-  if (moment.kind === 'time') return { by: 'micros', value: moment.micros };
+function boundOf({ label }: ArchiveSurvey, pointInTime: FixedPointInTime): Bound | null {
+  if (pointInTime.kind === 'time') return { by: 'micros', value: pointInTime.micros };
   const value =
-    moment.kind === 'lsn' ? moment.lsn : label?.snapshots.find(({ name }) => name === moment.name)?.lsn;
+    pointInTime.kind === 'lsn'
+      ? pointInTime.lsn
+      : label?.snapshots.find(({ name }) => name === pointInTime.name)?.lsn;
   return value === undefined ? null : { by: 'lsn', value };
 }
 
-async function noBackup(archive: Archive, { name, id }: RestoreWish): Promise<TidemarkError> {
+async function noBackup(archive: Archive, { name, id }: RestoreSelection): Promise<TidemarkError> {
   const which = id === null ? `'${name}'` : `'${name}' with id ${id}`;
   const isEmpty = (await archive.names()).length === 0;
   return new TidemarkError(

@@ -1,13 +1,13 @@
 /** Defines the input and the messages of the worker thread that rebuilds a database (worker.ts). */
 import type { State } from '../../../src/backup/piece.ts';
 import type { ErrorCode } from '../../../src/base/errors.ts';
-import type { RestoreWish } from './choose.ts';
+import type { RestoreSelection } from './choose.ts';
 
 export interface RebuildSetup {
   readonly url: string;
   /** The master keys, newest first. */
   readonly masterKeys: readonly Uint8Array[];
-  readonly wish: RestoreWish;
+  readonly selection: RestoreSelection;
   /** The reference time for a relative point in time such as `-15m`. */
   readonly nowMicros: number;
   readonly path: string;

@@ -13,13 +13,13 @@ import type { ImportSource } from '../../engine/api.ts';
 import { openPages } from '../../engine/import-database.ts';
 import { avoidWasmInliningBug } from '../../engine/wasm/v8-flags.ts';
 import type { TrialOutcome } from '../upload/context.ts';
-import type { RestoreWish } from './choose.ts';
+import type { RestoreSelection } from './choose.ts';
 import type { FromRebuild, RebuildSetup, RebuiltState, RestoreProgress } from './messages.ts';
 
 export interface RebuildOptions {
   readonly url: string;
   readonly masters: MasterKeys | null;
-  readonly wish: RestoreWish;
+  readonly selection: RestoreSelection;
   /** Aborts the restore with INTERRUPTED and leaves no file behind. */
   readonly signal: AbortSignal;
   /** Whether SQLite checks the restored database. The default is true. */
@@ -98,10 +98,19 @@ async function run(
   path: string,
   scratchKey: Uint8Array | null,
 ): Promise<RebuiltState> {
-  const { url, masters, wish, signal, isChecked = true, readsAll = false } = options;
+  const { url, masters, selection, signal, isChecked = true, readsAll = false } = options;
   const masterKeys = masters?.ids.flatMap((id) => masters.get(id)?.bytes ?? []) ?? [];
   const nowMicros = nodeClock.now().wallMicros;
-  const setup: RebuildSetup = { url, masterKeys, wish, nowMicros, path, scratchKey, isChecked, readsAll };
+  const setup: RebuildSetup = {
+    url,
+    masterKeys,
+    selection,
+    nowMicros,
+    path,
+    scratchKey,
+    isChecked,
+    readsAll,
+  };
   avoidWasmInliningBug();
   const worker = new Worker(WORKER_URL, { workerData: setup });
   let interrupt = (): void => {};

@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import { MasterKeys, masterKey } from '../../../src/adapters/encryption/master-keys.ts';
-import { freeSpaceOf, requireSpareRoom } from '../../../src/adapters/free-space.ts';
+import { freeSpaceOf, requireFreeSpace } from '../../../src/adapters/free-space.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { checkDatabase } from '../../engine/worker/import/check-database.ts';
 import { failThread } from '../../engine/worker/fail-thread.ts';
@@ -14,22 +14,22 @@ import type { FromRebuild, RebuildSetup, RebuiltState } from './messages.ts';
 import { PageFile } from './page-file.ts';
 import { replay } from './replay.ts';
 
-function tell(message: FromRebuild): void {
+function report(message: FromRebuild): void {
   parentPort?.postMessage(message);
 }
 
 async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
-  const { wish, path, scratchKey } = setup;
+  const { selection, path, scratchKey } = setup;
   const [newest, ...older] = setup.masterKeys.map(masterKey);
   const { archive } = await openArchive(
     setup.url,
     newest === undefined ? null : new MasterKeys([newest, ...older]),
   );
-  const { survey, bound, isPastEnd } = await chooseState(archive, wish, setup.nowMicros);
+  const { survey, bound, isPastEnd } = await chooseState(archive, selection, setup.nowMicros);
   const notes: string[] = [];
   const onDamaged = (piece: string | null, why: string): void => {
     notes.push(why);
-    tell({ kind: 'damaged', piece, why });
+    report({ kind: 'damaged', piece, why });
   };
   for (const { piece, why } of labelDamage(survey)) onDamaged(piece, why);
   const route = survey.catalogue.route(bound) ?? [];
@@ -37,12 +37,12 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
   const folder = dirname(path);
   // Storage nodes may share the disk that holds temporary files.
   if (scratchKey !== null)
-    requireSpareRoom(await freeSpaceOf(folder)(), route[0]?.sizeBytes ?? 0, dirname(folder));
+    requireFreeSpace(await freeSpaceOf(folder)(), route[0]?.sizeBytes ?? 0, dirname(folder));
   const file = new PageFile(path, scratchKey);
   try {
     const state = await replay(survey, bound, file, {
       onProgress: ({ doneBytes: done, totalBytes }) =>
-        tell({ kind: 'progress', progress: { phase: 'reading', done, total: totalBytes ?? done } }),
+        report({ kind: 'progress', progress: { phase: 'reading', done, total: totalBytes ?? done } }),
       onDamaged: ({ name }, why) => onDamaged(name, why),
     });
     const sizeBytes = file.finish();
@@ -55,10 +55,10 @@ async function rebuild(setup: RebuildSetup): Promise<RebuiltState> {
 }
 
 async function check(
-  { wish, path, scratchKey }: RebuildSetup,
+  { selection, path, scratchKey }: RebuildSetup,
   sizeBytes: number,
 ): Promise<readonly string[]> {
-  tell({ kind: 'progress', progress: { phase: 'checking', done: 0, total: sizeBytes } });
+  report({ kind: 'progress', progress: { phase: 'checking', done: 0, total: sizeBytes } });
   const result = await checkDatabase({
     kind: 'check',
     filePath: path,
@@ -69,7 +69,7 @@ async function check(
     isPartial: true,
   });
   if (result.kind === 'fits') return result.rowWarnings;
-  throw new TidemarkError('CORRUPT', `the database from the backup of '${wish.name}' ${result.why}`, {
+  throw new TidemarkError('CORRUPT', `the database from the backup of '${selection.name}' ${result.why}`, {
     nextStep:
       'The volume itself may have had this problem. Specify an earlier point in time, or skip the check with --no-check.',
   });
@@ -89,10 +89,10 @@ giveWay();
 // No top-level await: on Node.js 22 and 24, terminating a thread during one can abort the whole process.
 rebuild(workerData as RebuildSetup)
   .then(
-    (rebuilt) => tell({ kind: 'done', rebuilt }),
+    (rebuilt) => report({ kind: 'done', rebuilt }),
     (error: unknown) => {
       const { code, message, nextStep } = failureOf(error, workerData as RebuildSetup);
-      tell({ kind: 'failed', code, message, nextStep });
+      report({ kind: 'failed', code, message, nextStep });
     },
   )
   .catch(failThread);

@@ -5,7 +5,7 @@ import type { BackupContext } from './context.ts';
 
 type Context = Pick<BackupContext, 'clock' | 'timers' | 'limits' | 'logger'>;
 
-export class Chore {
+export class BackgroundTask {
   readonly #context: Context;
   readonly #what: string;
   readonly #work: () => Promise<void>;
@@ -70,7 +70,7 @@ export class Chore {
         logger.log('warn', `${this.#what} failed; will retry (commits are not affected)`, { error });
       this.#error = error;
       this.#failures += 1;
-      this.#notBeforeMs = this.#nowMs() + Math.min(limits.retryMs * this.#failures, limits.patienceMs);
+      this.#notBeforeMs = this.#nowMs() + Math.min(limits.retryMs * this.#failures, limits.timeoutMs);
       this.#dueMs = this.#notBeforeMs;
     }
     this.#isRunning = false;

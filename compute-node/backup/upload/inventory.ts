@@ -12,7 +12,7 @@ import type { BackupLabel } from '../archive/label.ts';
 import type { ArchiveSurvey, VolumeArchive } from '../archive/volume-archive.ts';
 import type { BackupContext } from './context.ts';
 
-export class BackupHoldings implements ArchiveSurvey {
+export class BackupInventory implements ArchiveSurvey {
   readonly archive: VolumeArchive;
   readonly #pieces: Map<string, Piece>;
   readonly #epoch: number;
@@ -24,7 +24,7 @@ export class BackupHoldings implements ArchiveSurvey {
   #newest: State | null = null;
 
   /** Opens the backup that matches the volume's history, or starts a new generation if none does. */
-  static async open(context: BackupContext, log: AdministeredLog): Promise<BackupHoldings> {
+  static async open(context: BackupContext, log: AdministeredLog): Promise<BackupInventory> {
     const { name, volume } = log;
     await context.archive.codec.prepare();
     const known = (await context.archive.named(name)).filter(({ place }) => place.volume === volume);
@@ -34,7 +34,7 @@ export class BackupHoldings implements ArchiveSurvey {
       const isOwn = survey.catalogue.pieces.every(
         ({ kind, to }) => kind === 'snapshot' || isEarlierState(runs, to),
       );
-      if (isOwn) return new BackupHoldings(context, log, survey).#checked();
+      if (isOwn) return new BackupInventory(context, log, survey).#checked();
       // The unknown states may come from a newer primary, so confirm that this epoch is still current.
       await log.confirmReadable();
     }
@@ -45,7 +45,7 @@ export class BackupHoldings implements ArchiveSurvey {
       context.logger.log('warn', message, { name, generation });
     }
     const archive = context.archive.at({ name, volume, generation });
-    return new BackupHoldings(context, log, { archive, catalogue: new Catalogue([]), label: null });
+    return new BackupInventory(context, log, { archive, catalogue: new Catalogue([]), label: null });
   }
 
   private constructor({ links, clock }: BackupContext, log: AdministeredLog, survey: ArchiveSurvey) {

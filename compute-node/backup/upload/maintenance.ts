@@ -9,21 +9,21 @@ import { expiryOf, isBaseDue, mergeable } from '../../../src/backup/maintenance.
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { VolumeFacts } from '../archive/label.ts';
-import type { BackupTerm } from './repair.ts';
+import type { BackupTenure } from './repair.ts';
 
 /** Returns the LSNs of snapshots from before the backup began or inside a gap. The log covers later ones. */
-export function missingSnapshots({ holdings, backlog }: BackupTerm): readonly Lsn[] {
-  const lsns = new Set(holdings.label.snapshots.map(({ lsn }) => lsn));
+export function missingSnapshots({ inventory, backlog }: BackupTenure): readonly Lsn[] {
+  const lsns = new Set(inventory.label.snapshots.map(({ lsn }) => lsn));
   return [...lsns].filter(
-    (value) => value <= backlog.start.lsn && !holdings.catalogue.covers({ by: 'lsn', value }),
+    (value) => value <= backlog.start.lsn && !inventory.catalogue.covers({ by: 'lsn', value }),
   );
 }
 
 /** Lists the pieces again and logs any loss. Returns the damaged pieces that the store still has. */
-export async function relist({ holdings, context, log }: BackupTerm): Promise<readonly Piece[]> {
-  const before = holdings.catalogue.spans;
-  const damaged = await holdings.relist();
-  const { spans } = holdings.catalogue;
+export async function relist({ inventory, context, log }: BackupTenure): Promise<readonly Piece[]> {
+  const before = inventory.catalogue.spans;
+  const damaged = await inventory.relist();
+  const { spans } = inventory.catalogue;
   const lost = before.filter(
     ({ from, to }) => !spans.some((span) => span.from.lsn <= from.lsn && to.lsn <= span.to.lsn),
   );
@@ -36,60 +36,60 @@ export async function relist({ holdings, context, log }: BackupTerm): Promise<re
   return damaged;
 }
 
-export async function copySnapshots(term: BackupTerm): Promise<void> {
-  for (const lsn of missingSnapshots(term))
-    term.holdings.add(await term.copies.all('snapshot', { lsn, micros: 0 }));
+export async function copySnapshots(epoch: BackupTenure): Promise<void> {
+  for (const lsn of missingSnapshots(epoch))
+    epoch.inventory.add(await epoch.copies.all('snapshot', { lsn, micros: 0 }));
 }
 
-export async function copyBaseIfDue(term: BackupTerm): Promise<void> {
-  const { clock, limits } = term.context;
+export async function copyBaseIfDue(epoch: BackupTenure): Promise<void> {
+  const { clock, limits } = epoch.context;
   // The wall clock is good enough here: an early base deletes nothing.
   const horizonMicros = clock.now().wallMicros - limits.keepMs * 1_000;
-  if (isBaseDue(term.holdings.catalogue, horizonMicros, limits)) await copyBase(term);
+  if (isBaseDue(epoch.inventory.catalogue, horizonMicros, limits)) await copyBase(epoch);
 }
 
-export async function mergeLogs(term: BackupTerm): Promise<void> {
-  const { holdings, context } = term;
-  for (const group of mergeable(holdings.catalogue, context.limits)) {
+export async function mergeLogs(epoch: BackupTenure): Promise<void> {
+  const { inventory, context } = epoch;
+  for (const group of mergeable(inventory.catalogue, context.limits)) {
     const logs: Uint8Array[] = [];
     for (const piece of group) {
-      if (!(await isReadable(term, piece, async () => logs.push(await holdings.archive.readLog(piece)))))
+      if (!(await isReadable(epoch, piece, async () => logs.push(await inventory.archive.readLog(piece)))))
         return;
     }
     const { from, level } = group[0] as Piece;
     const { to } = group.at(-1) as Piece;
-    holdings.add(await holdings.archive.putLog({ from, to, level: level + 1 }, Buffer.concat(logs)));
-    await holdings.delete(group);
+    inventory.add(await inventory.archive.putLog({ from, to, level: level + 1 }, Buffer.concat(logs)));
+    await inventory.delete(group);
   }
 }
 
 /** Deletes expired pieces. The `damaged` pieces are not in the catalogue and expire with their neighbours. */
 export async function deleteExpired(
-  term: BackupTerm,
+  epoch: BackupTenure,
   facts: VolumeFacts,
   damaged: readonly Piece[],
 ): Promise<void> {
-  const { holdings } = term;
+  const { inventory } = epoch;
   const snapshots = facts.snapshots.map(({ lsn }) => lsn);
-  const expiry = expiryOf(holdings.catalogue, await term.context.retention.horizon(), snapshots);
+  const expiry = expiryOf(inventory.catalogue, await epoch.context.retention.horizon(), snapshots);
   if (expiry === null) return;
   const { base, expired, kept } = expiry;
   const readBase = async (): Promise<void> => {
-    for await (const _ of holdings.archive.readCopy(base));
+    for await (const _ of inventory.archive.readCopy(base));
   };
-  if (expired.length > 0 && !(await isReadable(term, base, readBase))) return;
+  if (expired.length > 0 && !(await isReadable(epoch, base, readBase))) return;
   // A newer primary may have snapshots that this node does not know, so confirm the epoch first.
-  await term.log.confirmReadable();
-  await holdings.delete([...expired, ...damaged.filter(({ to }) => to.lsn < base.to.lsn)]);
+  await epoch.log.confirmReadable();
+  await inventory.delete([...expired, ...damaged.filter(({ to }) => to.lsn < base.to.lsn)]);
   const copied = new Set([...kept].filter(({ kind }) => kind !== 'log').map(({ to }) => to.lsn));
-  await holdings.archive.deleteParts(
+  await inventory.archive.deleteParts(
     (lsn) => lsn < base.to.lsn && !copied.has(lsn) && !snapshots.includes(lsn),
   );
 }
 
-export async function verify(term: BackupTerm, readsAll: boolean): Promise<void> {
-  const { context, holdings, log } = term;
-  const trial = context.tryRestore(holdings.archive.place, readsAll);
+export async function verify(epoch: BackupTenure, readsAll: boolean): Promise<void> {
+  const { context, inventory, log } = epoch;
+  const trial = context.tryRestore(inventory.archive.place, readsAll);
   const { problem, damaged } = await trial.catch((error: unknown) => {
     // A local problem would also fail an immediate retry, so record it and wait for the next trial.
     if (!isTidemarkError(error) || error.code === 'UNAVAILABLE' || error.code === 'INTERRUPTED') throw error;
@@ -97,25 +97,25 @@ export async function verify(term: BackupTerm, readsAll: boolean): Promise<void>
   });
   // Damaged pieces leave a hole, which is repaired like any other. A problem that persists after one new base
   // is in the volume itself.
-  if (damaged !== null && damaged.length > 0) await holdings.distrust(damaged);
-  else if (damaged !== null && problem !== null && problem !== holdings.label.verified?.problem)
-    await copyBase(term);
+  if (damaged !== null && damaged.length > 0) await inventory.distrust(damaged);
+  else if (damaged !== null && problem !== null && problem !== inventory.label.verified?.problem)
+    await copyBase(epoch);
   if (problem !== null) context.logger.log('error', 'a trial restore failed', { name: log.name, problem });
-  await holdings.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
+  await inventory.relabel({ verified: { atMicros: context.clock.now().wallMicros, problem } });
 }
 
-async function copyBase({ holdings, copies, backlog }: BackupTerm): Promise<void> {
-  holdings.add(await copies.all('base', backlog.durable));
+async function copyBase({ inventory, copies, backlog }: BackupTenure): Promise<void> {
+  inventory.add(await copies.all('base', backlog.durable));
 }
 
-async function isReadable(term: BackupTerm, piece: Piece, read: () => Promise<unknown>): Promise<boolean> {
+async function isReadable(epoch: BackupTenure, piece: Piece, read: () => Promise<unknown>): Promise<boolean> {
   try {
     await read();
     return true;
   } catch (error) {
     if (!isTidemarkError(error, 'CORRUPT')) throw error;
-    term.context.logger.log('warn', 'a piece of the backup cannot be read', { name: term.log.name, error });
-    await term.holdings.distrust([piece.name]);
+    epoch.context.logger.log('warn', 'a piece of the backup cannot be read', { name: epoch.log.name, error });
+    await epoch.inventory.distrust([piece.name]);
     return false;
   }
 }

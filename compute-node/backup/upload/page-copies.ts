@@ -19,10 +19,10 @@ import type { PageChange } from '../../../src/log/record.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { commonPoint } from '../../../src/timeline/ancestry.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import { closingTail, runById, visiblePath } from '../../../src/timeline/visibility.ts';
 import { databasePages } from '../../engine/database-file/sqlite-header.ts';
-import type { AskOptions } from '../../log/read/io/segment-request.ts';
+import type { RequestOptions } from '../../log/read/io/segment-request.ts';
 import { changedPages } from '../../log/read/io/changed-pages.ts';
 import { PastLog } from '../../log/read/io/past-log.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
@@ -55,7 +55,7 @@ export class PageCopies {
   readonly #context: BackupContext;
   readonly #log: AdministeredLog;
   readonly #archive: VolumeArchive;
-  readonly #ask: AskOptions;
+  readonly #request: RequestOptions;
   #progress: CopyProgress | null = null;
 
   constructor(context: BackupContext, log: AdministeredLog, archive: VolumeArchive) {
@@ -63,7 +63,7 @@ export class PageCopies {
     this.#context = context;
     this.#log = log;
     this.#archive = archive;
-    this.#ask = { clients, clusterId: links.clusterId, clock, timers };
+    this.#request = { clients, clusterId: links.clusterId, clock, timers };
   }
 
   get progress(): CopyProgress | null {
@@ -147,7 +147,7 @@ export class PageCopies {
       manifest = await readManifest(directory.registers, named);
       const branched = runById(manifest.runs, run);
       const inherited = await changedPages(
-        this.#ask,
+        this.#request,
         { pgs },
         [{ volume, run, afterLsn: NO_LSN, throughLsn: lsn }],
         (pg) => Math.min(lsn, (branched && closingTail(branched, pg)) ?? lsn) as Lsn,
@@ -166,7 +166,13 @@ export class PageCopies {
   ): Promise<ReadonlySet<PageNumber>> {
     const { past } = this.#log;
     const stretch = { volume, run, afterLsn, throughLsn: lsn };
-    return changedPages(this.#ask, past.manifest, [stretch], (pg) => past.requiredScl(pg, lsn), abovePage);
+    return changedPages(
+      this.#request,
+      past.manifest,
+      [stretch],
+      (pg) => past.requiredScl(pg, lsn),
+      abovePage,
+    );
   }
 
   #pointOf({ lsn }: State): ReadPoint {
@@ -178,7 +184,7 @@ export class PageCopies {
 
   async #requireKept(point: ReadPoint): Promise<void> {
     const retention = await readRetention(this.#context.directory.registers, namedOf(this.#log));
-    if (!isKept(this.#log.past.manifest.runs, retention, point)) throw this.#gone(point.lsn);
+    if (!isRetained(this.#log.past.manifest.runs, retention, point)) throw this.#gone(point.lsn);
   }
 
   #gone(lsn: Lsn): TidemarkError {

@@ -68,7 +68,7 @@ async function pull(
     ...{ clusterId: links.clusterId, volume, pg, afterLsn, throughLsn, maxBytes: MAX_BOXCAR_BYTES },
     ...{ scl: NO_LSN, tail: NO_LSN, vdl, configVersion },
   };
-  let answers = 0;
+  let responses = 0;
   for (const node of nodes) {
     let records: readonly RedoRecord[];
     try {
@@ -79,7 +79,7 @@ async function pull(
       if (isTidemarkError(error)) continue;
       throw error;
     }
-    answers += 1;
+    responses += 1;
     const chain: RedoRecord[] = [];
     for (const record of records) {
       if (record.lsn <= cursor.afterLsn || record.prevLsn > cursor.afterLsn) continue;
@@ -91,8 +91,8 @@ async function pull(
     return chain;
   }
   // Every read quorum includes a node that once held each durable record, so more nodes need not be asked.
-  if (answers >= READ_QUORUM) return [];
-  throw new TidemarkError('NO_QUORUM', `only ${answers} storage nodes of PG ${pg} returned their log`, {
+  if (responses >= READ_QUORUM) return [];
+  throw new TidemarkError('NO_QUORUM', `only ${responses} storage nodes of PG ${pg} returned their log`, {
     nextStep: 'Run `tidemark status` to see which storage nodes are reachable.',
   });
 }

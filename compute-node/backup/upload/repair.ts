@@ -12,44 +12,44 @@ import { isSealed } from '../../../src/log/run.ts';
 import type { AdministeredLog } from '../../log/volume-log.ts';
 import type { Backlog } from './backlog.ts';
 import type { BackupContext } from './context.ts';
-import type { BackupHoldings } from './inventory.ts';
+import type { BackupInventory } from './inventory.ts';
 import type { PageCopies } from './page-copies.ts';
 import { pullCommits } from './pull-log.ts';
 
 /** The components of one epoch's backup. They exist once the store has responded. */
-export interface BackupTerm {
+export interface BackupTenure {
   readonly context: BackupContext;
   readonly log: AdministeredLog;
   readonly backlog: Backlog;
-  readonly holdings: BackupHoldings;
+  readonly inventory: BackupInventory;
   readonly copies: PageCopies;
 }
 
-export function hasHole({ holdings, backlog }: BackupTerm): boolean {
-  return holdings.newest === null || holdings.newest.lsn < backlog.start.lsn;
+export function hasHole({ inventory, backlog }: BackupTenure): boolean {
+  return inventory.newest === null || inventory.newest.lsn < backlog.start.lsn;
 }
 
-export async function mend(term: BackupTerm): Promise<void> {
-  while (hasHole(term)) {
-    const from = term.holdings.newest;
-    const to = otherSide(term, from);
-    const exact = from === null ? null : await bridge(term, from, to);
-    term.holdings.add(exact ?? (await leap(term, from, to)));
+export async function repair(epoch: BackupTenure): Promise<void> {
+  while (hasHole(epoch)) {
+    const from = epoch.inventory.newest;
+    const to = otherSide(epoch, from);
+    const exact = from === null ? null : await bridge(epoch, from, to);
+    epoch.inventory.add(exact ?? (await leap(epoch, from, to)));
   }
 }
 
 /** Returns the state at which the hole ends and the log resumes. */
-function otherSide({ holdings, backlog }: BackupTerm, from: State | null): State {
+function otherSide({ inventory, backlog }: BackupTenure, from: State | null): State {
   const { start } = backlog;
-  const next = holdings.catalogue.pieces.find(
+  const next = inventory.catalogue.pieces.find(
     (piece) => piece.kind === 'log' && piece.from.lsn > (from?.lsn ?? -1),
   );
   return next !== undefined && next.from.lsn < start.lsn ? next.from : start;
 }
 
 /** Fills part of the hole without losing a state. Returns null if the data is no longer available. */
-async function bridge(term: BackupTerm, from: State, to: State): Promise<Piece | null> {
-  const { context, log, holdings, copies } = term;
+async function bridge(epoch: BackupTenure, from: State, to: State): Promise<Piece | null> {
+  const { context, log, inventory, copies } = epoch;
   const { run, next } = runsAround(log.past.manifest.runs, from.lsn);
   if (run === undefined) return null;
   const steps = new StepWriter();
@@ -68,12 +68,12 @@ async function bridge(term: BackupTerm, from: State, to: State): Promise<Piece |
       if (steps.add(step).sizeBytes >= context.limits.pieceBytes) break;
     }
   }
-  return reached === from ? null : holdings.archive.putLog({ from, to: reached, level: 0 }, steps.bytes);
+  return reached === from ? null : inventory.archive.putLog({ from, to: reached, level: 0 }, steps.bytes);
 }
 
 /** Skips the whole hole with a page copy. The states inside the hole cannot be restored. */
 async function leap(
-  { context, log, backlog, copies }: BackupTerm,
+  { context, log, backlog, copies }: BackupTenure,
   from: State | null,
   to: State,
 ): Promise<Piece> {

@@ -11,10 +11,10 @@ import type { AdministeredLog } from '../../log/volume-log.ts';
 import { isVerificationDue, type Verification } from '../archive/label.ts';
 import type { ArchiveSurvey } from '../archive/volume-archive.ts';
 import { Backlog } from './backlog.ts';
-import { Chore } from './background-task.ts';
+import { BackgroundTask } from './background-task.ts';
 import type { BackupContext } from './context.ts';
-import { BackupHoldings } from './inventory.ts';
-import { type BackupTerm, hasHole, mend } from './repair.ts';
+import { BackupInventory } from './inventory.ts';
+import { type BackupTenure, hasHole, repair } from './repair.ts';
 import { type CopyProgress, PageCopies } from './page-copies.ts';
 import {
   copyBaseIfDue,
@@ -35,10 +35,10 @@ export class VolumeBackup {
   readonly finished: Promise<void>;
   readonly #context: BackupContext;
   readonly #backlog: Backlog;
-  readonly #shipping: Chore;
-  readonly #tending: Chore;
-  #opening: Promise<BackupTerm> | null = null;
-  #term: BackupTerm | null = null;
+  readonly #shipping: BackgroundTask;
+  readonly #maintaining: BackgroundTask;
+  #opening: Promise<BackupTenure> | null = null;
+  #epoch: BackupTenure | null = null;
   #ended: TidemarkError | null = null;
   /** The numbers of the last maintenance round that started and of the last one that left nothing missing. */
   #round = 0;
@@ -54,8 +54,8 @@ export class VolumeBackup {
     this.log = log;
     this.#behindSinceMs = this.#nowMs();
     this.#backlog = new Backlog(openingOf(headRun(log.past.manifest.runs)), context.limits);
-    this.#shipping = new Chore(context, `uploading the log of '${log.name}'`, () => this.#ship());
-    this.#tending = new Chore(context, `the backup of '${log.name}'`, () => this.#tend());
+    this.#shipping = new BackgroundTask(context, `uploading the log of '${log.name}'`, () => this.#ship());
+    this.#maintaining = new BackgroundTask(context, `the backup of '${log.name}'`, () => this.#maintain());
     log.onSubmitted(({ changes }, { cpl, commitTimeMicros }) =>
       this.#backlog.onSubmitted({ lsn: cpl, micros: commitTimeMicros, changes }),
     );
@@ -65,17 +65,17 @@ export class VolumeBackup {
       this.#shipping.within(this.#backlog.hasBatch ? 0 : context.limits.intervalMs);
     });
     this.finished = new Promise((resolve) => log.onEnded((reason) => resolve(this.#finish(reason))));
-    this.#tending.within(0);
+    this.#maintaining.within(0);
   }
 
   /** The backup's known contents, or null until the store has responded. */
   get survey(): ArchiveSurvey | null {
-    return this.#term?.holdings ?? null;
+    return this.#epoch?.inventory ?? null;
   }
 
   /** The newest restorable state. */
   get newest(): State | null {
-    return this.#term?.holdings.newest ?? null;
+    return this.#epoch?.inventory.newest ?? null;
   }
 
   get lagMs(): number {
@@ -83,16 +83,16 @@ export class VolumeBackup {
   }
 
   get copying(): CopyProgress | null {
-    return this.#term?.copies.progress ?? null;
+    return this.#epoch?.copies.progress ?? null;
   }
 
   get error(): TidemarkError | null {
-    return this.#shipping.error ?? this.#tending.error;
+    return this.#shipping.error ?? this.#maintaining.error;
   }
 
   /** True if closing the volume now would discard work in progress. */
   get isBusy(): boolean {
-    return this.copying !== null || (this.#tending.isRunning && this.error === null);
+    return this.copying !== null || (this.#maintaining.isRunning && this.error === null);
   }
 
   /**
@@ -103,24 +103,25 @@ export class VolumeBackup {
     const { lsn } = this.#backlog.durable;
     const round = this.#round;
     this.#shipping.within(0);
-    this.#tending.within(0);
+    this.#maintaining.within(0);
     const isDone = (): boolean => this.#completeRound > round && (this.newest?.lsn ?? -1) >= lsn;
     return this.#until(() => isDone() || this.#ended !== null, timeoutMs).then(isDone);
   }
 
   /** Resolves when the backup is idle or failing. */
   async settle(): Promise<void> {
-    await this.catchUp(this.#context.limits.patienceMs);
+    await this.catchUp(this.#context.limits.timeoutMs);
     await this.#until(() => !this.isBusy);
   }
 
   /** Runs a trial restore now. Rejects with the error that prevented it from running. */
   async verify(): Promise<Verification> {
-    await this.catchUp(this.#context.limits.patienceMs);
-    const before = this.#tending.error;
-    const obstacle = () => this.#ended ?? (this.#tending.error === before ? null : this.#tending.error);
+    await this.catchUp(this.#context.limits.timeoutMs);
+    const before = this.#maintaining.error;
+    const obstacle = () =>
+      this.#ended ?? (this.#maintaining.error === before ? null : this.#maintaining.error);
     this.#isVerificationWanted = true;
-    this.#tending.within(0);
+    this.#maintaining.within(0);
     await this.#until(() => !this.#isVerificationWanted || obstacle() !== null);
     const verified = this.#isVerificationWanted ? null : this.survey?.label?.verified;
     this.#isVerificationWanted = false;
@@ -128,14 +129,14 @@ export class VolumeBackup {
     return verified;
   }
 
-  #open(): Promise<BackupTerm> {
+  #open(): Promise<BackupTenure> {
     const { log } = this;
     const context = this.#context;
-    this.#opening ??= BackupHoldings.open(context, log).then(
-      (holdings) => {
-        const copies = new PageCopies(context, log, holdings.archive);
-        this.#term = { context, log, backlog: this.#backlog, holdings, copies };
-        return this.#term;
+    this.#opening ??= BackupInventory.open(context, log).then(
+      (inventory) => {
+        const copies = new PageCopies(context, log, inventory.archive);
+        this.#epoch = { context, log, backlog: this.#backlog, inventory, copies };
+        return this.#epoch;
       },
       (error: unknown) => {
         this.#opening = null;
@@ -146,71 +147,71 @@ export class VolumeBackup {
   }
 
   async #ship(): Promise<void> {
-    const term = await this.#open();
+    const epoch = await this.#open();
     const takenAtMs = this.#nowMs();
     const { lsn } = this.#backlog.durable;
     const next = () => (this.#backlog.start.lsn < lsn ? this.#backlog.oldest() : null);
     for (let batch = next(); batch !== null; batch = next()) {
       const { from, to, steps } = batch;
-      term.holdings.append(await term.holdings.archive.putLog({ from, to, level: 0 }, steps));
+      epoch.inventory.append(await epoch.inventory.archive.putLog({ from, to, level: 0 }, steps));
       this.#backlog.done(batch);
     }
-    if (hasHole(term)) this.#tending.within(0);
+    if (hasHole(epoch)) this.#maintaining.within(0);
     else this.#behindSinceMs = this.#backlog.isEmpty ? null : takenAtMs;
   }
 
-  async #tend(): Promise<void> {
+  async #maintain(): Promise<void> {
     const { directory, limits, clock, archive } = this.#context;
     this.#round += 1;
-    const term = await this.#open();
-    const { holdings } = term;
+    const epoch = await this.#open();
+    const { inventory } = epoch;
     // A store may have lost objects during a failure, so an error also triggers a listing.
     const isSurveyDue =
       this.#nowMs() - this.#surveyedAtMs >= limits.surveyMs ||
       this.#isVerificationWanted ||
       this.error !== null ||
-      (await holdings.archive.hasLostLabel());
+      (await inventory.archive.hasLostLabel());
     // The first round needs no listing, because opening the backup has just made one.
     const isListingDue = isSurveyDue && this.#round > 1;
     if (isListingDue) await archive.codec.prepare();
-    const damaged = isListingDue ? await relist(term) : [];
+    const damaged = isListingDue ? await relist(epoch) : [];
     const facts = await readFacts(directory, namedOf(this.log));
     // A full store accepts nothing until something is deleted. The later call reports any error from this.
-    if (this.error !== null) await deleteExpired(term, facts, damaged).catch(() => undefined);
-    await holdings.relabel(facts);
-    if (hasHole(term)) this.#behindSinceMs ??= this.#nowMs();
-    await mend(term);
+    if (this.error !== null) await deleteExpired(epoch, facts, damaged).catch(() => undefined);
+    await inventory.relabel(facts);
+    if (hasHole(epoch)) this.#behindSinceMs ??= this.#nowMs();
+    await repair(epoch);
     if (this.#backlog.isEmpty) this.#behindSinceMs = null;
-    await copySnapshots(term);
+    await copySnapshots(epoch);
     this.#completeRound = this.#round;
     if (isSurveyDue) {
-      await deleteExpired(term, facts, damaged);
+      await deleteExpired(epoch, facts, damaged);
       this.#surveyedAtMs = this.#nowMs();
     }
-    await mergeLogs(term);
-    await copyBaseIfDue(term);
+    await mergeLogs(epoch);
+    await copyBaseIfDue(epoch);
     if (
       this.#isVerificationWanted ||
-      isVerificationDue(holdings.label, clock.now().wallMicros, limits.verifyMs)
+      isVerificationDue(inventory.label, clock.now().wallMicros, limits.verifyMs)
     ) {
-      await verify(term, this.#isVerificationWanted);
+      await verify(epoch, this.#isVerificationWanted);
       this.#isVerificationWanted = false;
     }
-    this.#tending.within(hasHole(term) ? 0 : limits.roundMs);
+    this.#maintaining.within(hasHole(epoch) ? 0 : limits.roundMs);
   }
 
   async #finish(reason: TidemarkError): Promise<void> {
     this.#ended = reason;
-    this.#tending.stop();
+    this.#maintaining.stop();
     if (!this.#backlog.isEmpty) this.#shipping.within(0);
-    const isAtRest = (): boolean => this.#backlog.isEmpty && !this.#tending.isRunning;
-    await this.#until(isAtRest, this.#context.limits.patienceMs);
+    const isAtRest = (): boolean => this.#backlog.isEmpty && !this.#maintaining.isRunning;
+    await this.#until(isAtRest, this.#context.limits.timeoutMs);
     this.#shipping.stop();
-    const term = this.#term;
-    if (term === null || !isAtRest() || this.#completeRound === 0) return;
+    const epoch = this.#epoch;
+    if (epoch === null || !isAtRest() || this.#completeRound === 0) return;
     // The next primary may still recover commits that were submitted but never acknowledged.
-    if (this.newest?.lsn !== this.log.headLsn || missingSnapshots(term).length > 0) return;
-    await term.holdings.relabel({ isFinished: true }).catch((error: unknown) => {
+    if (this.newest?.lsn !== this.log.headLsn || missingSnapshots(epoch).length > 0) return;
+    await epoch.inventory.relabel({ isFinished: true }).catch((error: unknown) => {
       // If this label is not written, a later sweep opens the volume again.
       if (!isTidemarkError(error)) throw error;
     });

@@ -11,7 +11,7 @@ import type { Timer, Timers } from '../../../src/env/env.ts';
 import type { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { decodeLevel, encodeLevel } from '../../../src/register/codec.ts';
-import { type LevelReport, reportLevel, type ToldLevels } from '../level-report.ts';
+import { type LevelReport, reportLevel, type ReportedLevels } from '../level-report.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { scanRegisters } from './register-scan.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
@@ -62,16 +62,16 @@ export class ClusterLevel {
   }
 
   /** Builds the report from status replies that the caller has just collected. */
-  reportBy(told: ReadonlyMap<NodeId, ToldLevels>): LevelReport {
+  reportBy(reported: ReadonlyMap<NodeId, ReportedLevels>): LevelReport {
     const { level, view } = this.#options;
-    return reportLevel(level, view.value, told);
+    return reportLevel(level, view.value, reported);
   }
 
   async report(): Promise<LevelReport> {
     const { clients, view } = this.#options;
     const { nodes } = await view.refresh();
-    const told = await Promise.all(
-      nodes.map(async ({ nodeId }): Promise<[NodeId, ToldLevels]> => {
+    const reported = await Promise.all(
+      nodes.map(async ({ nodeId }): Promise<[NodeId, ReportedLevels]> => {
         try {
           const request = { clusterId: '', onlyVolume: NO_VOLUME };
           const status = await clients.get(nodeId)?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS });
@@ -82,7 +82,7 @@ export class ClusterLevel {
         }
       }),
     );
-    return this.reportBy(new Map(told));
+    return this.reportBy(new Map(reported));
   }
 
   /** Raises the level as far as all processes support. Rejects with NOT_UPGRADED if one blocks any rise. */

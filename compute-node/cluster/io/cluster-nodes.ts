@@ -20,7 +20,7 @@ export async function addNode(
   node: ClusterNode,
   client: StorageNodeClient,
 ): Promise<ClusterValue> {
-  await checkAnswers(view.value, node, client);
+  await checkResponses(view.value, node, client);
   return view.change((cluster) => {
     checkIsFree(cluster, node);
     const known = cluster.nodes.find(({ nodeId }) => nodeId === node.nodeId);
@@ -47,7 +47,7 @@ export function isBootstrap({ nodes }: ClusterValue, nodeId: NodeId): boolean {
   return bootstrapSix(nodes).includes(nodeId);
 }
 
-async function checkAnswers(
+async function checkResponses(
   { clusterId }: ClusterValue,
   { nodeId, az, address }: ClusterNode,
   client: StorageNodeClient,

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { type ErrorCode, messageAlone, TidemarkError } from '../../../src/base/errors.ts';
-import type { VolumeHolder } from './primary-survey.ts';
+import type { VolumePrimary } from './primary-survey.ts';
 import type { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** This header names the intended recipient, percent-encoded. */
@@ -14,11 +14,11 @@ export const MEANT_HEADER = 'tidemark-compute-id';
  */
 export interface Credentials {
   /** Returns the authentication headers for a request to that incarnation of a compute node. */
-  headersFor(life: string): Promise<Readonly<Record<string, string>>>;
+  headersFor(incarnation: string): Promise<Readonly<Record<string, string>>>;
   readonly agents: PeerAgents;
 }
 
-export interface Question {
+export interface NodeRequest {
   /** The request path, which starts with `/-/`. */
   readonly path: string;
   readonly body: object | null;
@@ -29,12 +29,12 @@ export interface Question {
 }
 
 /** Returns the response body. Rejects with the peer's error, or with UNAVAILABLE if it does not respond. */
-export async function askComputeNode(
-  { computeId, url }: Pick<VolumeHolder, 'computeId' | 'url'>,
-  { path, body, method, credentials, timeoutMs }: Question,
+export async function callComputeNode(
+  { computeId, url }: Pick<VolumePrimary, 'computeId' | 'url'>,
+  { path, body, method, credentials, timeoutMs }: NodeRequest,
 ): Promise<unknown> {
   let response: IncomingMessage;
-  let answer: unknown;
+  let reply: unknown;
   try {
     const signal = AbortSignal.timeout(timeoutMs);
     const request = credentials.agents.request(new URL(`${url}${path}`), {
@@ -51,7 +51,7 @@ export async function askComputeNode(
     });
     request.end(body === null ? undefined : JSON.stringify(body));
     response = await inTime(answered, signal);
-    answer = await json(response);
+    reply = await json(response);
   } catch (cause) {
     throw new TidemarkError(
       'UNAVAILABLE',
@@ -62,8 +62,8 @@ export async function askComputeNode(
       },
     );
   }
-  if ((response.statusCode ?? 500) < 300) return answer;
-  const { code, message, nextStep } = answer as {
+  if ((response.statusCode ?? 500) < 300) return reply;
+  const { code, message, nextStep } = reply as {
     code: ErrorCode;
     message: string;
     nextStep?: string | null;

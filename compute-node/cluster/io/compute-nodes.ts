@@ -72,8 +72,8 @@ export class ComputeNodes {
         this.#listed = null;
       });
     }
-    const { life } = this.#options.self;
-    return (await this.#listed.nodes).filter((node) => node.life !== life);
+    const { incarnation } = this.#options.self;
+    return (await this.#listed.nodes).filter((node) => node.incarnation !== incarnation);
   }
 
   async #read(): Promise<readonly ComputeNodeEntry[]> {
@@ -91,7 +91,7 @@ export class ComputeNodes {
       await registers.change(KEY, members, (current) => {
         // An earlier incarnation at the same address must have ended, because this process has its port.
         const others = recent(current, nowMicros).filter(
-          ({ life, url }) => life !== self.life && url !== self.url,
+          ({ incarnation, url }) => incarnation !== self.incarnation && url !== self.url,
         );
         return encodeComputeNodes(change(others));
       });

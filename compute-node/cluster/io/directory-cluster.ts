@@ -103,18 +103,19 @@ function newCluster({ nodes, random, settings }: JoinOptions): ClusterValue {
  * that the wrong bootstrap nodes are configured. Returns the nodes that did not respond.
  */
 async function refuseIfAlreadyMember({ clients, nodes }: JoinOptions): Promise<readonly NodeId[]> {
-  const answers = await Promise.allSettled(
+  const responses = await Promise.allSettled(
     nodes.map(({ nodeId }) =>
       clients.get(nodeId)?.call('status', { clusterId: '' }, { timeoutMs: STATUS_TIMEOUT_MS }),
     ),
   );
-  for (const answer of answers) {
-    if (answer.status === 'rejected' || answer.value === undefined || answer.value.clusterId === '') continue;
+  for (const response of responses) {
+    if (response.status === 'rejected' || response.value === undefined || response.value.clusterId === '')
+      continue;
     throw wrongCluster(
-      `storage node ${answer.value.nodeId} belongs to cluster ${answer.value.clusterId}, which is unknown to the six bootstrap nodes`,
+      `storage node ${response.value.nodeId} belongs to cluster ${response.value.clusterId}, which is unknown to the six bootstrap nodes`,
     );
   }
-  return nodes.filter((_, index) => answers[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
+  return nodes.filter((_, index) => responses[index]?.status === 'rejected').map(({ nodeId }) => nodeId);
 }
 
 /**

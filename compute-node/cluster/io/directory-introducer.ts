@@ -19,7 +19,7 @@ export class ClusterIntroducer {
   readonly #timers: Timers;
   #joined: JoinedCluster;
   /** The register version last delivered to each node. */
-  readonly #told = new Map<NodeId, number>();
+  readonly #reported = new Map<NodeId, number>();
   #isRunning = false;
   #timer: Timer | null = null;
   #isClosed = false;
@@ -40,7 +40,7 @@ export class ClusterIntroducer {
     this.#isRunning = true;
     void this.#round().finally(() => {
       this.#isRunning = false;
-      if (this.#isClosed || this.#untold().length === 0) return;
+      if (this.#isClosed || this.#unreported().length === 0) return;
       this.#timer = this.#timers.after(RETRY_PAUSE_MS, () => this.start());
     });
   }
@@ -56,13 +56,13 @@ export class ClusterIntroducer {
     this.#timer?.cancel();
   }
 
-  #untold(): readonly StorageNodeClient[] {
+  #unreported(): readonly StorageNodeClient[] {
     const { version } = this.#joined.content;
-    return [...this.#clients.values()].filter(({ nodeId }) => this.#told.get(nodeId) !== version);
+    return [...this.#clients.values()].filter(({ nodeId }) => this.#reported.get(nodeId) !== version);
   }
 
   async #round(): Promise<void> {
-    await Promise.all(this.#untold().map((client) => this.#introduce(client)));
+    await Promise.all(this.#unreported().map((client) => this.#introduce(client)));
   }
 
   async #introduce(client: StorageNodeClient): Promise<void> {
@@ -74,7 +74,7 @@ export class ClusterIntroducer {
       const { clusterId } = await client.call('status', { clusterId: '' }, options);
       if (this.#isClosed || value === null) return;
       if (clusterId !== '' && clusterId !== cluster.clusterId) {
-        this.#told.set(node, version);
+        this.#reported.set(node, version);
         const expected = cluster.clusterId;
         this.#logger.log('error', 'a storage node belongs to another cluster', { node, clusterId, expected });
         return;
@@ -85,7 +85,7 @@ export class ClusterIntroducer {
       // Only a refusal is retried. A node that declines has promised a higher ballot, so it will get a newer
       // value.
       if (refusal !== null) return;
-      this.#told.set(node, version);
+      this.#reported.set(node, version);
       if (clusterId === '') this.#logger.log('info', 'registered a storage node with its cluster', { node });
     } catch (error) {
       // The node is unreachable. The next round retries.

@@ -1,5 +1,5 @@
 /** A keyed mutex: tasks with the same key run one at a time, in the order of their submission. */
-export class KeyedTurns {
+export class KeyedMutex {
   readonly #last = new Map<string, Promise<unknown>>();
 
   /** Runs `work` after all earlier tasks for `key` have finished, whether they succeeded or failed. */

@@ -11,21 +11,21 @@ import { READ_QUORUM, WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import { decodeManifest } from '../../../src/register/codec.ts';
 import { movedFrom, placeOf, registerKey } from '../../../src/register/place.ts';
 import type { ClusterValue, NameValue } from '../../../src/register/values.ts';
-import { nameOfLife } from '../incarnation.ts';
+import { nameOfIncarnation } from '../incarnation.ts';
 import { pause } from './pause.ts';
 import type { StorageNodeClients } from './registers.ts';
 import { runProposer } from './run-proposer.ts';
 import { sameNodes } from '../placement.ts';
 
 /** A primary that is silent for this long has missed fifteen heartbeats and is presumed dead. */
-export const HOLDER_GONE_AFTER_MS = 1_500;
+export const PRIMARY_GONE_AFTER_MS = 1_500;
 const STATUS_TIMEOUT_MS = 1_000;
 const PEEK_TIMEOUT_MS = 500;
 /** The extra time that slower nodes get once three have responded. */
 const STRAGGLER_GRACE_MS = 50;
 const RETRY_PAUSE_MS = 100;
 
-export interface VolumeHolder {
+export interface VolumePrimary {
   readonly computeId: string;
   readonly url: string;
   readonly ageMs: number;
@@ -33,24 +33,24 @@ export interface VolumeHolder {
 
 /** Reports that another live compute node is the volume's primary. */
 export class VolumeHeld extends TidemarkError {
-  readonly holder: VolumeHolder;
+  readonly holder: VolumePrimary;
 
-  constructor(volume: string, holder: VolumeHolder) {
-    const { computeId, url } = holder;
+  constructor(volume: string, primary: VolumePrimary) {
+    const { computeId, url } = primary;
     super(
       'VOLUME_HELD',
-      `volume '${volume}' already has a primary: compute node ${nameOfLife(computeId)} at ${url}`,
+      `volume '${volume}' already has a primary: compute node ${nameOfIncarnation(computeId)} at ${url}`,
       {
         nextStep: `Connect to ${url}, or stop that compute node; its volumes become available here shortly afterwards.`,
       },
     );
-    this.holder = holder;
+    this.holder = primary;
   }
 }
 
 export interface VolumeSurvey {
   /** The primary that sends heartbeats for the volume, or null if none does or too few nodes get them. */
-  readonly holder: VolumeHolder | null;
+  readonly holder: VolumePrimary | null;
   readonly highestEpochNumber: number;
 }
 
@@ -70,11 +70,11 @@ export interface SurveyOptions {
 export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey> {
   // A volume starts with its registers and its first PG on the same six nodes, and usually stays so.
   const likely = options.name.registerMembers;
-  const [nodes, early] = await Promise.all([nodesOfFirstPg(options), askStatus(options, likely)]);
-  let answers: Answers | null = sameNodes(nodes, likely) ? early : null;
+  const [nodes, early] = await Promise.all([nodesOfFirstPg(options), requestStatus(options, likely)]);
+  let responses: Responses | null = sameNodes(nodes, likely) ? early : null;
   for (;;) {
-    const { replies, problems } = answers ?? (await askStatus(options, nodes));
-    answers = null;
+    const { replies, problems } = responses ?? (await requestStatus(options, nodes));
+    responses = null;
     if (replies.length >= READ_QUORUM) return summarizeSurvey(options.name.volume, nodes.length, replies);
     if (options.clock.now().monotonicMs >= options.deadlineMs) {
       const why = problems.length > 0 ? problems.join('; ') : 'timed out';
@@ -91,7 +91,7 @@ export async function surveyVolume(options: SurveyOptions): Promise<VolumeSurvey
   }
 }
 
-interface Answers {
+interface Responses {
   readonly replies: readonly StatusReply[];
   readonly problems: readonly string[];
 }
@@ -117,10 +117,10 @@ async function nodesOfFirstPg({ name, cluster, clients }: SurveyOptions): Promis
   return first === undefined ? name.registerMembers : QuorumSet.of(first).nodes;
 }
 
-function askStatus(
+function requestStatus(
   { name, cluster, clients, timers }: SurveyOptions,
   nodes: readonly NodeId[],
-): Promise<Answers> {
+): Promise<Responses> {
   const { volume } = name;
   const request = { clusterId: cluster.clusterId, onlyVolume: volume };
   return new Promise((resolve) => {
@@ -138,10 +138,10 @@ function askStatus(
     };
     for (const node of nodes) {
       const client = clients.get(node);
-      const asked =
+      const requested =
         client?.call('status', request, { timeoutMs: STATUS_TIMEOUT_MS }) ??
         Promise.reject(new TidemarkError('UNAVAILABLE', 'it is not configured'));
-      asked
+      requested
         .then((reply) => {
           if (reply.refusal === null) replies.push(reply);
           else problems.push(`${node}: ${reply.refusal.message}`);
@@ -155,13 +155,13 @@ function askStatus(
 }
 
 /**
- * Determines the primary from the `replies` of the `asked` nodes. A primary that can reach fewer than three
+ * Determines the primary from the `replies` of the `requested` nodes. A primary that can reach fewer than three
  * of them has neither a lease nor a write quorum, and is ignored. A writer cut off from most of the cluster
  * must not block a takeover by a node that is not.
  */
 export function summarizeSurvey(
   volume: VolumeId,
-  asked: number,
+  requested: number,
   replies: readonly StatusReply[],
 ): VolumeSurvey {
   const segmentsOf = (reply: StatusReply): readonly SegmentStatus[] =>
@@ -171,8 +171,8 @@ export function summarizeSurvey(
   const hears = (reply: StatusReply): boolean =>
     segmentsOf(reply).some((segment) => isHeard(segment) && segment.holderId === newest?.holderId);
   // A node that has just started does not count, because the primary may not have reconnected to it yet.
-  const deaf = replies.filter((reply) => reply.uptimeMs >= HOLDER_GONE_AFTER_MS && !hears(reply));
-  const isCutOff = asked - deaf.length < READ_QUORUM;
+  const deaf = replies.filter((reply) => reply.uptimeMs >= PRIMARY_GONE_AFTER_MS && !hears(reply));
+  const isCutOff = requested - deaf.length < READ_QUORUM;
   return {
     holder:
       newest === undefined || isCutOff
@@ -183,7 +183,7 @@ export function summarizeSurvey(
 }
 
 function isHeard({ holderId, holderAgeMs }: SegmentStatus): boolean {
-  return holderId !== '' && holderAgeMs < HOLDER_GONE_AFTER_MS;
+  return holderId !== '' && holderAgeMs < PRIMARY_GONE_AFTER_MS;
 }
 
 function epochNumber(segment: SegmentStatus): number {

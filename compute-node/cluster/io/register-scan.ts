@@ -42,8 +42,8 @@ export async function scanRegisters(
   { isWanted = () => true, isDisturbing = true }: ScanFilter = {},
 ): Promise<ReadonlyMap<string, Uint8Array>> {
   const { members, registers } = options;
-  const answers = await Promise.allSettled(members.map((node) => scanNode(options, node, prefix)));
-  const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+  const responses = await Promise.allSettled(members.map((node) => scanNode(options, node, prefix)));
+  const lists = responses.flatMap((response) => (response.status === 'fulfilled' ? [response.value] : []));
   if (lists.length < READ_QUORUM) throw tooFew(lists.length, prefix);
   const committed = new Map<string, Uint8Array>();
   const unclear: string[] = [];

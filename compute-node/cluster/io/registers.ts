@@ -23,7 +23,7 @@ import {
 import type { FailedProposal, RegisterContent, RegisterOperation } from '../../../src/register/proposer.ts';
 import { pause } from './pause.ts';
 import { type ProposerEnd, ProposerSession, type ProposerTarget, runProposer } from './run-proposer.ts';
-import { KeyedTurns } from './keyed-mutex.ts';
+import { KeyedMutex } from './keyed-mutex.ts';
 
 /** The timeout of one prepare or accept, which costs the acceptor one journal write. */
 const CALL_TIMEOUT_MS = 2_000;
@@ -34,7 +34,7 @@ const MIN_PAUSE_MS = 5;
 const MAX_PAUSE_MS = 400;
 const WRITER_ID_CHARS = 16;
 /** A live writer commits a manifest change within this time. */
-const PEEK_PATIENCE_MS = 1_000;
+const PEEK_TIMEOUT_MS = 1_000;
 const PEEK_PAUSE_MS = 20;
 
 export type StorageNodeClients = ReadonlyMap<NodeId, StorageNodeClient>;
@@ -68,7 +68,7 @@ export class Registers {
    * Serializes this process's changes per register. Concurrent changes would keep preempting each other, so
    * that simultaneous clones of one volume would never finish.
    */
-  readonly #changes = new KeyedTurns();
+  readonly #changes = new KeyedMutex();
 
   constructor(options: RegistersOptions) {
     this.#options = options;
@@ -89,7 +89,7 @@ export class Registers {
    */
   async #peekPatiently(key: string, members: readonly NodeId[]): Promise<Changed | null> {
     const { clock, timers } = this.#options;
-    const untilMs = clock.now().monotonicMs + PEEK_PATIENCE_MS;
+    const untilMs = clock.now().monotonicMs + PEEK_TIMEOUT_MS;
     for (;;) {
       const { end } = await runProposer(this.#target(key, members), { kind: 'peek' });
       if (end.kind === 'done') return end;
@@ -205,11 +205,11 @@ export class Registers {
       kind: 'acquire',
       ballot: this.#nextBallot(key),
     });
-    const [asked] = await Promise.all([session.feed({ kind: 'start' }), after]);
-    this.#noteBallot(key, asked.end);
-    if (asked.end.kind === 'failed') return null;
-    const next = change(asked.end.content.value);
-    if (next === null) return asked.end;
+    const [requested] = await Promise.all([session.feed({ kind: 'start' }), after]);
+    this.#noteBallot(key, requested.end);
+    if (requested.end.kind === 'failed') return null;
+    const next = change(requested.end.content.value);
+    if (next === null) return requested.end;
     const { end } = await session.feed({ kind: 'propose', value: next });
     this.#noteBallot(key, end);
     return end.kind === 'done' ? end : null;

@@ -12,7 +12,7 @@ export const MOVED: readonly ErrorCode[] = ['VOLUME_HELD', 'DEPOSED'];
 /** Use these codes only for operations that are safe to run twice. */
 export const MOVED_OR_UNAVAILABLE: readonly ErrorCode[] = [...MOVED, 'UNAVAILABLE'];
 
-export async function whileMoving<T>(
+export async function retryWhileMoving<T>(
   { clock, timers }: { readonly clock: Clock; readonly timers: Timers },
   codes: readonly ErrorCode[],
   work: () => Promise<T>,

@@ -77,8 +77,8 @@ export class StorageLinks {
     const node = client.nodeId;
     const append = this.#appendStreams.get(node);
     const read = this.#readLinks.get(node);
-    if (append?.isUp === true) this.#tellAppend((member) => member.onAppendDown(node));
-    if (read?.stream.isUp === true) this.#tellRead((member) => member.onReadDown(node));
+    if (append?.isUp === true) this.#reportAppend((member) => member.onAppendDown(node));
+    if (read?.stream.isUp === true) this.#reportRead((member) => member.onReadDown(node));
     append?.close();
     read?.stream.close();
     this.#appendStreams.set(node, this.#openAppend(node, client));
@@ -142,9 +142,9 @@ export class StorageLinks {
 
   #openAppend(node: NodeId, client: StorageNodeClient): ClientStream<'append'> {
     return client.openStream('append', {
-      onUp: () => this.#tellAppend((member) => member.onAppendUp(node)),
-      onDown: () => this.#tellAppend((member) => member.onAppendDown(node)),
-      onDrain: () => this.#tellAppend((member) => member.onAppendDrained(node)),
+      onUp: () => this.#reportAppend((member) => member.onAppendUp(node)),
+      onDown: () => this.#reportAppend((member) => member.onAppendDown(node)),
+      onDrain: () => this.#reportAppend((member) => member.onAppendDrained(node)),
       onReply: (reply) => {
         for (const member of this.#appendMembers) {
           if (member.volume === reply.volume) member.onAppendReply(node, reply);
@@ -156,10 +156,10 @@ export class StorageLinks {
   #openRead(node: NodeId, client: StorageNodeClient): ReadLink {
     const unanswered: ReadLink['unanswered'] = new Map();
     const stream = client.openStream('readPages', {
-      onUp: () => this.#tellRead((member) => member.onReadUp(node)),
+      onUp: () => this.#reportRead((member) => member.onReadUp(node)),
       onDown: () => {
         unanswered.clear();
-        this.#tellRead((member) => member.onReadDown(node));
+        this.#reportRead((member) => member.onReadDown(node));
       },
       onDrain: () => {},
       onReply: (reply) => {
@@ -171,11 +171,11 @@ export class StorageLinks {
     return { stream, unanswered };
   }
 
-  #tellAppend(tell: (member: AppendMember) => void): void {
-    for (const member of [...this.#appendMembers]) tell(member);
+  #reportAppend(notify: (member: AppendMember) => void): void {
+    for (const member of [...this.#appendMembers]) notify(member);
   }
 
-  #tellRead(tell: (member: ReadMember) => void): void {
-    for (const member of [...this.#readMembers]) tell(member);
+  #reportRead(notify: (member: ReadMember) => void): void {
+    for (const member of [...this.#readMembers]) notify(member);
   }
 }

@@ -17,7 +17,7 @@ const TRANSACTION_WORDS =
   /^[\s;]*(?:BEGIN(?:\s+DEFERRED)?(?:\s+TRANSACTION)?(?:\s+READONLY)?|(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?)[\s;]*$/i;
 
 /** Returns true if `sql` only begins or ends a transaction, without reading anything. */
-export function isTransactionWord(sql: string): boolean {
+export function isTransactionKeyword(sql: string): boolean {
   return TRANSACTION_WORDS.test(sql);
 }
 

@@ -26,7 +26,7 @@ import type {
   StatementDescription,
   Step,
 } from '../api.ts';
-import type { OffloadedRead, ProgramSource, ReadOutcome } from '../worker-messages.ts';
+import type { OffloadedRead, BatchSource, ReadOutcome } from '../worker-messages.ts';
 import { holds, type StepOutcome } from './conditions.ts';
 import { type Connection, OUTLASTED, type ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
@@ -38,13 +38,13 @@ import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import {
   changesExistingRows,
-  isTransactionWord,
+  isTransactionKeyword,
   kindOf,
   looksLikeRead,
   type StatementKind,
 } from '../sql/text.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
-import { Turns, type TurnsEnvironment } from './time-slice.ts';
+import { TimeSlice, type TimeSliceEnvironment } from './time-slice.ts';
 import { UseMeter } from './vfs/use-meter.ts';
 import { WritePermission, type WriteEnvironment } from './write-permission.ts';
 
@@ -56,42 +56,37 @@ const MAX_RETURNED_BYTES = 32 * MIB;
 const MAX_HELD_BACK_BYTES = MIB;
 const NO_ARGUMENTS: Pick<Statement, 'args' | 'namedArgs'> = { args: [], namedArgs: [] };
 
-export interface ProgramEnvironment extends TurnsEnvironment, WriteEnvironment, OffloadEnvironment {
+export interface BatchEnvironment extends TimeSliceEnvironment, WriteEnvironment, OffloadEnvironment {
   readonly limits: EngineLimits;
   countStatement(): void;
   /** The state for offloading long reads, or null if there are no reader threads to offload to. */
   readonly offloading: Offloading | null;
 }
 
-export class Program {
+export class BatchExecution {
   readonly run: number;
   readonly output: Output;
   isCancelled = false;
-  readonly #env: ProgramEnvironment;
+  readonly #env: BatchEnvironment;
   readonly #connection: Connection;
-  readonly #source: ProgramSource | ReadSource;
-  readonly #turns: Turns;
+  readonly #source: BatchSource | ReadSource;
+  readonly #timeSlice: TimeSlice;
   /** True if the current statement has made an MTR. */
   #commits = false;
   /** Measures the current statement or script. It is null until SQLite has prepared the statement. */
   #meter: UseMeter | null = null;
 
-  constructor(
-    env: ProgramEnvironment,
-    connection: Connection,
-    run: number,
-    source: ProgramSource | ReadSource,
-  ) {
+  constructor(env: BatchEnvironment, connection: Connection, run: number, source: BatchSource | ReadSource) {
     this.#env = env;
     this.#connection = connection;
     this.run = run;
     this.#source = source;
     this.output = new Output(env.post, connection.id, run);
-    this.#turns = new Turns(env, connection);
+    this.#timeSlice = new TimeSlice(env, connection);
   }
 
   *work(): Work {
-    this.#turns.begin();
+    this.#timeSlice.begin();
     let error: SqlFailure | null = null;
     let description: StatementDescription | null = null;
     let changeset: ChangesetOutcome | null = null;
@@ -99,7 +94,7 @@ export class Program {
     if (this.#connection.openedBy === 'lone-begin')
       this.#connection.openedBy = source.kind === 'script' ? 'library' : 'sql';
     try {
-      if (source.kind !== 'steps') yield* this.#turns.untilFree();
+      if (source.kind !== 'steps') yield* this.#timeSlice.untilFree();
       switch (source.kind) {
         case 'steps':
           yield* this.#steps(source.steps);
@@ -165,17 +160,17 @@ export class Program {
           else if (isLoneBegin(steps)) connection.openedBy = 'lone-begin';
         }
       } catch (thrown) {
-        this.#tellError(i, thrown);
+        this.#serializeError(i, thrown);
         outcomes.push('error');
         const failed = asSqlFailure(thrown);
         const lost = this.#rollbackBy(kindOf(statement.sql), failed);
-        if (!hasBegun || !isAskedFor(failed)) connection.lost ??= lost;
+        if (!hasBegun || !isRequested(failed)) connection.lost ??= lost;
         else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
       } finally {
         this.#afterStatement();
       }
       const isLast = i === steps.length - 1;
-      if (!isLast && this.#turns.isSliceOver) yield* this.#turns.letOthersRun();
+      if (!isLast && this.#timeSlice.isSliceOver) yield* this.#timeSlice.letOthersRun();
     }
     connection.lost ??= lostAfterBatch;
   }
@@ -186,7 +181,7 @@ export class Program {
     return isAutocommit && (lost === null || kindOf(sql) !== 'rollback');
   }
 
-  #tellError(step: number, thrown: unknown): void {
+  #serializeError(step: number, thrown: unknown): void {
     const { error } = asSqlFailure(thrown);
     this.output.event({
       kind: 'step-error',
@@ -201,7 +196,7 @@ export class Program {
     if (!this.output.isPieceFull) return;
     this.output.post(this.#connection.shownLsn, null);
     while (this.output.mustWait && this.#connection.stopReason() === null) {
-      yield* this.#turns.waitInAnyCase(this.#connection.transactionDeadlineMs);
+      yield* this.#timeSlice.waitInAnyCase(this.#connection.transactionDeadlineMs);
     }
   }
 
@@ -211,14 +206,14 @@ export class Program {
     this.#meter = null;
     this.#env.countStatement();
     this.#refuseStopped(sql);
-    if (this.#isAnsweredAsLost(sql)) {
+    if (this.#isReportedAsLost(sql)) {
       this.output.event({ kind: 'step-begin', step: index, columns: [] });
       this.output.event({ ...NOTHING_DONE, step: index, durationMs: 0 });
       return true;
     }
     const { offloading } = this.#env;
     const isOthersTurn = this.#env.isNested();
-    if (isOthersTurn && !looksLikeRead(sql) && !isTransactionWord(sql)) yield* this.#turns.untilFree();
+    if (isOthersTurn && !looksLikeRead(sql) && !isTransactionKeyword(sql)) yield* this.#timeSlice.untilFree();
     const handle = this.#handle();
     if (offloading === null) {
       yield* this.#runHere(index, statement, handle, false);
@@ -230,9 +225,9 @@ export class Program {
         const outcome = yield* this.#runElsewhere(index, statement, handle, offloading, isLong);
         if (outcome !== 'returned') return outcome === 'ok';
       }
-      yield* this.#turns.untilFree();
+      yield* this.#timeSlice.untilFree();
     } else if (handle.hasOwnView) {
-      yield* this.#turns.untilFree();
+      yield* this.#timeSlice.untilFree();
     }
     this.output.mark();
     try {
@@ -255,9 +250,9 @@ export class Program {
   ): Generator<Wait, ReadOutcome, Wake> {
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
     const read = { run: this.run, step, statement, isLong };
-    const outcome = yield* offload(this.#env, offloading, this.#connection, handle, this.#turns, read);
+    const outcome = yield* offload(this.#env, offloading, this.#connection, handle, this.#timeSlice, read);
     if (outcome === 'refused') {
-      yield* this.#turns.untilFree();
+      yield* this.#timeSlice.untilFree();
       yield* this.#runHere(step, statement, handle, false);
       return 'ok';
     }
@@ -277,7 +272,7 @@ export class Program {
       else outcome = 'refused';
     } catch (thrown) {
       outcome = 'error';
-      this.#tellError(step, thrown);
+      this.#serializeError(step, thrown);
     }
     this.#afterStatement();
     if (!this.output.isEmpty) this.output.post(this.#connection.shownLsn, null);
@@ -323,7 +318,7 @@ export class Program {
     const handle = this.#handle();
     this.#meter = new UseMeter(handle.file.taken);
     const self = this;
-    let isAnswered = this.#isAnsweredAsLost(sql);
+    let isAnswered = this.#isReportedAsLost(sql);
     yield* handle.script(sql, function* (statement: PreparedStatement): Work {
       self.#env.countStatement();
       if (isAnswered) {
@@ -346,13 +341,13 @@ export class Program {
         self.#afterStatement();
         self.#setReadMode(handle, false);
       }
-      if (self.#turns.isSliceOver) yield* self.#turns.yieldTurn();
+      if (self.#timeSlice.isSliceOver) yield* self.#timeSlice.yieldTurn();
     });
   }
 
   #describe(sql: string): StatementDescription {
     const handle = this.#handle();
-    const statement = handle.prepareAnew(sql);
+    const statement = handle.prepareAgain(sql);
     try {
       return {
         parameters: statement.parameters.map((name) => ({ name })),
@@ -373,13 +368,13 @@ export class Program {
     if (handle.isAutocommit || !this.#connection.holdsWriterLock()) {
       throw failure('SQLITE_MISUSE', 'a changeset must be applied in a write transaction');
     }
-    this.#turns.startClock(false);
+    this.#timeSlice.startClock(false);
     try {
       this.#refuseStopped('');
       return handle.applyChangeset(changeset, policy);
     } finally {
       this.output.touch();
-      this.#turns.stopClock();
+      this.#timeSlice.stopClock();
       this.#afterStatement();
     }
   }
@@ -413,12 +408,12 @@ export class Program {
     const mayWrite = !isExplain && (!isReadonly || kind === 'schema');
     const isAutocommit = handle.isAutocommit;
     if (mayWrite) {
-      const permission = new WritePermission(this.#env, this.#connection, this.#turns, this.#meter);
+      const permission = new WritePermission(this.#env, this.#connection, this.#timeSlice, this.#meter);
       yield* permission.obtain(handle, statement);
     }
     this.#setReadMode(handle, mayWrite);
     const isPatient = mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
-    this.#turns.startClock(isPatient);
+    this.#timeSlice.startClock(isPatient);
     const heldBack = this.output.bytes;
     const commitBefore = handle.lastCommit;
     let rows = 0;
@@ -435,7 +430,7 @@ export class Program {
           if (this.output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;
         } else if (mayWrite && isAutocommit) this.#refuseLargeReturn();
         else if (this.output.isPieceFull) yield* this.#postPiece(handle);
-        if (rows % ROWS_PER_LOOK === 0 && this.#turns.isSliceOver) yield* this.#turns.yieldTurn();
+        if (rows % ROWS_PER_LOOK === 0 && this.#timeSlice.isSliceOver) yield* this.#timeSlice.yieldTurn();
         isBetweenRows = false;
         hasRow = handle.step(statement);
       }
@@ -445,7 +440,7 @@ export class Program {
       throw thrown;
     } finally {
       if (kind === 'vacuum') handle.setVacuuming(false);
-      this.#turns.stopClock();
+      this.#timeSlice.stopClock();
     }
     if (kind === 'begin-readonly') this.#connection.isReadonlyTransaction = true;
     if (handle.lastCommit !== commitBefore) this.#commits = true;
@@ -459,7 +454,7 @@ export class Program {
   #rollbackBy(kind: StatementKind, failed: SqlFailure): SqlFailure | null {
     const { transactionSinceMs, isAutocommit, openedBy } = this.#connection;
     if (transactionSinceMs === null || !isAutocommit || kind === 'commit') return null;
-    if (isAskedFor(failed) && openedBy !== 'library') return null;
+    if (isRequested(failed) && openedBy !== 'library') return null;
     const { code, message } = failed.error;
     return failure(
       code === 'TRANSACTION_TIMEOUT' ? code : 'TRANSACTION_LOST',
@@ -477,7 +472,7 @@ export class Program {
 
   *#postPiece(handle: SqlHandle): Work {
     this.output.post(handle.shownLsn, null);
-    while (this.output.mustWait) yield* this.#turns.wait(null);
+    while (this.output.mustWait) yield* this.#timeSlice.wait(null);
   }
 
   #afterStatement(): void {
@@ -494,7 +489,7 @@ export class Program {
    * it. This lasts until the client ends or begins a transaction. Returns true for a ROLLBACK, which has
    * nothing left to do.
    */
-  #isAnsweredAsLost(sql: string): boolean {
+  #isReportedAsLost(sql: string): boolean {
     const { lost } = this.#connection;
     if (lost === null) return false;
     const kind = kindOf(sql);
@@ -511,7 +506,7 @@ export class Program {
  * Returns true if the SQL requested a rollback. A constraint rolls back the transaction only by
  * `RAISE(ROLLBACK)`, `OR ROLLBACK` or `ON CONFLICT ROLLBACK`.
  */
-function isAskedFor({ error }: SqlFailure): boolean {
+function isRequested({ error }: SqlFailure): boolean {
   return error.code === 'SQLITE_CONSTRAINT';
 }
 

@@ -5,18 +5,18 @@
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
-import type { OffloadedRead, ProgramSource } from '../worker-messages.ts';
+import type { OffloadedRead, BatchSource } from '../worker-messages.ts';
 import type { Offload } from './offloading.ts';
-import type { Program } from './batch-execution.ts';
+import type { BatchExecution } from './batch-execution.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
 import { failure } from './sqlite/sql-errors.ts';
 import type { HandleUser, SqlHandle } from './handle/sql-handle.ts';
 import type { WriterLock } from './writer-lock.ts';
 
-export interface QueuedProgram {
+export interface QueuedBatch {
   readonly run: number;
-  readonly source: ProgramSource | ReadSource;
+  readonly source: BatchSource | ReadSource;
 }
 
 /** An offloaded read, whose batch runs in another thread. */
@@ -26,7 +26,7 @@ export interface ReadSource {
 }
 
 /** How long a read may run here before it moves to a reader thread. This is enough for index lookups. */
-const PATIENCE_MS = 10;
+const TIMEOUT_MS = 10;
 
 /** An internal signal that the read must restart in a reader thread. Clients never see it. */
 export const OUTLASTED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
@@ -48,14 +48,14 @@ export class Connection implements HandleUser {
   readonly slot: number;
   readonly readonly: boolean;
   readonly role: SqlRole;
-  readonly queue: QueuedProgram[] = [];
+  readonly queue: QueuedBatch[] = [];
   readonly #env: ConnectionEnvironment;
   #handle: SqlHandle | null = null;
   #memory: ClientMemory | null = null;
   /** True if the connection's previous handle had session state. */
   #hadState = false;
   task: Task | null = null;
-  program: Program | null = null;
+  execution: BatchExecution | null = null;
   isClosing = false;
   /** Set while a transaction is open. */
   transactionSinceMs: number | null = null;
@@ -69,7 +69,7 @@ export class Connection implements HandleUser {
   /** The time at which the running statement times out. */
   statementDeadlineMs: number | null = null;
   /** Times the running read, which is offloaded if it takes too long. It is null if the read cannot move. */
-  patience: ReadClock | null = null;
+  readClock: ReadClock | null = null;
   /** The current batch's read that is running in a reader thread. */
   offload: Offload | null = null;
   /** The read point of the offloaded read that this connection runs for another thread. */
@@ -147,11 +147,11 @@ export class Connection implements HandleUser {
   }
 
   stopReason(): SqlFailure | null {
-    const { program } = this;
+    const { execution } = this;
     this.#env.duringStatement();
     if (
       this.isClosing ||
-      (program !== null && (program.isCancelled || this.#env.isInterrupted(this.slot, program.run)))
+      (execution !== null && (execution.isCancelled || this.#env.isInterrupted(this.slot, execution.run)))
     ) {
       return failure('SQLITE_INTERRUPT', 'interrupted');
     }
@@ -162,7 +162,7 @@ export class Connection implements HandleUser {
     if (this.statementDeadlineMs !== null && nowMs >= this.statementDeadlineMs) {
       return failure('SQLITE_INTERRUPT', 'interrupted: the statement ran longer than its time limit');
     }
-    return this.patience !== null && this.patience.ms >= PATIENCE_MS ? OUTLASTED : null;
+    return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? OUTLASTED : null;
   }
 
   duringStep(): void {

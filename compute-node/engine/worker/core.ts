@@ -25,7 +25,7 @@ import { HandlePool } from './handle-pool.ts';
 import type { Host } from './vfs/host.ts';
 import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
-import { loseTransaction, Program, type ProgramEnvironment } from './batch-execution.ts';
+import { loseTransaction, BatchExecution, type BatchEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { installVfs } from './vfs/vfs.ts';
@@ -33,7 +33,7 @@ import { VolumeState } from './volume-state.ts';
 import { WriterLock } from './writer-lock.ts';
 
 /** No write starts while the main thread has more than this many bytes of MTRs left to take. */
-const MAX_MTR_BYTES_UNDER_WAY = 16 * MIB;
+const MAX_MTR_BYTES_IN_FLIGHT = 16 * MIB;
 /** The longest that buffered messages wait to be flushed while a statement runs. */
 const FLUSH_DELAY_MS = 1;
 /** A statement still running after this long will not be offloaded, so other clients are served during it. */
@@ -85,7 +85,7 @@ export class EngineCore {
   readonly #openTransactions = new Set<Connection>();
   #lib: SqliteLibrary;
   #handles: HandlePool;
-  readonly #programEnvironment: ProgramEnvironment;
+  readonly #batchEnvironment: BatchEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
   #obstacle: WriteObstacle | null = null;
@@ -111,14 +111,14 @@ export class EngineCore {
       pages: options.pages,
       role: options.role ?? 'writer',
       isWrittenElsewhere: options.isWrittenElsewhere ?? false,
-      onHandOver: (cpl, changes) => this.#postMtr(cpl, changes),
+      onSubmit: (cpl, changes) => this.#postMtr(cpl, changes),
     });
     this.#writerLock = new WriterLock((connection) => {
       if (connection.task !== null) this.#scheduler.wake(connection.task);
     });
     this.#lib = lib;
     this.#handles = this.#newPool(lib);
-    this.#programEnvironment = {
+    this.#batchEnvironment = {
       limits,
       writerLock: this.#writerLock,
       nowMs: () => host.nowMs(),
@@ -133,7 +133,7 @@ export class EngineCore {
       offloading:
         options.longReads === undefined
           ? null
-          : { longReads: options.longReads, underWay: this.#volume.offloads },
+          : { longReads: options.longReads, inFlight: this.#volume.offloads },
     };
     this.#connectionEnvironment = {
       writerLock: this.#writerLock,
@@ -161,10 +161,10 @@ export class EngineCore {
       authorizerCallback: lib.callback(
         'i(pipppp)',
         (id: number, action: number, first: number, second: number) =>
-          this.#guard(1, () => this.#handles.get(id)?.onAuthorize(action, first, second) ?? 0),
+          this.#catching(1, () => this.#handles.get(id)?.onAuthorize(action, first, second) ?? 0),
       ),
       progressCallback: lib.callback('i(p)', (id: number) =>
-        this.#guard(1, () => this.#handles.get(id)?.onProgress() ?? 0),
+        this.#catching(1, () => this.#handles.get(id)?.onProgress() ?? 0),
       ),
       changesets: new ChangesetApplier(lib),
       changeCounts: new ChangeCounts(lib),
@@ -253,8 +253,8 @@ export class EngineCore {
       }
       case 'credit': {
         const connection = this.#connections.get(message.connection);
-        if (connection?.program?.run !== message.run) return;
-        connection.program.output.given(message.bytes);
+        if (connection?.execution?.run !== message.run) return;
+        connection.execution.output.given(message.bytes);
         if (connection.task !== null) this.#scheduler.wake(connection.task);
         return;
       }
@@ -307,7 +307,7 @@ export class EngineCore {
     try {
       const startMs = this.#host.nowMs();
       this.#expire(startMs);
-      this.#volume.source.takeAnswers();
+      this.#volume.source.takeResponses();
       this.#sliceStartMs = startMs;
       while (this.#scheduler.runOne()) {
         if (this.#wasBusy) this.#hasTime();
@@ -328,28 +328,28 @@ export class EngineCore {
   }
 
   #startNext(connection: Connection): void {
-    if (connection.program !== null || connection.isClosing) return;
+    if (connection.execution !== null || connection.isClosing) return;
     const next = connection.queue.shift();
     if (next === undefined) return;
-    const program = new Program(this.#programEnvironment, connection, next.run, next.source);
-    connection.program = program;
+    const batch = new BatchExecution(this.#batchEnvironment, connection, next.run, next.source);
+    connection.execution = batch;
     this.#handles.noteBusy(connection);
     const onEnd = (): void => {
-      connection.program = null;
+      connection.execution = null;
       connection.task = null;
       if (connection.givenReadPoint !== null) this.#forget(connection);
       else if (connection.isClosing) this.#finishDisconnect(connection);
       else this.#startNext(connection);
-      if (connection.program === null) this.#handles.noteIdle(connection);
+      if (connection.execution === null) this.#handles.noteIdle(connection);
     };
-    connection.task = this.#scheduler.start(program.work(), onEnd, true);
+    connection.task = this.#scheduler.start(batch.work(), onEnd, true);
   }
 
   /**
    * Runs an offloaded read on a temporary connection. The client's own connection is in the writer thread.
    */
   #startRead(read: OffloadedRead): void {
-    this.#volume.toldSchemas.tell(read.readPoint, read.schema);
+    this.#volume.reportedSchemas.report(read.readPoint, read.schema);
     // Every role may read, so the client's role does not matter.
     const kind = { readonly: true, role: 'schema' } as const;
     const connection = new Connection(this.#connectionEnvironment, read.connection, read.slot, kind);
@@ -360,9 +360,9 @@ export class EngineCore {
   }
 
   #cancel(connection: Connection, run: number): void {
-    const { program, task, queue } = connection;
-    if (program !== null && program.run === run) {
-      program.isCancelled = true;
+    const { execution, task, queue } = connection;
+    if (execution !== null && execution.run === run) {
+      execution.isCancelled = true;
       if (task !== null) this.#scheduler.wake(task);
       return;
     }
@@ -417,7 +417,7 @@ export class EngineCore {
   #expire(nowMs: number): void {
     for (const connection of [...this.#openTransactions]) {
       const deadlineMs = connection.transactionDeadlineMs;
-      if (connection.program !== null || deadlineMs === null || deadlineMs > nowMs) continue;
+      if (connection.execution !== null || deadlineMs === null || deadlineMs > nowMs) continue;
       loseTransaction(connection, this.#options.limits);
       this.#post({ kind: 'transaction-lost', connection: connection.id });
     }
@@ -427,9 +427,9 @@ export class EngineCore {
   #isWritable(): boolean {
     const host = this.#host;
     const check = (): boolean =>
-      host.isWritable() && this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_UNDER_WAY;
+      host.isWritable() && this.#mtrBytes - host.mtrBytesTaken() <= MAX_MTR_BYTES_IN_FLIGHT;
     if (check()) return true;
-    host.wantNews();
+    host.wantUpdates();
     // The state may have changed just before the main thread saw the request.
     return check();
   }
@@ -441,7 +441,7 @@ export class EngineCore {
     const writer = this.#writerLock.owner;
     assert(writer !== null, 'an MTR was created without the writer lock');
     // An MTR from `#erase` or from an import's VACUUM belongs to no batch.
-    const run = writer.program?.run ?? 0;
+    const run = writer.execution?.run ?? 0;
     const { inLine } = this.#writerLock;
     this.#post({ kind: 'mtr', connection: writer.id, run, cpl, changes: packed, inLine });
   }
@@ -527,7 +527,7 @@ export class EngineCore {
     if (!this.#hasFailed) this.#host.post(message);
   }
 
-  #guard<T>(otherwise: T, run: () => T): T {
+  #catching<T>(otherwise: T, run: () => T): T {
     try {
       return run();
     } catch (error) {

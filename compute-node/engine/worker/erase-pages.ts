@@ -23,7 +23,7 @@ export function erasePages(volume: VolumeState, pages: readonly number[]): boole
         ({ page: toPageNumber(page), kind: 'image', body: volume.cache.takeFrame().fill(0) }) as const,
     );
   if (changes.length > 0)
-    volume.handOver(
+    volume.submit(
       changes,
       changes.map(({ body }) => body),
     );

@@ -4,10 +4,10 @@
  * a CPU, or been the first of its kind.
  */
 
-/** Twice the time after which a read is offloaded (PATIENCE_MS in connection.ts). */
+/** Twice the time after which a read is offloaded (TIMEOUT_MS in connection.ts). */
 const LONG_MS = 20;
 /** After this long, a text is tried in the writer thread again: the data or the cache may have changed. */
-const REMEMBERED_MS = 60_000;
+const CACHED_MS = 60_000;
 const MAX_TEXTS = 256;
 const MAX_TEXT_LENGTH = 16_384;
 
@@ -28,7 +28,7 @@ export class LongReads {
   note(sql: string, tookMs: number, nowMs: number): void {
     this.#texts.delete(sql);
     if (tookMs < LONG_MS || sql.length > MAX_TEXT_LENGTH) return;
-    this.#texts.set(sql, nowMs + REMEMBERED_MS);
+    this.#texts.set(sql, nowMs + CACHED_MS);
     const oldest = this.#texts.keys().next();
     if (this.#texts.size > MAX_TEXTS && oldest.done !== true) this.#texts.delete(oldest.value);
   }

@@ -18,7 +18,7 @@ import type {
   EngineStart,
   FromWorker,
   Loaded,
-  PageAnswer,
+  PageResponse,
   ToWorker,
   WorkerSetup,
 } from '../worker-messages.ts';
@@ -37,7 +37,7 @@ import { warmUp } from './sqlite/warm-up.ts';
  * post costs both threads more than a small transaction does, and concurrent writers wait for one another
  * anyway (ADR 10).
  */
-const TURN_MS = 2;
+const TIME_SLICE_MS = 2;
 /** The buffer is flushed immediately once it holds this many messages. */
 const MAX_COLLECTED = 64;
 const UNUSED_AFTER_MS = 50;
@@ -72,7 +72,7 @@ class ThreadHost implements Host {
     return this.#shared.get('mtrBytesTaken');
   }
 
-  wantNews(): void {
+  wantUpdates(): void {
     this.#shared.setFlag('wantsNews', 1);
   }
 
@@ -92,16 +92,16 @@ class ThreadHost implements Host {
     postMessages(this.#port, messages);
   }
 
-  nextPageAnswer(timeoutMs: number): PageAnswer | null {
+  nextPageResponse(timeoutMs: number): PageResponse | null {
     // Read the count before polling the port, so that a response in between ends the wait immediately.
     const seen = this.#shared.flag('pageAnswers');
     const arrived = receiveMessageOnPort(this.#pagePort);
-    if (arrived !== undefined) return arrived.message as PageAnswer;
+    if (arrived !== undefined) return arrived.message as PageResponse;
     if (timeoutMs === 0) return null;
-    this.#shared.waitForPageAnswer(seen, timeoutMs);
+    this.#shared.waitForPageResponse(seen, timeoutMs);
     if (this.#shared.flag('closed') === 1)
       throw new TidemarkError('UNAVAILABLE', 'the SQL engine was closed');
-    return (receiveMessageOnPort(this.#pagePort)?.message as PageAnswer | undefined) ?? null;
+    return (receiveMessageOnPort(this.#pagePort)?.message as PageResponse | undefined) ?? null;
   }
 }
 
@@ -182,7 +182,7 @@ function runEngine(
     if (timer !== null) clearTimeout(timer);
     timer = null;
     do {
-      core.turn(TURN_MS);
+      core.turn(TIME_SLICE_MS);
       publish(core, shared);
       host.flush();
       // Some messages are answered outside a time slice, so any new message requires another round.

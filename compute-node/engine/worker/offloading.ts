@@ -9,7 +9,7 @@ import type { Connection } from './connection.ts';
 import type { LongReads } from './long-reads.ts';
 import type { Wait, Wake } from './scheduler.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import type { Turns } from './time-slice.ts';
+import type { TimeSlice } from './time-slice.ts';
 
 export interface Offload {
   /** The read point, which stays pinned until the read ends. */
@@ -21,7 +21,7 @@ export interface Offload {
 
 export interface Offloading {
   readonly longReads: LongReads;
-  readonly underWay: Set<Offload>;
+  readonly inFlight: Set<Offload>;
 }
 
 export interface OffloadEnvironment {
@@ -32,17 +32,17 @@ export interface OffloadEnvironment {
 /** Runs a read in a reader thread. All earlier output of the batch must already have been posted. */
 export function* offload(
   env: OffloadEnvironment,
-  { underWay, longReads }: Offloading,
+  { inFlight, longReads }: Offloading,
   connection: Connection,
   handle: SqlHandle,
-  turns: Turns,
+  turns: TimeSlice,
   read: Pick<OffloadedRead, 'run' | 'step' | 'statement' | 'isLong'>,
 ): Generator<Wait, ReadOutcome, Wake> {
   const { id, slot, transactionDeadlineMs } = connection;
   const { readPoint, schema } = handle.shareReadPoint();
   const away: Offload = { readPoint, isLong: read.isLong, ended: null };
   connection.offload = away;
-  underWay.add(away);
+  inFlight.add(away);
   env.post({
     kind: 'offload',
     read: {
@@ -57,7 +57,7 @@ export function* offload(
   });
   // A cancellation also reaches the reader thread, so always wait for the read to end there first.
   while (away.ended === null) yield* turns.waitInAnyCase(null);
-  underWay.delete(away);
+  inFlight.delete(away);
   connection.offload = null;
   // The client has now seen the volume at this read point, whatever this handle has read.
   handle.file.noteVersion(readPoint);

@@ -7,9 +7,9 @@
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
 import { KIB } from '../../../src/base/limits.ts';
-import type { ProgramEvent, SqlValue } from '../api.ts';
+import type { BatchEvent, SqlValue } from '../api.ts';
 import { hasEscapedBytes } from '../exact-text.ts';
-import { type FromWorker, MAX_UNGIVEN_BYTES, type ProgramDone } from '../worker-messages.ts';
+import { type FromWorker, MAX_UNGIVEN_BYTES, type BatchDone } from '../worker-messages.ts';
 
 const PIECE_BYTES = 64 * KIB;
 const EVENT_BYTES = 64;
@@ -19,7 +19,7 @@ export class Output {
   readonly #post: (message: FromWorker) => void;
   readonly #connection: number;
   readonly #run: number;
-  #events: ProgramEvent[] = [];
+  #events: BatchEvent[] = [];
   #rows: SqlValue[][] | null = null;
   #bytes = 0;
   #ungivenBytes = 0;
@@ -37,7 +37,7 @@ export class Output {
     this.#run = run;
   }
 
-  event(event: ProgramEvent): void {
+  event(event: BatchEvent): void {
     this.#closeRows();
     this.#events.push(event);
     this.#bytes += EVENT_BYTES;
@@ -106,7 +106,7 @@ export class Output {
   }
 
   /** Posts the buffered output. `seenLsn` is the highest CPL that the client has written or seen. */
-  post(lsn: Lsn, done: ProgramDone | null, seenLsn = lsn): void {
+  post(lsn: Lsn, done: BatchDone | null, seenLsn = lsn): void {
     this.#closeRows();
     const bytes = this.#bytes;
     this.#post({

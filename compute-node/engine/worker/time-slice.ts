@@ -9,7 +9,7 @@ import { FREE, TURN, type Wait, type Wake, type Work } from './scheduler.ts';
 
 /** How long a batch may keep the thread before it yields to others. */
 const SLICE_MS = 4;
-export interface TurnsEnvironment extends ReadClockEnvironment {
+export interface TimeSliceEnvironment extends ReadClockEnvironment {
   readonly limits: EngineLimits;
   /** Returns true while tasks are running in the middle of another batch's statement. */
   isNested(): boolean;
@@ -18,13 +18,13 @@ export interface TurnsEnvironment extends ReadClockEnvironment {
 /** A coroutine that waits, and returns whether it was woken or timed out. */
 export type Waiting = Generator<Wait, Wake, Wake>;
 
-export class Turns {
-  readonly #env: TurnsEnvironment;
+export class TimeSlice {
+  readonly #env: TimeSliceEnvironment;
   readonly #connection: Connection;
   #slice: ReadClock;
   #sliceStartMs = 0;
 
-  constructor(env: TurnsEnvironment, connection: Connection) {
+  constructor(env: TimeSliceEnvironment, connection: Connection) {
     this.#env = env;
     this.#connection = connection;
     this.#slice = new ReadClock(env);
@@ -51,7 +51,7 @@ export class Turns {
     yield TURN;
     yield* this.untilFree();
     this.#goOn();
-    this.#connection.patience?.leaveOut(others);
+    this.#connection.readClock?.leaveOut(others);
   }
 
   /** Waits until SQLite is no longer in the middle of another batch's statement. */
@@ -87,12 +87,12 @@ export class Turns {
     this.#connection.statementDeadlineMs =
       statementTimeoutMs === 0 ? null : this.#env.nowMs() + statementTimeoutMs;
     // The limit includes what the batch has already used of this time slice.
-    this.#connection.patience = isPatient ? this.#slice : null;
+    this.#connection.readClock = isPatient ? this.#slice : null;
   }
 
   stopClock(): void {
     this.#connection.statementDeadlineMs = null;
-    this.#connection.patience = null;
+    this.#connection.readClock = null;
   }
 
   #goOn(): void {

@@ -13,7 +13,7 @@ import type { Offload } from './offloading.ts';
 import { PageCache } from './vfs/page-cache.ts';
 import { PageSource } from './vfs/page-source.ts';
 import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
-import { type SchemaHistory, SchemaVersions, ToldSchemaVersions } from './handle/schema-versions.ts';
+import { type SchemaHistory, SchemaVersions, ReportedSchemaVersions } from './handle/schema-versions.ts';
 import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
 
 export interface VolumeStateOptions {
@@ -24,7 +24,7 @@ export interface VolumeStateOptions {
   /** True if another compute node writes to the volume. The head is then VDL. */
   readonly isWrittenElsewhere: boolean;
   /** Receives the changes of each MTR, which ends at `cpl`. */
-  readonly onHandOver: (cpl: Lsn, changes: readonly PageChange[]) => void;
+  readonly onSubmit: (cpl: Lsn, changes: readonly PageChange[]) => void;
 }
 
 export class VolumeState implements VolumeView {
@@ -32,11 +32,11 @@ export class VolumeState implements VolumeView {
   readonly source: PageSource;
   /** The reads that are running in reader threads. */
   readonly offloads = new Set<Offload>();
-  readonly toldSchemas = new ToldSchemaVersions();
+  readonly reportedSchemas = new ReportedSchemaVersions();
   readonly schemas: SchemaHistory;
   readonly #isWrittenElsewhere: boolean;
   readonly #host: Host;
-  readonly #onHandOver: VolumeStateOptions['onHandOver'];
+  readonly #onSubmit: VolumeStateOptions['onSubmit'];
   readonly #schemas: SchemaVersions;
   readonly #readers = new Set<VolumeFile>();
   #head: Lsn;
@@ -44,16 +44,16 @@ export class VolumeState implements VolumeView {
   #databasePages = 0;
 
   constructor(host: Host, options: VolumeStateOptions) {
-    const { headLsn, pageCacheBytes, pages, role, isWrittenElsewhere, onHandOver } = options;
+    const { headLsn, pageCacheBytes, pages, role, isWrittenElsewhere, onSubmit } = options;
     this.#host = host;
     this.#isWrittenElsewhere = isWrittenElsewhere;
-    this.#onHandOver = onHandOver;
+    this.#onSubmit = onSubmit;
     this.#head = headLsn;
     this.#schemas = new SchemaVersions(headLsn);
     this.cache = new PageCache(pageCacheBytes, pages, isWrittenElsewhere ? 'reader' : role);
     this.source = new PageSource(host, this.cache);
     const own = isWrittenElsewhere ? new ReadSchemaVersions(this.source) : this.#schemas;
-    this.schemas = role === 'writer' ? own : this.toldSchemas;
+    this.schemas = role === 'writer' ? own : this.reportedSchemas;
   }
 
   /** The database's page count as last seen, or 0 before the first read. */
@@ -81,13 +81,13 @@ export class VolumeState implements VolumeView {
     return toLsn(this.#host.vdl());
   }
 
-  handOver(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn {
+  submit(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn {
     for (let i = 0; i < changes.length; i += 1) {
       const { page } = changes[i] as PageChange;
-      this.cache.putHandedOver(page, this.#head + 1 + i, frames[i] as Uint8Array);
+      this.cache.putSubmitted(page, this.#head + 1 + i, frames[i] as Uint8Array);
     }
     this.#head = toLsn(this.#head + changes.length);
-    this.#onHandOver(this.#head, changes);
+    this.#onSubmit(this.#head, changes);
     return this.#head;
   }
 
@@ -112,7 +112,7 @@ export class VolumeState implements VolumeView {
       this.#advancedVdl = vdl;
       this.#schemas.forgetBelow(toLsn(vdl));
     }
-    if (this.cache.isWaiting) this.#host.wantNews();
+    if (this.cache.isWaiting) this.#host.wantUpdates();
   }
 
   /** Resets the state after writes up to `headLsn` bypassed this thread. They must all be durable. */

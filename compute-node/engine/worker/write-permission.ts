@@ -10,7 +10,7 @@ import type { Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
-import type { Turns } from './time-slice.ts';
+import type { TimeSlice } from './time-slice.ts';
 import type { UseMeter } from './vfs/use-meter.ts';
 import { LOCK } from './vfs/volume-file.ts';
 import type { WriterLock } from './writer-lock.ts';
@@ -28,10 +28,10 @@ export interface WriteEnvironment {
 export class WritePermission {
   readonly #env: WriteEnvironment;
   readonly #connection: Connection;
-  readonly #turns: Turns;
+  readonly #turns: TimeSlice;
   readonly #meter: UseMeter | null;
 
-  constructor(env: WriteEnvironment, connection: Connection, turns: Turns, meter: UseMeter | null) {
+  constructor(env: WriteEnvironment, connection: Connection, turns: TimeSlice, meter: UseMeter | null) {
     this.#env = env;
     this.#connection = connection;
     this.#turns = turns;

@@ -29,7 +29,7 @@ export class NodeLatency {
     this.#inFlight += 1;
   }
 
-  onAnswer(elapsedMs: number, pageCount: number, nowMs: number): void {
+  onResponse(elapsedMs: number, pageCount: number, nowMs: number): void {
     this.#inFlight = Math.max(0, this.#inFlight - 1);
     const estimate = this.#estimateOf(pageCount);
     if (estimate === null) {
@@ -51,7 +51,7 @@ export class NodeLatency {
     }
   }
 
-  onNoAnswer(): void {
+  onNoResponse(): void {
     this.#inFlight = Math.max(0, this.#inFlight - 1);
   }
 

@@ -81,7 +81,7 @@ interface ActiveFetch {
   /** The time of the next retry after every node has failed; otherwise null. */
   retryAtMs: number | null;
   retryPauseMs: number;
-  lastTrouble: string;
+  lastProblem: string;
 }
 
 interface Attempt {
@@ -186,7 +186,7 @@ export class ReadRouter {
       hedgeAtMs: Number.POSITIVE_INFINITY,
       retryAtMs: null,
       retryPauseMs: RETRY_PAUSE_MS,
-      lastTrouble: 'none of its storage nodes is connected',
+      lastProblem: 'none of its storage nodes is connected',
     };
     this.#active.set(id, state);
     this.#tryNext(state, nowMs);
@@ -253,7 +253,7 @@ export class ReadRouter {
     const attempt = this.#attempts.get(id);
     if (attempt === undefined) return;
     const state = attempt.fetchId === null ? undefined : this.#active.get(attempt.fetchId);
-    this.#latencyOf(attempt.node).onAnswer(nowMs - attempt.sentAtMs, attempt.pageCount, nowMs);
+    this.#latencyOf(attempt.node).onResponse(nowMs - attempt.sentAtMs, attempt.pageCount, nowMs);
     if (state === undefined) {
       this.#attempts.delete(id);
       return;
@@ -290,7 +290,7 @@ export class ReadRouter {
     const attempt = this.#attempts.get(id);
     if (attempt === undefined) return;
     const state = attempt.fetchId === null ? undefined : this.#active.get(attempt.fetchId);
-    this.#latencyOf(attempt.node).onNoAnswer();
+    this.#latencyOf(attempt.node).onNoResponse();
     this.#dropAttempt(id);
     if (state !== undefined) this.#goOn(state, `${attempt.node} did not respond: ${why}`, nowMs);
   }
@@ -302,8 +302,8 @@ export class ReadRouter {
     this.#active.get(attempt.fetchId)?.attempts.delete(id);
   }
 
-  #goOn(state: ActiveFetch, trouble: string, nowMs: number): void {
-    state.lastTrouble = trouble;
+  #goOn(state: ActiveFetch, problem: string, nowMs: number): void {
+    state.lastProblem = problem;
     this.#tryNext(state, nowMs);
   }
 
@@ -326,7 +326,7 @@ export class ReadRouter {
     for (const state of [...this.#active.values()]) {
       if (!this.#active.has(state.id)) continue;
       if (nowMs >= state.deadlineMs)
-        this.#finish(state, this.#timedOut(state.id, state.fetch, state.lastTrouble), nowMs);
+        this.#finish(state, this.#timedOut(state.id, state.fetch, state.lastProblem), nowMs);
       else if (state.retryAtMs !== null) {
         if (nowMs >= state.retryAtMs) this.#retry(state, nowMs);
       } else if (nowMs >= state.hedgeAtMs) this.#onLate(state, nowMs);
@@ -338,7 +338,7 @@ export class ReadRouter {
     for (const [id, attempt] of this.#attempts) {
       if (attempt.fetchId !== null || nowMs - attempt.sentAtMs < ATTEMPT_TIMEOUT_MS) continue;
       this.#attempts.delete(id);
-      this.#latencyOf(attempt.node).onNoAnswer();
+      this.#latencyOf(attempt.node).onNoResponse();
     }
   }
 
@@ -352,8 +352,8 @@ export class ReadRouter {
       if (elapsed < ATTEMPT_TIMEOUT_MS) continue;
       state.attempts.delete(id);
       this.#attempts.delete(id);
-      this.#latencyOf(attempt.node).onNoAnswer();
-      state.lastTrouble = `${attempt.node} did not respond within ${ATTEMPT_TIMEOUT_MS} ms`;
+      this.#latencyOf(attempt.node).onNoResponse();
+      state.lastProblem = `${attempt.node} did not respond within ${ATTEMPT_TIMEOUT_MS} ms`;
     }
     if (state.attempts.size < MAX_ATTEMPTS_IN_FLIGHT) this.#tryNext(state, nowMs);
     else state.hedgeAtMs = this.#attemptTimeoutOf(state);
@@ -368,10 +368,10 @@ export class ReadRouter {
     this.#tryNext(state, nowMs);
   }
 
-  #timedOut(fetchId: FetchId, fetch: Fetch, trouble: string): ReadEffect {
+  #timedOut(fetchId: FetchId, fetch: Fetch, problem: string): ReadEffect {
     const error = new TidemarkError(
       'NO_QUORUM',
-      `no storage node could serve pages of PG ${fetch.pg} at LSN ${fetch.lsn} within ${this.#timeoutMs} ms; last error: ${trouble}`,
+      `no storage node could serve pages of PG ${fetch.pg} at LSN ${fetch.lsn} within ${this.#timeoutMs} ms; last error: ${problem}`,
       { nextStep: 'Run `tidemark status` to see which storage nodes are reachable, then retry the read.' },
     );
     return { kind: 'failed', fetchId, error };

@@ -24,17 +24,17 @@ export class VolumeFeed {
   readonly #startLsn: Lsn;
   /** The changes that are not durable yet. */
   #waiting: Change[] = [];
-  #told: Lsn;
+  #reported: Lsn;
 
   /** `headLsn` is the LSN of the newest submitted MTR. */
   constructor(headLsn: Lsn) {
     this.#startLsn = headLsn;
-    this.#told = headLsn;
+    this.#reported = headLsn;
   }
 
   /** The last LSN that was published. The next update starts after it. */
-  get toldLsn(): Lsn {
-    return this.#told;
+  get reportedLsn(): Lsn {
+    return this.#reported;
   }
 
   /** True once replicas may start, because every MTR that the feed omits is durable. */
@@ -43,7 +43,7 @@ export class VolumeFeed {
   }
 
   onSubmitted({ changes }: Mtr, { firstLsn, cpl }: SubmittedMtr): void {
-    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#told) + 1, 'the feed missed an MTR');
+    assert(firstLsn === (this.#waiting.at(-1)?.cpl ?? this.#reported) + 1, 'the feed missed an MTR');
     this.#waiting.push({ cpl, pages: changes.map(({ page }) => page) });
   }
 
@@ -53,8 +53,8 @@ export class VolumeFeed {
     while (count < this.#waiting.length && (this.#waiting[count] as Change).cpl <= vdl) count += 1;
     if (count === 0) return null;
     const covered = this.#waiting.splice(0, count);
-    const firstLsn = toLsn(this.#told + 1);
-    this.#told = (covered.at(-1) as Change).cpl;
+    const firstLsn = toLsn(this.#reported + 1);
+    this.#reported = (covered.at(-1) as Change).cpl;
     return { firstLsn, pages: covered.flatMap(({ pages }) => pages) };
   }
 }

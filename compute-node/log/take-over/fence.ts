@@ -122,7 +122,7 @@ export class Fencing {
   }
 
   /** Discards a segment's report and schedules another fence, after a failure or for invariant 2. */
-  askAnew(segment: FencedSegment, problem: string): void {
+  requestAgain(segment: FencedSegment, problem: string): void {
     if (segment.promise !== null) this.reportsVersion += 1;
     segment.state = 'idle';
     segment.retryAtMs = this.#context.calls.nowMs + RETRY_PAUSE_MS;
@@ -152,13 +152,13 @@ export class Fencing {
 
   #onFence(segment: FencedSegment, outcome: CallOutcome<FenceReply>): void {
     if (!outcome.ok) {
-      this.askAnew(segment, outcome.message);
+      this.requestAgain(segment, outcome.message);
       return;
     }
     const reply = outcome.body;
     if (this.#isDeposed(segment.node, reply.promisedEpoch, reply.refusal)) return;
     if (!reply.promised) {
-      this.askAnew(segment, describeRefusal(reply.refusal));
+      this.requestAgain(segment, describeRefusal(reply.refusal));
       return;
     }
     if (!this.#noteInstalled(segment, reply)) return;
@@ -178,24 +178,24 @@ export class Fencing {
 
   #onList(segment: FencedSegment, afterLsn: Lsn, outcome: CallOutcome<InventoryReply>): void {
     if (!outcome.ok) {
-      this.askAnew(segment, outcome.message);
+      this.requestAgain(segment, outcome.message);
       return;
     }
     const { entries, done, refusal } = outcome.body;
     if (this.#isDeposed(segment.node, null, refusal)) return;
     if (refusal !== null) {
-      this.askAnew(segment, describeRefusal(refusal));
+      this.requestAgain(segment, describeRefusal(refusal));
       return;
     }
     if (!isAscending(entries, afterLsn)) {
-      this.askAnew(segment, 'its inventory is out of order');
+      this.requestAgain(segment, 'its inventory is out of order');
       return;
     }
     segment.entries = segment.entries.concat(entries);
     const last = entries.at(-1);
     if (!done) {
       if (last === undefined) {
-        this.askAnew(segment, 'its inventory makes no progress');
+        this.requestAgain(segment, 'its inventory makes no progress');
         return;
       }
       this.#list(segment, last.lsn);
@@ -203,7 +203,7 @@ export class Fencing {
     }
     const promise = segment.promise;
     if (promise === null || segment.entries.length !== promise.entryCount) {
-      this.askAnew(
+      this.requestAgain(
         segment,
         `it announced ${promise?.entryCount} records but listed ${segment.entries.length}`,
       );

@@ -31,7 +31,7 @@ export interface InstallContext {
 interface InstallTarget {
   readonly pg: PgIndex;
   readonly node: NodeId;
-  isAsking: boolean;
+  isRequesting: boolean;
   retryAtMs: number;
   problem: string | null;
   installed: TakenOver['installed'][number] | null;
@@ -54,7 +54,7 @@ export class Installing {
       QuorumSet.of(config).nodes.map((node) => ({
         pg: config.pg,
         node,
-        isAsking: false,
+        isRequesting: false,
         retryAtMs: 0,
         problem: null,
         installed: null,
@@ -68,7 +68,8 @@ export class Installing {
   decide(): TakenOver['installed'] | null {
     const { nowMs } = this.#context.calls;
     for (const target of this.#targets) {
-      if (target.installed === null && !target.isAsking && nowMs >= target.retryAtMs) this.#ask(target);
+      if (target.installed === null && !target.isRequesting && nowMs >= target.retryAtMs)
+        this.#request(target);
     }
     const installed = this.#targets.flatMap((target) =>
       target.installed === null ? [] : [target.installed],
@@ -85,9 +86,9 @@ export class Installing {
     );
   }
 
-  #ask(target: InstallTarget): void {
+  #request(target: InstallTarget): void {
     const { calls, clusterId, epoch } = this.#context;
-    target.isAsking = true;
+    target.isRequesting = true;
     const request = {
       clusterId,
       volume: this.#manifest.volume,
@@ -96,12 +97,12 @@ export class Installing {
       retention: this.#retentionBytes,
       pg: target.pg,
     };
-    calls.send(target.node, 'install', request, (outcome) => this.#onAnswer(target, outcome));
+    calls.send(target.node, 'install', request, (outcome) => this.#onResponse(target, outcome));
   }
 
-  #onAnswer(target: InstallTarget, outcome: CallOutcome<InstallReply>): void {
+  #onResponse(target: InstallTarget, outcome: CallOutcome<InstallReply>): void {
     const { calls, epoch, onDeposed } = this.#context;
-    target.isAsking = false;
+    target.isRequesting = false;
     target.retryAtMs = calls.nowMs + RETRY_PAUSE_MS;
     if (!outcome.ok) {
       target.problem = outcome.message;

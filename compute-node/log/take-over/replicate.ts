@@ -113,35 +113,35 @@ export class Replication {
   ): void {
     const { calls, clusterId } = this.#context;
     if (progress.isPulling) return;
-    const holder = segments.find(
+    const primary = segments.find(
       (segment) =>
         (lists(segment, first) || segment.acked.has(first.lsn)) &&
         (progress.poorUntilMs.get(segment.node) ?? 0) <= calls.nowMs,
     );
-    if (holder === undefined) return;
+    if (primary === undefined) return;
     progress.isPulling = true;
     const request = {
       clusterId,
       volume: this.#manifest.volume,
-      pg: holder.pg,
+      pg: primary.pg,
       afterLsn: toLsn(first.lsn - 1),
       throughLsn: (records.at(-1) as InventoryEntry).lsn,
       maxBytes: MAX_BOXCAR_BYTES,
       scl: NO_LSN,
       vdl: NO_LSN,
       tail: NO_LSN,
-      configVersion: holder.configVersion,
+      configVersion: primary.configVersion,
     };
-    calls.send(holder.node, 'pullRecords', request, (outcome) => {
+    calls.send(primary.node, 'pullRecords', request, (outcome) => {
       progress.isPulling = false;
-      const window = this.#readPulled(holder, outcome, records);
+      const window = this.#readPulled(primary, outcome, records);
       if (window?.has(first.lsn)) progress.window = window;
-      else progress.poorUntilMs.set(holder.node, calls.nowMs + RETRY_PAUSE_MS);
+      else progress.poorUntilMs.set(primary.node, calls.nowMs + RETRY_PAUSE_MS);
     });
   }
 
   #readPulled(
-    holder: FencedSegment,
+    primary: FencedSegment,
     outcome: CallOutcome<PullRecordsReply>,
     records: readonly InventoryEntry[],
   ): Map<Lsn, RedoRecord> | null {
@@ -149,7 +149,7 @@ export class Replication {
     const { refusal } = outcome.body;
     // A quarantined segment reports QUARANTINED but still supplies the records that it has.
     if (refusal !== null && refusal.code !== 'QUARANTINED') {
-      this.#isRefused(holder, refusal);
+      this.#isRefused(primary, refusal);
       return null;
     }
     const wanted = new Map(records.map((record) => [record.lsn, record]));
@@ -157,7 +157,7 @@ export class Replication {
     try {
       for (const bytes of outcome.body.boxcars) {
         const boxcar = decodeBoxcar(bytes, this.#context.crc32);
-        if (boxcar.volume !== this.#manifest.volume || boxcar.pg !== holder.pg) return null;
+        if (boxcar.volume !== this.#manifest.volume || boxcar.pg !== primary.pg) return null;
         for (const record of boxcar.records) {
           const listed = wanted.get(record.lsn);
           if (listed === undefined) continue;
@@ -167,7 +167,7 @@ export class Replication {
       }
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      holder.problem = `it supplied damaged records: ${error.message}`;
+      primary.problem = `it supplied damaged records: ${error.message}`;
       return null;
     }
     return window;
@@ -212,13 +212,13 @@ export class Replication {
     outcome: CallOutcome<AppendReply>,
   ): void {
     if (!outcome.ok) {
-      this.#fencing.askAnew(segment, outcome.message);
+      this.#fencing.requestAgain(segment, outcome.message);
       return;
     }
     const reply = outcome.body;
     if (this.#isRefused(segment, reply.refusal)) return;
     if (reply.incarnation !== segment.promise?.incarnation) {
-      this.#fencing.askAnew(segment, 'it restarted during the takeover');
+      this.#fencing.requestAgain(segment, 'it restarted during the takeover');
       return;
     }
     if (!sameEpoch(reply.epoch, this.#context.epoch)) return;
@@ -243,7 +243,7 @@ export class Replication {
     calls.send(segment.node, 'install', request, (outcome: CallOutcome<InstallReply>) => {
       segment.isSending = false;
       if (!outcome.ok) {
-        this.#fencing.askAnew(segment, outcome.message);
+        this.#fencing.requestAgain(segment, outcome.message);
         return;
       }
       if (this.#isRefused(segment, outcome.body.refusal)) return;

@@ -29,7 +29,7 @@ export class StampProbe {
   readonly #fencing: Fencing;
   /** The number of attempts left for each segment. */
   readonly #triesLeft = new Map<FencedSegment, number>();
-  #isAsking = false;
+  #isRequesting = false;
   /** The fetched timestamp, and the VDL that it belongs to. */
   #found: { readonly lsn: Lsn; readonly micros: number } | null = null;
 
@@ -45,19 +45,19 @@ export class StampProbe {
     const known = Math.max(log.lastCommitTimeMicros, head.lastCommitTimeMicros);
     if (log.isLastCommitListed || log.vdl < head.firstLsn) return known;
     if (this.#found?.lsn === log.vdl) return Math.max(known, this.#found.micros);
-    if (this.#isAsking) return null;
+    if (this.#isRequesting) return null;
     const holder = log.tails
       .flatMap((tail, position) => (tail === log.vdl ? this.#fencing.segmentsOf(position) : []))
       .filter((segment) => (segment.promise?.scl ?? NO_LSN) >= log.vdl && this.#triesOf(segment) > 0)
       .sort((a, b) => this.#triesOf(b) - this.#triesOf(a))[0];
     if (holder === undefined) return known;
-    this.#ask(holder, log.vdl);
+    this.#request(holder, log.vdl);
     return null;
   }
 
-  #ask(holder: FencedSegment, lsn: Lsn): void {
+  #request(holder: FencedSegment, lsn: Lsn): void {
     const { calls, clusterId } = this.#context;
-    this.#isAsking = true;
+    this.#isRequesting = true;
     this.#triesLeft.set(holder, this.#triesOf(holder) - 1);
     const request = {
       clusterId,
@@ -73,7 +73,7 @@ export class StampProbe {
       configVersion: holder.configVersion,
     };
     calls.send(holder.node, 'pullRecords', request, (outcome) => {
-      this.#isAsking = false;
+      this.#isRequesting = false;
       const micros = this.#stampIn(outcome, lsn);
       if (micros !== null) this.#found = { lsn, micros };
       else if (outcome.ok) this.#triesLeft.set(holder, 0);

@@ -33,13 +33,13 @@ import {
   REGISTER_FORMAT,
   type RetentionValue,
 } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { type CallEvent, Calls, type OutgoingCall } from './calls.ts';
 import { type DurableLog, type Shortage, type ComputedLog, computeDurable } from './compute.ts';
 import { Fencing } from './fence.ts';
 import { Installing } from './install.ts';
-import { isOrigin, type NewTerm, nextManifest } from '../../cluster/manifests.ts';
+import { isOrigin, type NewEpoch, nextManifest } from '../../cluster/manifests.ts';
 import { ManifestRegister, RegisterReader } from './win-epoch.ts';
 import { Replication } from './replicate.ts';
 import { KEPT_RUNS, withOldRunsSealed } from './seal.ts';
@@ -54,7 +54,7 @@ export interface TakeOverOptions {
   /** The manifest to start from if the manifest register was never written. */
   readonly origin: ManifestValue;
   /** The backtrack target that the new run continues from, or null to continue from the newest commit. */
-  readonly rewindTo: NewTerm['rewindTo'];
+  readonly rewindTo: NewEpoch['rewindTo'];
   readonly crc32: Crc32;
   /** How long the takeover waits for storage nodes before it gives up. */
   readonly timeoutMs: number;
@@ -74,7 +74,7 @@ export type TakeOverOutcome =
 export type TakeOverEffect = OutgoingCall | TakeOverOutcome;
 
 /** The manifest that step 5 proposes, and the inputs that it was computed from. */
-interface NextTerm {
+interface NextEpoch {
   readonly manifest: ManifestValue;
   readonly log: DurableLog;
   readonly retention: RetentionValue;
@@ -99,7 +99,7 @@ export class TakeOver {
   #replication: Replication | null = null;
   #stamp: StampProbe | null = null;
   #verdict: { readonly reportsVersion: number; readonly value: ComputedLog } | null = null;
-  #next: NextTerm | null = null;
+  #next: NextEpoch | null = null;
   #installing: Installing | null = null;
 
   constructor(options: TakeOverOptions) {
@@ -189,7 +189,7 @@ export class TakeOver {
   }
 
   /** Runs steps 2 to 4. Returns what to commit once they are complete, otherwise null. */
-  #decideNext(base: ManifestValue): NextTerm | null {
+  #decideNext(base: ManifestValue): NextEpoch | null {
     this.#fencing ??= new Fencing(this.#context, base);
     this.#replication ??= new Replication(this.#context, base, this.#fencing);
     this.#stamp ??= new StampProbe(this.#context, base, this.#fencing);
@@ -209,8 +209,12 @@ export class TakeOver {
     const { epoch, cluster, rewindTo } = this.#options;
     if (rewindTo !== null) checkKept(base, rewindTo, retention);
     const found = { vdl: log.vdl, tails: log.tails, lastCommitTimeMicros };
-    const term = { epoch, lal: cluster.constants.lal, wallMicros: this.#wallMicros, rewindTo };
-    return { manifest: this.#withOldRunsSealed(nextManifest(base, found, term), retention), log, retention };
+    const tenure = { epoch, lal: cluster.constants.lal, wallMicros: this.#wallMicros, rewindTo };
+    return {
+      manifest: this.#withOldRunsSealed(nextManifest(base, found, tenure), retention),
+      log,
+      retention,
+    };
   }
 
   #propose(manifest: ManifestValue): void {
@@ -275,7 +279,7 @@ export class TakeOver {
     return null;
   }
 
-  #succeed(next: NextTerm, installed: TakenOver['installed']): void {
+  #succeed(next: NextEpoch, installed: TakenOver['installed']): void {
     const head = headRun(next.manifest.runs);
     this.#outcome = {
       kind: 'done',
@@ -363,11 +367,11 @@ function describeShortage(shortage: Shortage): string {
 /** Throws GONE if the point's history is no longer retained, because segments would refuse to read it. */
 function checkKept(
   manifest: ManifestValue,
-  point: NonNullable<NewTerm['rewindTo']>,
+  point: NonNullable<NewEpoch['rewindTo']>,
   retention: RetentionValue | null,
 ): void {
   const { runs, volume } = manifest;
-  if (retention === null || isKept(runs, retention, { volume, ...point })) return;
+  if (retention === null || isRetained(runs, retention, { volume, ...point })) return;
   throw new TidemarkError(
     'GONE',
     `LSN ${point.lsn} precedes the retained history of the volume, which starts at LSN ${retention.floor}`,

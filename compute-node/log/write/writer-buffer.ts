@@ -7,7 +7,7 @@ import { assert } from '../../../src/base/assert.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { AppendRequest } from '../../../src/messages/log.ts';
 
-export interface SealedBoxcar {
+export interface ClosedBoxcar {
   readonly firstLsn: Lsn;
   readonly lastLsn: Lsn;
   readonly recordCount: number;
@@ -15,11 +15,11 @@ export interface SealedBoxcar {
   readonly commitCount: number;
   /** The request, encoded once for all six segments. It is sent with the then current `configVersion`. */
   readonly request: AppendRequest;
-  readonly sealedAtMs: number;
+  readonly closedAtMs: number;
 }
 
 interface Slot {
-  readonly boxcar: SealedBoxcar;
+  readonly boxcar: ClosedBoxcar;
   readonly bytesBefore: number;
   readonly recordsBefore: number;
 }
@@ -50,13 +50,13 @@ export class BoxcarBuffer {
     return this.#totalBytes;
   }
 
-  push(boxcar: SealedBoxcar): void {
+  push(boxcar: ClosedBoxcar): void {
     this.#slots.push({ boxcar, bytesBefore: this.#totalBytes, recordsBefore: this.#totalRecords });
     this.#totalBytes += boxcar.request.boxcar.byteLength;
     this.#totalRecords += boxcar.recordCount;
   }
 
-  at(ordinal: number): SealedBoxcar {
+  at(ordinal: number): ClosedBoxcar {
     const slot = ordinal < this.#first ? undefined : this.#slots[ordinal - this.#slotBase];
     assert(slot !== undefined, `boxcar ${ordinal} is not buffered (${this.#first} to ${this.end})`);
     return slot.boxcar;

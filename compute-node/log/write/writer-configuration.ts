@@ -16,7 +16,7 @@ import type { WriterParts } from './writer-parts.ts';
 import type { WriterEvent } from './writer-types.ts';
 
 /** Identifies the install request that a response belongs to. */
-type InstallAnswer = { readonly node: NodeId; readonly pg: PgIndex; readonly version: number };
+type InstallResponse = { readonly node: NodeId; readonly pg: PgIndex; readonly version: number };
 
 export class Configuration {
   readonly #parts: WriterParts;
@@ -28,7 +28,7 @@ export class Configuration {
   constructor(parts: WriterParts, counting: Counting, retention: Uint8Array) {
     this.#parts = parts;
     this.#counting = counting;
-    this.#installs = new Installs(parts.term, parts.manifests, retention);
+    this.#installs = new Installs(parts.writerEpoch, parts.manifests, retention);
   }
 
   /** Records a newly committed retention value. */
@@ -78,7 +78,7 @@ export class Configuration {
       sending.queue(sending.streams[pg]!, record);
     }
     this.propose(nowMs);
-    sending.sealAll(nowMs);
+    sending.closeAllBoxcars(nowMs);
   }
 
   /** Schedules a retry of the same proposal. */
@@ -89,7 +89,7 @@ export class Configuration {
   /** Completes the membership changes whose newcomers have caught up. */
   onTick(nowMs: number): void {
     const { manifests, tracker } = this.#parts;
-    this.#changeWatch.endFilled(manifests, tracker);
+    this.#changeWatch.endHydrated(manifests, tracker);
     this.propose(nowMs);
   }
 
@@ -115,13 +115,13 @@ export class Configuration {
     } else this.onInstallFailed(event, nowMs);
   }
 
-  onInstallFailed(answer: InstallAnswer, nowMs: number): void {
-    const lane = this.#installingLane(answer);
+  onInstallFailed(response: InstallResponse, nowMs: number): void {
+    const lane = this.#installingLane(response);
     if (lane !== undefined) this.#installs.failed(lane, nowMs);
   }
 
   /** Returns the lane that awaits this response, or undefined if the response is stale. */
-  #installingLane({ node, pg, version }: InstallAnswer): Lane | undefined {
+  #installingLane({ node, pg, version }: InstallResponse): Lane | undefined {
     const lane = this.#parts.sending.streams[pg]?.laneOf(node);
     return lane !== undefined && this.#installs.isAwaited(lane, version) ? lane : undefined;
   }
@@ -144,7 +144,7 @@ export class Configuration {
   }
 
   #log(message: string, fields: Record<string, unknown>): void {
-    const { emit, term } = this.#parts;
-    emit({ kind: 'log', level: 'info', message, fields: { volume: term.volume, ...fields } });
+    const { emit, writerEpoch } = this.#parts;
+    emit({ kind: 'log', level: 'info', message, fields: { volume: writerEpoch.volume, ...fields } });
   }
 }

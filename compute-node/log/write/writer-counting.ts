@@ -41,8 +41,8 @@ export class Counting {
     sending.onPgcl(stream, known.pgcl, nowMs);
     sending.boundBacklog(stream);
     sending.release(stream);
-    this.#tell(before, nowMs);
-    sending.sealAll(nowMs);
+    this.#report(before, nowMs);
+    sending.closeAllBoxcars(nowMs);
     sending.pumpNode(lane.node, nowMs);
   }
 
@@ -58,10 +58,10 @@ export class Counting {
       sending.onPgcl(stream, known.pgcl, nowMs);
       sending.release(stream);
     }
-    this.#tell(before, nowMs);
+    this.#report(before, nowMs);
   }
 
-  #tell(vdlBefore: Lsn, nowMs: number): void {
+  #report(vdlBefore: Lsn, nowMs: number): void {
     const { vcl, vdl } = this.#parts.tracker;
     if (vdl === vdlBefore) return;
     this.#onVdl(nowMs);

@@ -12,7 +12,7 @@ import { deposedError, volumeClosed, volumeDropped } from './writer-errors.ts';
 import type { WriterEffect } from './writer-types.ts';
 
 /** The values that all requests of one epoch share. */
-export interface Term {
+export interface WriterEpoch {
   readonly clusterId: string;
   readonly volume: VolumeId;
   readonly epoch: Epoch;
@@ -20,15 +20,15 @@ export interface Term {
 }
 
 /** An end of the term that was caused from outside, unlike a close. */
-export type TermEnd = Extract<WriterEffect, { kind: 'deposed' | 'dropped' }>;
+export type EpochEnd = Extract<WriterEffect, { kind: 'deposed' | 'dropped' }>;
 
-export class TermLife {
-  readonly #term: Term;
-  readonly #onEnded: (end: TermEnd) => void;
-  #end: TermEnd | { readonly kind: 'closed' } | null = null;
+export class EpochLifecycle {
+  readonly #writerEpoch: WriterEpoch;
+  readonly #onEnded: (end: EpochEnd) => void;
+  #end: EpochEnd | { readonly kind: 'closed' } | null = null;
 
-  constructor(term: Term, onEnded: (end: TermEnd) => void) {
-    this.#term = term;
+  constructor(writerEpoch: WriterEpoch, onEnded: (end: EpochEnd) => void) {
+    this.#writerEpoch = writerEpoch;
     this.#onEnded = onEnded;
   }
 
@@ -46,9 +46,9 @@ export class TermLife {
 
   /** Throws if the writer was deposed, or the volume was dropped or closed. */
   checkIsOpen(): void {
-    if (this.#end?.kind === 'deposed') throw deposedError(this.#term.epoch, this.#end.by);
-    if (this.#end?.kind === 'dropped') throw volumeDropped(this.#term.volume);
-    if (this.#end?.kind === 'closed') throw volumeClosed(this.#term.volume);
+    if (this.#end?.kind === 'deposed') throw deposedError(this.#writerEpoch.epoch, this.#end.by);
+    if (this.#end?.kind === 'dropped') throw volumeDropped(this.#writerEpoch.volume);
+    if (this.#end?.kind === 'closed') throw volumeClosed(this.#writerEpoch.volume);
   }
 
   close(): void {
@@ -62,7 +62,7 @@ export class TermLife {
   isEndedBy(refusal: Refusal | null): boolean {
     if (refusal?.code === 'VOLUME_DROPPED') this.#endBy({ kind: 'dropped' });
     if (refusal?.code !== 'STALE_EPOCH' || refusal.promised === null) return !this.isOpen;
-    if (compareEpochs(refusal.promised, this.#term.epoch) <= 0) return false;
+    if (compareEpochs(refusal.promised, this.#writerEpoch.epoch) <= 0) return false;
     this.depose(refusal.promised, refusal.message);
     return true;
   }
@@ -71,7 +71,7 @@ export class TermLife {
     this.#endBy({ kind: 'deposed', by, how });
   }
 
-  #endBy(end: TermEnd): void {
+  #endBy(end: EpochEnd): void {
     if (!this.isOpen) return;
     this.#end = end;
     this.#onEnded(end);

@@ -47,6 +47,6 @@ export function unknownAtClose(name: string): TidemarkError {
 /**
  * Returns true if the epoch was ended from outside, so the engine's state may be ahead of the durable log.
  */
-export function isEndOfTerm({ code }: TidemarkError): boolean {
+export function isEndOfEpoch({ code }: TidemarkError): boolean {
   return code === 'DEPOSED' || code === 'VOLUME_DROPPED';
 }

@@ -1,7 +1,7 @@
 /**
  * Selects the PGs that a heartbeat to one node reports on. PG 0 is always included, because it carries the
  * lease. Another PG is included if its segment lags or may not know the VDL yet. An idle PG learns the VDL
- * only this way, so the VDL is resent after a refusal (`NodeLink.forgetTold`) and periodically for all PGs.
+ * only this way, so the VDL is resent after a refusal (`NodeLink.forgetReported`) and periodically for all PGs.
  */
 import type { Lsn, PgIndex } from '../../../src/log/lsn.ts';
 import type { HeartbeatVolume } from '../../../src/messages/heartbeats.ts';
@@ -13,7 +13,7 @@ const MAX_PGS = 500;
 /** All PGs are resent at this interval, in heartbeats, because a broken stream can lose a heartbeat. */
 const ALL_PGS_EVERY = 50;
 
-export class HeartbeatNews {
+export class HeartbeatUpdate {
   #turn = 0;
 
   /**
@@ -23,14 +23,14 @@ export class HeartbeatNews {
   pgsFor(node: NodeLink, tracker: VolumeTracker, pgCount: number, isAll: boolean): HeartbeatVolume['pgs'] {
     const { vdl } = tracker;
     node.heartbeats += 1;
-    if (isAll || node.heartbeats % ALL_PGS_EVERY === 0) node.forgetTold();
+    if (isAll || node.heartbeats % ALL_PGS_EVERY === 0) node.forgetReported();
     const pgs: { pg: PgIndex; vdl: Lsn; tail: Lsn }[] = [];
     for (const lane of this.#inTurn(node.lanes)) {
       const pg = lane.pgIndex as PgIndex;
       const tail = tracker.tailOf(pg);
-      const isNews = lane.toldVdl < vdl || lane.unackedRecords > 0 || lane.scl < tail;
-      if ((pg !== 0 && !isNews) || pg >= pgCount) continue;
-      lane.toldVdl = vdl;
+      const isNew = lane.reportedVdl < vdl || lane.unackedRecords > 0 || lane.scl < tail;
+      if ((pg !== 0 && !isNew) || pg >= pgCount) continue;
+      lane.reportedVdl = vdl;
       pgs.push({ pg, vdl, tail });
       if (pgs.length === MAX_PGS) break;
     }

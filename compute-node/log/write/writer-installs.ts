@@ -7,20 +7,20 @@ import type { NodeId, PgIndex } from '../../../src/log/lsn.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import type { VolumeManifests } from './writer-manifests.ts';
-import type { Term } from './writer-epoch.ts';
+import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterEffect } from './writer-types.ts';
 
 type InstallEffect = Extract<WriterEffect, { kind: 'install' }>;
 
 export class Installs {
-  readonly #term: Term;
+  readonly #writerEpoch: WriterEpoch;
   readonly #manifests: VolumeManifests;
   /** The committed retention value. */
   #retention: Uint8Array;
   #encoded: { readonly version: number; readonly bytes: Uint8Array } | null = null;
 
-  constructor(term: Term, manifests: VolumeManifests, retention: Uint8Array) {
-    this.#term = term;
+  constructor(writerEpoch: WriterEpoch, manifests: VolumeManifests, retention: Uint8Array) {
+    this.#writerEpoch = writerEpoch;
     this.#manifests = manifests;
     this.#retention = retention;
   }
@@ -61,7 +61,7 @@ export class Installs {
   #effectFor(node: NodeId, pg: PgIndex): InstallEffect {
     const { version, manifest } = this.#manifests;
     if (this.#encoded?.version !== version) this.#encoded = { version, bytes: encodeManifest(manifest) };
-    const { clusterId, volume, epoch } = this.#term;
+    const { clusterId, volume, epoch } = this.#writerEpoch;
     const { bytes } = this.#encoded;
     const request = { clusterId, volume, epoch, manifest: bytes, retention: this.#retention, pg };
     return { kind: 'install', node, version, request };

@@ -14,7 +14,7 @@
 import type { Lsn, NodeId } from '../../../src/log/lsn.ts';
 import { NO_LSN } from '../../../src/log/lsn.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
-import type { BoxcarBuffer, SealedBoxcar } from './writer-buffer.ts';
+import type { BoxcarBuffer, ClosedBoxcar } from './writer-buffer.ts';
 
 const FIRST_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 2_000;
@@ -47,8 +47,8 @@ export class NodeLink {
   }
 
   /** Forgets which VDL was sent to the node, because the message may have been lost. */
-  forgetTold(): void {
-    for (const lane of this.lanes) lane.toldVdl = NO_LSN;
+  forgetReported(): void {
+    for (const lane of this.lanes) lane.reportedVdl = NO_LSN;
   }
 }
 
@@ -72,7 +72,7 @@ export class Lane {
   /** The last reported size of the segment's log that is not coalesced into pages yet. */
   backlogBytes = 0;
   /** The highest VDL sent to the segment since its stream came up or it last refused a message. */
-  toldVdl: Lsn = NO_LSN;
+  reportedVdl: Lsn = NO_LSN;
   isDropped = false;
   #isHydrated: boolean;
   readonly #buffer: BoxcarBuffer;
@@ -83,7 +83,7 @@ export class Lane {
   #pausedUntilMs = 0;
   #pauseMs = FIRST_PAUSE_MS;
   #lastProgressMs = 0;
-  #silencePatience = 1;
+  #silenceTimeout = 1;
 
   constructor(
     node: NodeLink,
@@ -133,7 +133,7 @@ export class Lane {
   /**
    * Returns the next boxcar to send, or null if there is none or the segment, node or transport is not ready.
    */
-  peek(nowMs: number, maxInFlightBytes: number): SealedBoxcar | null {
+  peek(nowMs: number, maxInFlightBytes: number): ClosedBoxcar | null {
     if (!this.#isHydrated) this.#next = Math.max(this.#next, this.#buffer.base);
     if (this.#next >= this.#buffer.end || this.isDropped || this.install !== 'done') return null;
     if (!this.node.isUp || this.node.isFull || this.isPaused(nowMs)) return null;
@@ -170,7 +170,7 @@ export class Lane {
     this.#isHydrated = report.hydrated;
     const before = this.#acked;
     this.#acked = Math.max(this.#acked, this.#buffer.base);
-    let newest: SealedBoxcar | null = null;
+    let newest: ClosedBoxcar | null = null;
     while (this.#acked < this.#buffer.end) {
       const boxcar = this.#buffer.at(this.#acked);
       if (boxcar.lastLsn > this.scl) break;
@@ -178,10 +178,10 @@ export class Lane {
       this.#acked += 1;
     }
     if (this.#next < this.#acked) this.#next = this.#acked;
-    if (newest !== null) this.node.onAckLatency(nowMs - newest.sealedAtMs);
+    if (newest !== null) this.node.onAckLatency(nowMs - newest.closedAtMs);
     if (this.#acked !== before) {
       this.#lastProgressMs = nowMs;
-      this.#silencePatience = 1;
+      this.#silenceTimeout = 1;
       this.#pauseMs = FIRST_PAUSE_MS;
     }
     this.#charge();
@@ -196,7 +196,7 @@ export class Lane {
 
   onStreamUp(): void {
     this.isDropped = false;
-    this.toldVdl = NO_LSN;
+    this.reportedVdl = NO_LSN;
     this.#pausedUntilMs = 0;
     this.#pauseMs = FIRST_PAUSE_MS;
     this.rewind();
@@ -217,11 +217,11 @@ export class Lane {
     if (
       !this.#isHydrated ||
       this.#next === this.#acked ||
-      nowMs - this.#lastProgressMs < resendMs * this.#silencePatience
+      nowMs - this.#lastProgressMs < resendMs * this.#silenceTimeout
     )
       return false;
     this.#lastProgressMs = nowMs;
-    this.#silencePatience = Math.min(this.#silencePatience * 2, 16);
+    this.#silenceTimeout = Math.min(this.#silenceTimeout * 2, 16);
     return true;
   }
 

@@ -18,13 +18,13 @@ export class ChangeWatch {
   #pgclBefore = new Map<PgIndex, Lsn>();
 
   /** Requests completion of every change whose newcomers have caught up. Called on every tick. */
-  endFilled(manifests: VolumeManifests, tracker: VolumeTracker): void {
+  endHydrated(manifests: VolumeManifests, tracker: VolumeTracker): void {
     const pgcls = new Map<PgIndex, Lsn>();
     for (const change of manifests.changes()) {
       if (change.phase !== 'filling') continue;
       const known = tracker.pgTracker(change.pg);
       const before = this.#pgclBefore.get(change.pg);
-      if (before !== undefined && isFilled(change, known, before)) manifests.endChange(change.pg, 'keep');
+      if (before !== undefined && isHydrated(change, known, before)) manifests.endChange(change.pg, 'keep');
       pgcls.set(change.pg, known.pgcl);
     }
     this.#pgclBefore = pgcls;
@@ -35,7 +35,7 @@ export class ChangeWatch {
  * Returns true if four of the new six have reached the PGCL, and each newcomer is hydrated and has reached
  * the PGCL of the previous tick.
  */
-function isFilled({ from, to }: MemberChange, known: PgTracker, pgclBefore: Lsn): boolean {
+function isHydrated({ from, to }: MemberChange, known: PgTracker, pgclBefore: Lsn): boolean {
   const newcomers = to.filter((node) => !from.includes(node));
   if (!newcomers.every((node) => known.isHydrated(node) && known.sclOf(node) >= pgclBefore)) return false;
   return new QuorumSet([to]).isWriteQuorum((node) => known.sclOf(node) >= known.pgcl);

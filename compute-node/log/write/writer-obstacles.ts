@@ -8,7 +8,7 @@ import type { WriteObstacle } from '../write-obstacle.ts';
 import type { NodeLink } from './writer-lane.ts';
 
 /** Reports too many nearly full disks. `isLasting` means that the shortage is not just a compaction spike. */
-export function roomObstacle(shortages: Shortages, isLasting: boolean): WriteObstacle {
+export function freeSpaceObstacle(shortages: Shortages, isLasting: boolean): WriteObstacle {
   return {
     code: 'DISK_FULL',
     why: shortageText(shortages),
@@ -29,15 +29,15 @@ export function quorumObstacle(links: Iterable<NodeLink>, shortages: Shortages):
       isOfDisks &&= refusal.code === 'DISK_FULL';
     }
   }
-  const troubles = [
+  const problems = [
     ...(unreachable.length > 0 ? [`${listed(unreachable)} cannot be reached`] : []),
     ...refusals,
     ...(shortages.size > 0 ? [shortageText(shortages)] : []),
   ];
-  if (troubles.length === 0) return null;
+  if (problems.length === 0) return null;
   return {
     code: isOfDisks && unreachable.length === 0 ? 'DISK_FULL' : 'NO_QUORUM',
-    why: troubles.join('; '),
+    why: problems.join('; '),
     nextStep: 'Check `tidemark status`: writes need four of six storage nodes, and resume automatically.',
     isLasting: false,
   };

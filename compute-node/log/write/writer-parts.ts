@@ -4,11 +4,11 @@ import type { HeldMtrs } from './writer-held.ts';
 import type { VolumeManifests } from './writer-manifests.ts';
 import type { NodeLinks } from './writer-nodes.ts';
 import type { Sending } from './writer-sending.ts';
-import type { Term } from './writer-epoch.ts';
+import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterEffect, WriterLimits } from './writer-types.ts';
 
 export interface WriterParts {
-  readonly term: Term;
+  readonly writerEpoch: WriterEpoch;
   readonly limits: WriterLimits;
   readonly manifests: VolumeManifests;
   readonly tracker: VolumeTracker;

@@ -15,9 +15,9 @@ import { QuorumSet } from '../../../src/quorum/quorum-set.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
 import { BoxcarBuffer } from './writer-buffer.ts';
 import { Lane, type NodeLink } from './writer-lane.ts';
-import type { Term } from './writer-epoch.ts';
+import type { WriterEpoch } from './writer-epoch.ts';
 import type { WriterLimits } from './writer-types.ts';
-import { BoxcarWindow } from './pacing/send-window.ts';
+import { SendWindow } from './pacing/send-window.ts';
 
 export class PgStream {
   readonly pg: PgIndex;
@@ -26,8 +26,8 @@ export class PgStream {
   /** False until a manifest that names this PG is committed. Nothing is sent before then. */
   isCommitted: boolean;
   readonly buffer = new BoxcarBuffer();
-  readonly #term: Term;
-  readonly #window: BoxcarWindow;
+  readonly #writerEpoch: WriterEpoch;
+  readonly #window: SendWindow;
   #config: PgConfig;
   #ways: readonly Lane[];
   #pending: RedoRecord[] = [];
@@ -37,17 +37,17 @@ export class PgStream {
   #hardening = 0;
 
   constructor(
-    term: Term,
+    writerEpoch: WriterEpoch,
     config: PgConfig,
     nodes: readonly NodeLink[],
     start: { readonly isCommitted: boolean; readonly maxBoxcarsInFlight: number },
   ) {
-    this.#term = term;
+    this.#writerEpoch = writerEpoch;
     this.#config = config;
     this.pg = config.pg;
     this.isCommitted = start.isCommitted;
-    this.#window = new BoxcarWindow(start.maxBoxcarsInFlight);
-    this.context = recordContext(term.volume, config.pg, term.epoch, term.crc32);
+    this.#window = new SendWindow(start.maxBoxcarsInFlight);
+    this.context = recordContext(writerEpoch.volume, config.pg, writerEpoch.epoch, writerEpoch.crc32);
     this.#ways = nodes.map((node) => this.#laneTo(node, 0));
   }
 
@@ -118,7 +118,7 @@ export class PgStream {
    * Packs pending records into as many boxcars as the window allows. Each carries the current durable point.
    * Returns true if it made a boxcar.
    */
-  seal(limits: WriterLimits, point: { vdl: Lsn; tail: Lsn }, nowMs: number): boolean {
+  closeBoxcar(limits: WriterLimits, point: { vdl: Lsn; tail: Lsn }, nowMs: number): boolean {
     if (this.#pending.length === 0) return false;
     assert(this.isCommitted, `records for PG ${this.pg} were sent before its manifest was committed`);
     let from = 0;
@@ -140,10 +140,10 @@ export class PgStream {
   onPgcl(pgcl: Lsn, nowMs: number): number {
     let commits = 0;
     while (this.#hardening < this.buffer.end) {
-      const { lastLsn, sealedAtMs, commitCount } = this.buffer.at(this.#hardening);
+      const { lastLsn, closedAtMs, commitCount } = this.buffer.at(this.#hardening);
       if (lastLsn > pgcl) break;
       this.#hardening += 1;
-      this.#window.note(nowMs - sealedAtMs);
+      this.#window.note(nowMs - closedAtMs);
       commits += commitCount;
     }
     return commits;
@@ -188,7 +188,7 @@ export class PgStream {
   }
 
   #push(records: readonly RedoRecord[], point: { vdl: Lsn; tail: Lsn }, nowMs: number): void {
-    const { clusterId, volume, epoch, crc32 } = this.#term;
+    const { clusterId, volume, epoch, crc32 } = this.#writerEpoch;
     const first = records[0];
     const last = records[records.length - 1];
     assert(first !== undefined && last !== undefined, 'a boxcar must not be empty');
@@ -203,7 +203,7 @@ export class PgStream {
       lastLsn: last.lsn,
       recordCount: records.length,
       commitCount,
-      sealedAtMs: nowMs,
+      closedAtMs: nowMs,
       request: {
         clusterId,
         volume,

@@ -11,10 +11,10 @@ import type { DiskSpace } from '../../../src/messages/status.ts';
 import type { WriteObstacle } from '../write-obstacle.ts';
 import { overloaded, tooManyRecords } from './writer-errors.ts';
 import type { Lane } from './writer-lane.ts';
-import { quorumObstacle, roomObstacle } from './writer-obstacles.ts';
-import { Pace } from './pacing/throttle.ts';
+import { quorumObstacle, freeSpaceObstacle } from './writer-obstacles.ts';
+import { Throttle } from './pacing/throttle.ts';
 import type { WriterParts } from './writer-parts.ts';
-import { Room } from './pacing/free-space.ts';
+import { FreeSpace } from './pacing/free-space.ts';
 
 /** If the engine ignores backpressure, MTRs are refused beyond this multiple of `maxHardeningBytes`. */
 const HARD_BOUND_FACTOR = 16;
@@ -22,8 +22,8 @@ const HARD_BOUND_FACTOR = 16;
 export class Pressure {
   readonly #parts: WriterParts;
   readonly #lal: number;
-  readonly #pace: Pace;
-  readonly #room = new Room();
+  readonly #throttle: Throttle;
+  readonly #freeSpace = new FreeSpace();
   /** The time since which the VDL has been stuck below the head, or null if everything is durable. */
   #waitingSinceMs: number | null = null;
   #isStalled = false;
@@ -31,15 +31,15 @@ export class Pressure {
   constructor(parts: WriterParts, lal: number) {
     this.#parts = parts;
     this.#lal = lal;
-    this.#pace = new Pace(parts.limits.pacedBytesPerSecond);
+    this.#throttle = new Throttle(parts.limits.pacedBytesPerSecond);
   }
 
   get isHolding(): boolean {
     const { limits, nodes, tracker } = this.#parts;
     return (
       this.#isStalled ||
-      this.#pace.isHolding ||
-      this.#room.isOut ||
+      this.#throttle.isHolding ||
+      this.#freeSpace.isOut ||
       tracker.outstandingRecords > this.#lal / 2 ||
       this.#hardeningBytes > limits.maxHardeningBytes ||
       nodes.isBacklogged
@@ -48,8 +48,8 @@ export class Pressure {
 
   /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
-    const { isOut, isLasting, shortages } = this.#room;
-    return isOut ? roomObstacle(shortages, isLasting) : quorumObstacle(this.#parts.nodes.all, shortages);
+    const { isOut, isLasting, shortages } = this.#freeSpace;
+    return isOut ? freeSpaceObstacle(shortages, isLasting) : quorumObstacle(this.#parts.nodes.all, shortages);
   }
 
   /** Throws TOO_LARGE or OVERLOADED if `count` records cannot be accepted now. */
@@ -64,7 +64,7 @@ export class Pressure {
   onTaken(bytes: number, nowMs: number): void {
     const { outstandingRecords } = this.#parts.tracker;
     assert(outstandingRecords <= this.#lal, `the head is ${outstandingRecords} records past VDL`);
-    this.#pace.onTaken(bytes);
+    this.#throttle.onTaken(bytes);
     this.#waitingSinceMs ??= nowMs;
   }
 
@@ -75,21 +75,21 @@ export class Pressure {
   }
 
   onTick(nowMs: number): void {
-    this.#pace.onTick(nowMs);
-    if (this.#room.isOut) this.#updateRoom(nowMs);
+    this.#throttle.onTick(nowMs);
+    if (this.#freeSpace.isOut) this.#updateFreeSpace(nowMs);
     const { stallMs } = this.#parts.limits;
     this.#isStalled = this.#waitingSinceMs !== null && nowMs - this.#waitingSinceMs >= stallMs;
   }
 
   /** Records the disk state from a node's heartbeat response. */
   onSpace(node: NodeId, shortage: DiskSpace | null, nowMs: number): void {
-    this.#room.note(node, shortage);
-    this.#updateRoom(nowMs);
+    this.#freeSpace.note(node, shortage);
+    this.#updateFreeSpace(nowMs);
   }
 
   /** Forgets the disk state of a disconnected node. */
   onNodeDown(node: NodeId): void {
-    this.#room.note(node, null);
+    this.#freeSpace.note(node, null);
   }
 
   /** Records how much of its log the lane's segment has not coalesced yet. */
@@ -101,16 +101,16 @@ export class Pressure {
       return other !== undefined && other.backlogBytes <= limits.maxBacklogBytes;
     };
     const pg = lane.pgIndex as PgIndex;
-    this.#pace.note(pg, !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
+    this.#throttle.note(pg, !manifests.quorumOf(pg).isWriteQuorum(keepsUp));
   }
 
   get #hardeningBytes(): number {
     return this.#parts.sending.hardeningBytes + this.#parts.held.sizeBytes;
   }
 
-  #updateRoom(nowMs: number): void {
+  #updateFreeSpace(nowMs: number): void {
     const { manifests, sending } = this.#parts;
-    this.#room.update(
+    this.#freeSpace.update(
       sending.streams.map(({ pg }) => manifests.quorumOf(pg)),
       nowMs,
     );

@@ -10,37 +10,37 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import type { RedoRecord } from '../../../src/log/record.ts';
 import type { VolumeTracker } from '../../../src/quorum/volume-tracker.ts';
 import type { PgConfig } from '../../../src/register/values.ts';
-import { Gathering } from './pacing/group-commit.ts';
+import { GroupCommit } from './pacing/group-commit.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import type { NodeLinks } from './writer-nodes.ts';
 import { PgStream } from './writer-pg.ts';
-import type { Term } from './writer-epoch.ts';
-import { LockTurns } from './pacing/group-commit-delay.ts';
+import type { WriterEpoch } from './writer-epoch.ts';
+import { GroupCommitDelay } from './pacing/group-commit-delay.ts';
 import type { WriterEffect, WriterLimits } from './writer-types.ts';
 
 export class Sending {
-  readonly #term: Term;
+  readonly #writerEpoch: WriterEpoch;
   readonly #limits: WriterLimits;
   readonly #nodes: NodeLinks;
   readonly #tracker: VolumeTracker;
   readonly #emit: (effect: WriterEffect) => void;
   readonly #streams: PgStream[] = [];
-  readonly #gathering = new Gathering();
-  readonly #turns = new LockTurns();
+  readonly #groupCommit = new GroupCommit();
+  readonly #groupCommitDelay = new GroupCommitDelay();
   #isHurried = false;
   /** The PGs with records that are not in a boxcar yet. */
-  readonly #unsealed = new Set<PgStream>();
+  readonly #unclosed = new Set<PgStream>();
   readonly #hardeningOf: number[] = [];
   #hardeningBytes = 0;
 
   constructor(
-    term: Term,
+    writerEpoch: WriterEpoch,
     limits: WriterLimits,
     nodes: NodeLinks,
     tracker: VolumeTracker,
     emit: (effect: WriterEffect) => void,
   ) {
-    this.#term = term;
+    this.#writerEpoch = writerEpoch;
     this.#limits = limits;
     this.#nodes = nodes;
     this.#tracker = tracker;
@@ -68,42 +68,42 @@ export class Sending {
   addPg(config: PgConfig, isCommitted: boolean): void {
     const { maxBoxcarsInFlight } = this.#limits;
     const start = { isCommitted, maxBoxcarsInFlight };
-    this.#streams.push(new PgStream(this.#term, config, this.#nodes.of(config), start));
+    this.#streams.push(new PgStream(this.#writerEpoch, config, this.#nodes.of(config), start));
     this.#hardeningOf.push(0);
   }
 
   queue(stream: PgStream, record: RedoRecord): void {
     stream.add(record);
-    this.#unsealed.add(stream);
+    this.#unclosed.add(stream);
   }
 
   /** Records that an MTR was queued. See VolumeLog.submit for `inLine`. */
   onCommit(inLine: number, nowMs: number): void {
-    this.#turns.onCommit(inLine, nowMs);
+    this.#groupCommitDelay.onCommit(inLine, nowMs);
   }
 
   /** Sends the queued records without a group-commit delay. */
   hurry(nowMs: number): void {
-    if (this.#unsealed.size === 0) return;
+    if (this.#unclosed.size === 0) return;
     this.#isHurried = true;
-    this.sealAll(nowMs);
+    this.closeAllBoxcars(nowMs);
   }
 
-  sealAll(nowMs: number): void {
-    if (this.#unsealed.size === 0) return;
-    const afterMs = this.#gatheringMs(nowMs);
+  closeAllBoxcars(nowMs: number): void {
+    if (this.#unclosed.size === 0) return;
+    const afterMs = this.#groupCommitMs(nowMs);
     if (afterMs > 0) {
       this.#emit({ kind: 'flush-later', afterMs });
-      for (const stream of this.#unsealed) this.#note(stream);
+      for (const stream of this.#unclosed) this.#note(stream);
       return;
     }
-    for (const stream of this.#unsealed) this.#seal(stream, nowMs);
-    if (this.#unsealed.size === 0) this.#isHurried = false;
+    for (const stream of this.#unclosed) this.#closeBoxcar(stream, nowMs);
+    if (this.#unclosed.size === 0) this.#isHurried = false;
   }
 
   onPgcl(stream: PgStream, pgcl: Lsn, nowMs: number): void {
     const answered = stream.onPgcl(pgcl, nowMs);
-    if (answered > 0) this.#gathering.begin(answered, this.#pendingCommits(), stream.delayMs, nowMs);
+    if (answered > 0) this.#groupCommit.begin(answered, this.#pendingCommits(), stream.delayMs, nowMs);
   }
 
   /** Releases the boxcars that are no longer needed. */
@@ -117,7 +117,7 @@ export class Sending {
       const boxcar = lane.peek(nowMs, this.#limits.maxInFlightBytesPerNode);
       if (boxcar === null) return;
       lane.onSent(nowMs);
-      if (boxcar.request.vdl > lane.toldVdl) lane.toldVdl = boxcar.request.vdl;
+      if (boxcar.request.vdl > lane.reportedVdl) lane.reportedVdl = boxcar.request.vdl;
       const { configVersion } = this.streamOf(lane);
       const isCurrent = boxcar.request.configVersion === configVersion;
       const request = isCurrent ? boxcar.request : { ...boxcar.request, configVersion };
@@ -148,38 +148,38 @@ export class Sending {
       kind: 'log',
       level: 'warn',
       message: 'a storage node fell too far behind and must catch up from its peers',
-      fields: { volume: this.#term.volume, node: node.nodeId, pgs: spared.length },
+      fields: { volume: this.#writerEpoch.volume, node: node.nodeId, pgs: spared.length },
     });
   }
 
   /** Returns the group-commit delay: how long to wait for more commits before making a boxcar. */
-  #gatheringMs(nowMs: number): number {
+  #groupCommitMs(nowMs: number): number {
     if (this.#isHurried) return 0;
     let delayMs = 0;
-    for (const stream of this.#unsealed) {
+    for (const stream of this.#unclosed) {
       if (stream.hasFullBoxcar(this.#limits)) return 0;
       delayMs = Math.max(delayMs, stream.delayMs);
     }
     const pending = this.#pendingCommits();
-    return this.#turns.isTaken
-      ? this.#turns.leftMs(pending, delayMs, nowMs)
-      : this.#gathering.leftMs(pending, nowMs);
+    return this.#groupCommitDelay.isTaken
+      ? this.#groupCommitDelay.leftMs(pending, delayMs, nowMs)
+      : this.#groupCommit.leftMs(pending, nowMs);
   }
 
   #pendingCommits(): number {
     let count = 0;
-    for (const stream of this.#unsealed) count += stream.pendingCommits;
+    for (const stream of this.#unclosed) count += stream.pendingCommits;
     return count;
   }
 
-  #seal(stream: PgStream, nowMs: number): void {
+  #closeBoxcar(stream: PgStream, nowMs: number): void {
     const point = { vdl: this.#tracker.vdl, tail: this.#tracker.tailOf(stream.pg) };
-    if (stream.seal(this.#limits, point, nowMs)) {
+    if (stream.closeBoxcar(this.#limits, point, nowMs)) {
       this.boundBacklog(stream);
       for (const lane of stream.lanes) this.pump(lane, nowMs);
     }
     this.#note(stream);
-    if (!stream.hasPending) this.#unsealed.delete(stream);
+    if (!stream.hasPending) this.#unclosed.delete(stream);
   }
 
   /** Updates `hardeningBytes` (invariant 2). */

@@ -14,7 +14,7 @@
 import { assert, assertNever } from '../../../src/base/assert.ts';
 import { MAX_BOXCAR_BYTES, MAX_UNACKED_BYTES_PER_NODE, MIB } from '../../../src/base/limits.ts';
 import type { Now } from '../../../src/env/env.ts';
-import { sealRecord } from '../../../src/log/codec.ts';
+import { checksumRecord } from '../../../src/log/codec.ts';
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 import {
   type Lsn,
@@ -39,7 +39,7 @@ import type { WriteObstacle } from '../write-obstacle.ts';
 import { Configuration } from './writer-configuration.ts';
 import { Counting } from './writer-counting.ts';
 import { checkPgFits, wantedPgs } from './writer-growth.ts';
-import { HeartbeatNews } from './writer-heartbeat.ts';
+import { HeartbeatUpdate } from './writer-heartbeat.ts';
 import { HeldMtrs, type PlacedRecord } from './writer-held.ts';
 import type { Lane, NodeLink } from './writer-lane.ts';
 import { VolumeManifests } from './writer-manifests.ts';
@@ -47,7 +47,7 @@ import { NodeLinks } from './writer-nodes.ts';
 import type { WriterParts } from './writer-parts.ts';
 import { Pressure } from './writer-pressure.ts';
 import { Sending } from './writer-sending.ts';
-import { type Term, type TermEnd, TermLife } from './writer-epoch.ts';
+import { type WriterEpoch, type EpochEnd, EpochLifecycle } from './writer-epoch.ts';
 import type { WriterEffect, WriterEvent, WriterLimits, WriterOptions } from './writer-types.ts';
 
 const DEFAULT_LIMITS: WriterLimits = {
@@ -72,8 +72,8 @@ const HAS_THE_MANIFEST: ReadonlySet<string> = new Set([
 export class VolumeWriter {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
-  readonly #term: Term;
-  readonly #life: TermLife;
+  readonly #writerEpoch: WriterEpoch;
+  readonly #lifecycle: EpochLifecycle;
   readonly #limits: WriterLimits;
   readonly #tracker: VolumeTracker;
   readonly #manifests: VolumeManifests;
@@ -83,7 +83,7 @@ export class VolumeWriter {
   readonly #pressure: Pressure;
   readonly #counting: Counting;
   readonly #configuration: Configuration;
-  readonly #news = new HeartbeatNews();
+  readonly #updates = new HeartbeatUpdate();
   #lastCommitTimeMicros: number;
   #effects: WriterEffect[] = [];
 
@@ -96,20 +96,20 @@ export class VolumeWriter {
     this.volume = manifest.volume;
     this.epoch = takenOver.epoch;
     const { clusterId, constants } = cluster();
-    const term = { clusterId, volume: this.volume, epoch: this.epoch, crc32 };
+    const writerEpoch = { clusterId, volume: this.volume, epoch: this.epoch, crc32 };
     const limits = { ...DEFAULT_LIMITS, ...options.limits };
     const emit = (effect: WriterEffect): void => {
       this.#effects.push(effect);
     };
-    this.#term = term;
-    this.#life = new TermLife(term, (end) => this.#onEnded(end));
+    this.#writerEpoch = writerEpoch;
+    this.#lifecycle = new EpochLifecycle(writerEpoch, (end) => this.#onEnded(end));
     this.#limits = limits;
     this.#nodes = new NodeLinks(limits.maxUnackedBytesPerNode);
     this.#tracker = new VolumeTracker(run.firstLsn);
     this.#manifests = new VolumeManifests(takenOver, cluster);
-    this.#sending = new Sending(term, limits, this.#nodes, this.#tracker, emit);
+    this.#sending = new Sending(writerEpoch, limits, this.#nodes, this.#tracker, emit);
     const parts: WriterParts = {
-      term,
+      writerEpoch,
       limits,
       manifests: this.#manifests,
       tracker: this.#tracker,
@@ -166,7 +166,7 @@ export class VolumeWriter {
 
   /** Requests new members for `pg`, starting at the next step. Throws if the change is not possible. */
   proposeMembers(pg: PgIndex, proposed: readonly NodeId[]): void {
-    this.#life.checkIsOpen();
+    this.#lifecycle.checkIsOpen();
     this.#manifests.proposeMembers(pg, proposed);
   }
 
@@ -177,28 +177,28 @@ export class VolumeWriter {
 
   /** Requests a move of the manifest register, starting at the next step. */
   moveRegister(to: RegisterPlace): void {
-    this.#life.checkIsOpen();
+    this.#lifecycle.checkIsOpen();
     this.#manifests.moveRegister(to);
   }
 
   /** Reverts a membership change in progress. Throws if there is none, or if it is already completing. */
   revertMembers(pg: PgIndex): void {
-    this.#life.checkIsOpen();
+    this.#lifecycle.checkIsOpen();
     this.#manifests.endChange(pg, 'revert');
   }
 
   get deposedBy(): Epoch | null {
-    return this.#life.deposedBy;
+    return this.#lifecycle.deposedBy;
   }
 
   /** See VolumeLog.writable. */
   get isWritable(): boolean {
-    return this.#life.isOpen && !this.#pressure.isHolding;
+    return this.#lifecycle.isOpen && !this.#pressure.isHolding;
   }
 
   /** The known reason why records are not becoming durable, or null. */
   get obstacle(): WriteObstacle | null {
-    return this.#life.isOpen ? this.#pressure.obstacle : null;
+    return this.#lifecycle.isOpen ? this.#pressure.obstacle : null;
   }
 
   /** The nodes that hold segments of this volume. */
@@ -232,7 +232,7 @@ export class VolumeWriter {
   submit(mtr: Mtr, now: Now, inLine = 0): SubmittedMtr {
     const count = mtr.changes.length;
     assert(count > 0, 'an MTR must not be empty');
-    this.#life.checkIsOpen();
+    this.#lifecycle.checkIsOpen();
     this.#pressure.check(count);
     const { pgPages } = this.#manifests.manifest;
     let highestPage = 0;
@@ -255,10 +255,10 @@ export class VolumeWriter {
       const isCpl = i === count - 1;
       const lsn = (firstLsn + i) as Lsn;
       const prevLsn = this.#tracker.lastSentLsnOf(pg);
-      const record = sealRecord(
+      const record = checksumRecord(
         { lsn, prevLsn, page, kind, body, isCpl, commitTimeMicros: isCpl ? commitTimeMicros : 0 },
         stream.context,
-        this.#term.crc32,
+        this.#writerEpoch.crc32,
       );
       this.#tracker.onSent(pg, lsn, prevLsn, isCpl);
       if (mustWait) waiting.push({ pg, record });
@@ -272,7 +272,7 @@ export class VolumeWriter {
   }
 
   step(event: WriterEvent, now: Now): readonly WriterEffect[] {
-    if (this.#life.isOpen) this.#apply(event, now.monotonicMs);
+    if (this.#lifecycle.isOpen) this.#apply(event, now.monotonicMs);
     const effects = this.#effects;
     this.#effects = [];
     return effects;
@@ -286,8 +286,8 @@ export class VolumeWriter {
     keep = isRelease,
   ): HeartbeatVolume | null {
     const node = this.#nodes.get(nodeId);
-    if (node === undefined || this.#life.isEndedByOthers) return null;
-    const pgs = this.#news.pgsFor(node, this.#tracker, this.#manifests.committedCount, keep);
+    if (node === undefined || this.#lifecycle.isEndedByOthers) return null;
+    const pgs = this.#updates.pgsFor(node, this.#tracker, this.#manifests.committedCount, keep);
     return { volume: this.volume, epoch: this.epoch, release: isRelease, pgs, retention, keep };
   }
 
@@ -300,7 +300,7 @@ export class VolumeWriter {
     switch (event.kind) {
       case 'flush':
         this.#configuration.propose(nowMs);
-        this.#sending.sealAll(nowMs);
+        this.#sending.closeAllBoxcars(nowMs);
         break;
       case 'hurry':
         this.#configuration.propose(nowMs);
@@ -333,7 +333,7 @@ export class VolumeWriter {
         this.#onHeartbeatReply(event.node, event.incarnation, event.grant, nowMs);
         break;
       case 'install-reply':
-        if (!this.#life.isEndedBy(event.reply.refusal)) this.#configuration.onInstallReply(event, nowMs);
+        if (!this.#lifecycle.isEndedBy(event.reply.refusal)) this.#configuration.onInstallReply(event, nowMs);
         break;
       case 'install-failed':
         this.#configuration.onInstallFailed(event, nowMs);
@@ -345,13 +345,13 @@ export class VolumeWriter {
         this.#configuration.onNotCommitted(event.version, nowMs);
         break;
       case 'manifest-refused':
-        this.#life.depose(event.promised, 'the manifest register promised a newer epoch');
+        this.#lifecycle.depose(event.promised, 'the manifest register promised a newer epoch');
         break;
       case 'tick':
         this.#onTick(nowMs);
         break;
       case 'close':
-        this.#life.close();
+        this.#lifecycle.close();
         break;
       default:
         assertNever(event, 'writer event');
@@ -380,7 +380,7 @@ export class VolumeWriter {
       this.#counting.onScl(lane, reply, nowMs);
       return;
     }
-    if (this.#life.isEndedBy(reply.refusal)) return;
+    if (this.#lifecycle.isEndedBy(reply.refusal)) return;
     this.#onRefusal(lane, reply.refusal, nowMs);
   }
 
@@ -389,7 +389,7 @@ export class VolumeWriter {
    * node may lack the manifest.
    */
   #onRefusal(lane: Lane, refusal: Refusal, nowMs: number): void {
-    lane.toldVdl = NO_LSN;
+    lane.reportedVdl = NO_LSN;
     // The boxcar predates a configuration change. It is resent once the node has installed that change.
     if (refusal.code === 'STALE_CONFIG') return;
     if (lane.isPaused(nowMs)) return;
@@ -405,9 +405,9 @@ export class VolumeWriter {
 
   #onHeartbeatReply(nodeId: NodeId, incarnation: string, grant: HeartbeatGrant, nowMs: number): void {
     if (grant.volume !== this.volume || !sameEpoch(grant.epoch, this.epoch)) return;
-    if (this.#life.isEndedBy(grant.refusal)) return;
+    if (this.#lifecycle.isEndedBy(grant.refusal)) return;
     if (grant.refusal !== null) {
-      this.#withNode(nodeId, (node) => node.forgetTold());
+      this.#withNode(nodeId, (node) => node.forgetReported());
       // The node lacks this epoch's manifest. An idle volume sends no appends that would reveal this.
       const isLacking = grant.refusal.code === 'BEHIND' || grant.refusal.code === 'NO_SEGMENT';
       if (isLacking) this.#withNode(nodeId, (node) => this.#configuration.installAgain(node, nowMs));
@@ -424,7 +424,7 @@ export class VolumeWriter {
   #onTick(nowMs: number): void {
     this.#pressure.onTick(nowMs);
     this.#configuration.onTick(nowMs);
-    this.#sending.sealAll(nowMs);
+    this.#sending.closeAllBoxcars(nowMs);
     for (const node of this.#nodes.all) {
       this.#sending.boundNode(node);
       if (!node.isUp) continue;
@@ -437,7 +437,7 @@ export class VolumeWriter {
   }
 
   /** Discards this step's effects, except durability notices and log messages, and reports the end. */
-  #onEnded(end: TermEnd): void {
+  #onEnded(end: EpochEnd): void {
     this.#effects = this.#effects.filter((effect) => effect.kind === 'durable' || effect.kind === 'log');
     this.#effects.push(end);
   }

@@ -18,20 +18,20 @@ export interface Caller extends AccessClient {
   /** The client's address, or null if it is unknown. */
   readonly from: string | null;
   /** True if another compute node authenticated and proxied the request. SQL is not proxied again. */
-  readonly isPassedOn: boolean;
+  readonly isProxied: boolean;
 }
 
 /** The client of a server that requires no token. */
 export const ANYBODY: AccessClient = { subject: '', name: 'anybody', grants: EVERYTHING, expiresAtMs: null };
 
-type ToldClient = AccessClient & Pick<Caller, 'from'>;
+type ForwardedClient = AccessClient & Pick<Caller, 'from'>;
 
 /** Encodes a client for the header of a proxied request. */
-export function tellClient({ subject, name, grants, expiresAtMs, from }: ToldClient): string {
+export function encodeClient({ subject, name, grants, expiresAtMs, from }: ForwardedClient): string {
   return Buffer.from(JSON.stringify({ subject, name, grants, expiresAtMs, from })).toString('base64url');
 }
 
 /** Decodes that header without validation, so `text` must come from a verified compute node. */
-export function toldClient(text: string): ToldClient {
-  return JSON.parse(Buffer.from(text, 'base64url').toString()) as ToldClient;
+export function decodeClient(text: string): ForwardedClient {
+  return JSON.parse(Buffer.from(text, 'base64url').toString()) as ForwardedClient;
 }

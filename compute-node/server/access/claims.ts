@@ -64,9 +64,9 @@ export function grantsOf({ p, id, a }: Claims): readonly Grant[] | null {
 function scopesOf(p: Claims): readonly Grant[] | null {
   const grants: Grant[] = [];
   for (const [scope, role] of ROLE_OF) {
-    const said = p[scope];
-    if (said == null) continue;
-    const names = isObject(said) ? (said.ns ?? []) : null;
+    const message = p[scope];
+    if (message == null) continue;
+    const names = isObject(message) ? (message.ns ?? []) : null;
     if (!Array.isArray(names)) return null;
     for (const volumes of names) if (isVolumePattern(volumes)) grants.push({ volumes, role });
   }

@@ -49,7 +49,7 @@ export class Origins {
 
   /** Throws FORBIDDEN if the request comes from a page that may not use the volumes. */
   checkVolumeRequest(request: IncomingMessage): void {
-    if (this.#hasToken || this.#allowed.has(ANY) || isOfProgram(request)) return;
+    if (this.#hasToken || this.#allowed.has(ANY) || isFromNonBrowser(request)) return;
     const { host, origin } = request.headers;
     this.#checkHost(request);
     if (origin === undefined || this.#isOwn(origin, host)) return;
@@ -66,7 +66,7 @@ export class Origins {
 
   /** Throws FORBIDDEN for pages of any other origin, with or without a token. */
   checkAdminRequest(request: IncomingMessage): void {
-    if (isOfProgram(request)) return;
+    if (isFromNonBrowser(request)) return;
     const { host, origin } = request.headers;
     if (!this.#hasToken && !this.#allowed.has(ANY)) this.#checkHost(request);
     if (origin === undefined ? !isOfOtherSite(request) : this.#isOwn(origin, host)) return;
@@ -100,7 +100,7 @@ export class Origins {
  * Returns true if the request cannot come from a browser. Browsers send an origin, at least `null`, with
  * every WebSocket and every method except GET and HEAD, even to the page's own server.
  */
-function isOfProgram({ method, headers }: IncomingMessage): boolean {
+function isFromNonBrowser({ method, headers }: IncomingMessage): boolean {
   const isPlainRead = (method === 'GET' || method === 'HEAD') && headers.upgrade === undefined;
   return headers.origin === undefined && !isPlainRead;
 }

@@ -1,6 +1,6 @@
 /** Checks that a client has the role that a request requires (src/access/needs.ts). */
 import { covers, EVERY_VOLUME, type Role, roleAt } from '../../../src/access/roles.ts';
-import { splitMoment } from '../../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { noRole } from '../../session/errors.ts';
 import type { AccessClient } from './caller.ts';
 
@@ -8,7 +8,7 @@ type Grants = Pick<AccessClient, 'grants'>;
 
 /** Throws FORBIDDEN unless the client has the role on `volume`, which is NAME or NAME@WHEN. */
 export function requireVolume({ grants }: Grants, needed: Role, volume: string): void {
-  const { name } = splitMoment(volume);
+  const { name } = splitPointInTime(volume);
   const has = roleAt(grants, name);
   if (!covers(has, needed)) throw noRole(needed, name, has);
 }

@@ -42,7 +42,7 @@ function requireNamed(
   }
 }
 
-export interface ToldRights {
+export interface RightsJson {
   /** The client's name in the audit log. */
   readonly name: string;
   /** The client's highest role on the requested volume, or on any if none was given. Null if it has none. */
@@ -58,7 +58,7 @@ export interface ToldRights {
 }
 
 /** Returns the client's rights on `volume`, or on any volume if that is null. */
-function rightsOf({ name, grants, expiresAtMs }: AccessClient, volume: string | null): ToldRights {
+function rightsOf({ name, grants, expiresAtMs }: AccessClient, volume: string | null): RightsJson {
   const role =
     volume === null
       ? (ROLES.findLast((known) => grants.some((grant) => grant.role === known)) ?? null)

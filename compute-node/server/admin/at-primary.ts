@@ -9,17 +9,20 @@ import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
 
 /** Proxies the request. `body` is null to stream it from the client. Rejects with NodeGone. */
-export type PassOn = (to: Pick<ClusterMember, 'life' | 'url'>, body: Uint8Array | null) => Promise<void>;
+export type ProxyToPrimary = (
+  to: Pick<ClusterMember, 'incarnation' | 'url'>,
+  body: Uint8Array | null,
+) => Promise<void>;
 
 export interface AdminExchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   /** Null if there are no other compute nodes. */
-  readonly passOn: PassOn | null;
+  readonly proxy: ProxyToPrimary | null;
 }
 
 /** How long to retry while the volume moves or its primary does not respond. */
-const HOLDER_TIMEOUT_MS = 15_000;
+const PRIMARY_TIMEOUT_MS = 15_000;
 const RETRY_MS = 100;
 
 /**
@@ -27,12 +30,12 @@ const RETRY_MS = 100;
  * `work` reads it itself. Work that meets a failover before it has responded is retried. Rejects as `work`
  * does, but with VOLUME_HELD only if the request cannot be proxied.
  */
-export async function atHolder(
-  { request, response, passOn }: AdminExchange,
+export async function atPrimary(
+  { request, response, proxy }: AdminExchange,
   body: JsonObject | null,
   work: () => Promise<void>,
 ): Promise<void> {
-  const untilMs = performance.now() + HOLDER_TIMEOUT_MS;
+  const untilMs = performance.now() + PRIMARY_TIMEOUT_MS;
   for (;;) {
     try {
       return await work();
@@ -44,10 +47,10 @@ export async function atHolder(
         await sleep(RETRY_MS);
         continue;
       }
-      if (passOn === null) throw error;
-      const { computeId: life, url } = error.holder;
+      if (proxy === null) throw error;
+      const { computeId: incarnation, url } = error.holder;
       try {
-        return await passOn({ life, url }, bytesOf(request, body));
+        return await proxy({ incarnation, url }, bytesOf(request, body));
       } catch (failure) {
         if (!(failure instanceof NodeGone)) throw failure;
         if (failure.mayHaveBegun) throw wentAway(failure, request);

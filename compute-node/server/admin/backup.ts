@@ -2,9 +2,9 @@
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { parseMoment } from '../../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { summaryOf } from '../../backup/archive/summary.ts';
-import type { RestoreWish } from '../../backup/restore/choose.ts';
+import type { RestoreSelection } from '../../backup/restore/choose.ts';
 import type { RebuiltState, RestoreProgress } from '../../backup/restore/messages.ts';
 import { withRebuilt } from '../../backup/restore/rebuild.ts';
 import { type BackupStatus, statusOfHeld, type VolumeBackupStatus } from '../../backup/status.ts';
@@ -12,10 +12,10 @@ import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Timeline } from '../../volumes/timelines/history.ts';
 import { flag, text } from './body.ts';
-import { closingOf, loadDatabase, refuseUnlessEmpty, tellProgress } from './files.ts';
+import { closingOf, loadDatabase, refuseUnlessEmpty, reportProgress } from './files.ts';
 import { route, Streamed } from './route.ts';
 
-const ASK_TIMEOUT_MS = 1_500;
+const REQUEST_TIMEOUT_MS = 1_500;
 
 const RESTORE = v.object({
   volume: text,
@@ -81,13 +81,13 @@ function ownBackups({ backup }: ComputeNode): { readonly volumes: readonly Volum
 /** Collects the status from all compute nodes' memory, without reading the store. Rejects with NO_BACKUP. */
 export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
   const { destination, volumes } = backupOf(node);
-  const question = { path: '/-/backup?own=true', body: null, timeoutMs: ASK_TIMEOUT_MS };
-  const [listed, answers] = await Promise.all([
+  const question = { path: '/-/backup?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const [listed, responses] = await Promise.all([
     node.remembered.ask('backed-up volumes', () => node.volumes().catch(() => null)),
-    node.remembered.ask('backups', () => node.askOthers(question).catch(() => [])),
+    node.remembered.ask('backups', () => node.requestFromOthers(question).catch(() => [])),
   ]);
-  const elsewhere = answers.flatMap((answer) =>
-    answer.status === 'fulfilled' ? (answer.value as ReturnType<typeof ownBackups>).volumes : [],
+  const elsewhere = responses.flatMap((response) =>
+    response.status === 'fulfilled' ? (response.value as ReturnType<typeof ownBackups>).volumes : [],
   );
   const held = new Map([...elsewhere, ...ownBackups(node).volumes].map((status) => [status.name, status]));
   const all = listed?.map((named) => held.get(named.name) ?? volumes.statusOfClosed(named));
@@ -109,16 +109,20 @@ async function restoreBackup(
   response: ServerResponse,
 ): Promise<void> {
   const { destination, volumes } = backupOf(node);
-  const wish: RestoreWish = { name: volume, moment: at === null ? null : parseMoment(at), id };
+  const options: RestoreSelection = {
+    name: volume,
+    pointInTime: at === null ? null : parsePointInTime(at),
+    id,
+  };
   const isThere = await refuseUnlessEmpty(node, name);
-  checkVolumeName(wish.name);
-  const isCurrent = await volumes.catchUpAnywhere(wish.name);
-  const behind = isCurrent ? [] : [`the backup of ${wish.name} is behind: see \`tidemark backup status\``];
+  checkVolumeName(options.name);
+  const isCurrent = await volumes.catchUpAnywhere(options.name);
+  const behind = isCurrent ? [] : [`the backup of ${options.name} is behind: see \`tidemark backup status\``];
   const signal = closingOf(response);
-  await tellProgress(node.underWay.begin('restore', name), response, async (tell) => {
-    const onProgress = (progress: RestoreProgress): void => tell(progress, progress.done, progress.total);
+  await reportProgress(node.underWay.begin('restore', name), response, async (notify) => {
+    const onProgress = (progress: RestoreProgress): void => notify(progress, progress.done, progress.total);
     const restored: RebuiltState = await withRebuilt(
-      { ...destination.rebuildOf(wish, signal), isChecked: check, onProgress },
+      { ...destination.rebuildOf(options, signal), isChecked: check, onProgress },
       async (rebuilt, source) => {
         const { foreignKeys, sizeBytes: total } = rebuilt;
         await loadDatabase(node, { name, isThere, foreignKeys, signal }, source, ({ doneBytes: done }) =>

@@ -8,17 +8,17 @@ import * as v from 'valibot';
 import type { AccessClient } from '../access/caller.ts';
 import { mayRead } from '../access/require.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
-import type { DiffWish } from '../../diff/differences.ts';
+import type { DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
 import type { MergeOutcome } from '../../diff/merge.ts';
 import type { RestoreOutcome } from '../../diff/restore-rows.ts';
 import {
-  type ToldDiffEvent,
-  type ToldRow,
-  type ToldNumber,
-  toldDiffEvent,
-  toldNumber,
-  toldRow,
+  type DiffEventJson,
+  type RowJson,
+  type NumberJson,
+  diffEventToJson,
+  numberToJson,
+  rowToJson,
 } from '../../diff/json.ts';
 import type { ComputeNode } from '../../node.ts';
 import { count, offByDefault, oneOf, text } from './body.ts';
@@ -41,8 +41,8 @@ export const DIFF_ROUTES = {
     }),
     handle: ({ node, body: { from, to, table = null, rowsPerTable = Number.POSITIVE_INFINITY, format } }) =>
       format === 'json'
-        ? jsonLines((isAbandoned) => toldEvents(node, { from, to, table }, rowsPerTable, isAbandoned))
-        : new Streamed((response) => tellChangeset(node, { from, to, table }, response)),
+        ? jsonLines((isAbandoned) => eventsToJson(node, { from, to, table }, rowsPerTable, isAbandoned))
+        : new Streamed((response) => sendChangeset(node, { from, to, table }, response)),
   }),
   'POST /-/merge': route({
     what: 'merges changes into a volume',
@@ -63,37 +63,37 @@ export const DIFF_ROUTES = {
     need: { body: { from: 'write' } },
     body: v.object({ from: text, select: text, overwrite: offByDefault, dryRun: offByDefault }),
     forward: 'primary',
-    handle: async ({ node, body }): Promise<ToldRestore> => {
+    handle: async ({ node, body }): Promise<RestoreJson> => {
       const outcome = await node.differences.restoreRows(body);
-      return { ...outcome, differentKeys: outcome.differentKeys.map(toldRow) };
+      return { ...outcome, differentKeys: outcome.differentKeys.map(rowToJson) };
     },
   }),
 };
 
-export interface ToldConflict extends Omit<MergeOutcome['conflicts'][number], 'key' | 'ours' | 'theirs'> {
-  readonly key: ToldRow;
-  readonly ours: ToldRow | null;
-  readonly theirs: ToldRow | null;
+export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'key' | 'ours' | 'theirs'> {
+  readonly key: RowJson;
+  readonly ours: RowJson | null;
+  readonly theirs: RowJson | null;
 }
 
-export interface ToldMerge extends Omit<MergeOutcome, 'conflicts' | 'numbers'> {
-  readonly numbers: readonly ToldNumber[];
-  readonly conflicts: readonly ToldConflict[];
+export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers'> {
+  readonly numbers: readonly NumberJson[];
+  readonly conflicts: readonly ConflictJson[];
 }
 
-export interface ToldRestore extends Omit<RestoreOutcome, 'differentKeys'> {
-  readonly differentKeys: readonly ToldRow[];
+export interface RestoreJson extends Omit<RestoreOutcome, 'differentKeys'> {
+  readonly differentKeys: readonly RowJson[];
 }
 
-async function* toldEvents(
+async function* eventsToJson(
   node: ComputeNode,
-  wish: DiffWish,
+  options: DiffOptions,
   rowsPerTable: number,
   isAbandoned: () => boolean,
-): AsyncGenerator<ToldDiffEvent | RestOfTable> {
-  for await (const event of firstRows(node.differences.compare(wish), rowsPerTable)) {
+): AsyncGenerator<DiffEventJson | RestOfTable> {
+  for await (const event of firstRows(node.differences.compare(options), rowsPerTable)) {
     if (isAbandoned()) return;
-    yield event.kind === 'rest' ? event : toldDiffEvent(event);
+    yield event.kind === 'rest' ? event : diffEventToJson(event);
   }
 }
 
@@ -101,11 +101,15 @@ async function* toldEvents(
  * Sends the diff as a changeset. Headers count what a changeset cannot express: schema changes, and rows
  * whose key contains NULL.
  */
-async function tellChangeset(node: ComputeNode, wish: DiffWish, response: ServerResponse): Promise<void> {
+async function sendChangeset(
+  node: ComputeNode,
+  options: DiffOptions,
+  response: ServerResponse,
+): Promise<void> {
   const writer = new ChangesetWriter();
   let schemaChanges = 0;
   let rows = 0;
-  for await (const event of node.differences.compare(wish)) {
+  for await (const event of node.differences.compare(options)) {
     if (event.kind === 'schema') schemaChanges += 1;
     // The rows of a dropped table need no changes of their own.
     if (event.kind !== 'row' || event.table.shapes[1] === null) continue;
@@ -123,17 +127,17 @@ async function tellChangeset(node: ComputeNode, wish: DiffWish, response: Server
   response.end(bytes);
 }
 
-function mergeResponse(outcome: MergeOutcome, client: AccessClient): ToldMerge {
+function mergeResponse(outcome: MergeOutcome, client: AccessClient): MergeJson {
   return {
     ...outcome,
     // Two clones have their base in a third volume, which the client may have no role on.
     base: mayRead(client, outcome.base.volume) ? outcome.base : { ...outcome.base, volume: HIDDEN_VOLUME },
-    numbers: outcome.numbers.map(toldNumber),
+    numbers: outcome.numbers.map(numberToJson),
     conflicts: outcome.conflicts.map((conflict) => ({
       ...conflict,
-      key: toldRow(conflict.key),
-      ours: conflict.ours && toldRow(conflict.ours),
-      theirs: conflict.theirs && toldRow(conflict.theirs),
+      key: rowToJson(conflict.key),
+      ours: conflict.ours && rowToJson(conflict.ours),
+      theirs: conflict.theirs && rowToJson(conflict.theirs),
     })),
   };
 }

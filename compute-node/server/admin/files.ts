@@ -10,13 +10,13 @@ import { receiveScratch } from '../../../src/adapters/encryption/scratch-file.ts
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { splitMoment } from '../../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName } from '../../cluster/io/directory.ts';
 import type { Engine, ImportSource, TransferProgress } from '../../engine/api.ts';
 import type { ComputeNode } from '../../node.ts';
 import { runQueries } from '../../diff/engine-side.ts';
-import { fillWithDatabase } from '../../bulk-load/load-database.ts';
-import type { OperationUnderWay } from '../../operations/running-operations.ts';
+import { bulkLoadDatabase } from '../../bulk-load/load-database.ts';
+import type { RunningOperation } from '../../operations/running-operations.ts';
 import { drained, errorBody, flagParameter } from './http.ts';
 import { route, Streamed } from './route.ts';
 
@@ -83,9 +83,9 @@ async function exportSource(
   node: ComputeNode,
   text: string,
 ): Promise<{ readonly engine: Engine; readonly lsn: Lsn; readonly release: () => void }> {
-  const { name, moment } = splitMoment(text);
-  if (moment !== null) {
-    const { engine, point, release } = await node.timelines.open(name, moment);
+  const { name, pointInTime } = splitPointInTime(text);
+  if (pointInTime !== null) {
+    const { engine, point, release } = await node.timelines.open(name, pointInTime);
     return { engine, lsn: point.lsn, release };
   }
   const { engine, log } = await node.volume(name);
@@ -125,9 +125,9 @@ async function importDatabase(
     });
     const opened = source;
     const into = { name, isThere, foreignKeys, signal: closingOf(response) };
-    await tellProgress(node.underWay.begin('import', name), response, async (tell) => {
+    await reportProgress(node.underWay.begin('import', name), response, async (notify) => {
       const { pages, lsn } = await loadDatabase(node, into, opened, (progress) =>
-        tell(progress, progress.doneBytes, progress.totalBytes),
+        notify(progress, progress.doneBytes, progress.totalBytes),
       );
       return { pages, lsn, notes: opened.notes };
     });
@@ -154,7 +154,7 @@ export async function loadDatabase(
   source: ImportSource,
   onProgress: (progress: TransferProgress) => void,
 ): Promise<{ readonly pages: number; readonly lsn: number }> {
-  if (isThere || !node.filler.isPossible || source.pages === 0) {
+  if (isThere || !node.bulkLoader.isPossible || source.pages === 0) {
     if (!isThere) await node.ensureVolume(name);
     if (foreignKeys !== undefined) await node.timelines.changeSettings(name, { foreignKeys });
     const { engine } = await node.volume(name);
@@ -162,16 +162,16 @@ export async function loadDatabase(
       throw isThere ? error : withEmptyVolume(error, name);
     });
   }
-  const filling = await node.filler.open(name, { foreignKeys });
-  const abort = (): void => void filling.abort();
+  const bulkLoad = await node.bulkLoader.open(name, { foreignKeys });
+  const abort = (): void => void bulkLoad.abort();
   signal.addEventListener('abort', abort);
   if (signal.aborted) abort();
   try {
-    const filled = await fillWithDatabase(filling, source, onProgress);
+    const filled = await bulkLoadDatabase(bulkLoad, source, onProgress);
     node.backup?.volumes.onChanged(name);
     return filled;
   } catch (error) {
-    await filling.abort();
+    await bulkLoad.abort();
     throw error;
   } finally {
     signal.removeEventListener('abort', abort);
@@ -186,10 +186,10 @@ export function closingOf(response: ServerResponse): AbortSignal {
 }
 
 /** Streams a line per step and a final line with the outcome. An earlier failure gets an error status. */
-export async function tellProgress(
-  operation: OperationUnderWay,
+export async function reportProgress(
+  operation: RunningOperation,
   response: ServerResponse,
-  work: (tell: (step: object, done: number, total: number | null) => void) => Promise<object>,
+  work: (notify: (step: object, done: number, total: number | null) => void) => Promise<object>,
 ): Promise<void> {
   const line = (value: object): void => {
     if (!response.headersSent) response.writeHead(200, { 'content-type': 'application/x-ndjson' });

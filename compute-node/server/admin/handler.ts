@@ -8,24 +8,24 @@ import { refuseUnlessMeant } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import { type AccessClient, ANYBODY } from '../access/caller.ts';
 import { requireRoles } from './access.ts';
-import { atHolder, type PassOn } from './at-primary.ts';
+import { atPrimary, type ProxyToPrimary } from './at-primary.ts';
 import { parseBody } from './body.ts';
 import { readCall } from './call.ts';
 import { readJson, sendJson } from './http.ts';
 import { type Identity, Streamed } from './route.ts';
 
-/** `passOn` proxies the request to another compute node. It is null if there are none. */
+/** `proxy` proxies the request to another compute node. It is null if there are none. */
 export type AdminHandler = (
   request: IncomingMessage,
   response: ServerResponse,
-  passOn?: PassOn | null,
+  proxy?: ProxyToPrimary | null,
   client?: AccessClient,
 ) => Promise<void>;
 
 /** Returns the handler of the admin API. The server turns its exceptions into error responses. */
 export function adminHandler(node: ComputeNode, identity: Identity): AdminHandler {
-  return async (request, response, passOn = null, client = ANYBODY) => {
-    refuseUnlessMeant(request, node.life);
+  return async (request, response, proxy = null, client = ANYBODY) => {
+    refuseUnlessMeant(request, node.incarnation);
     const { declaration, name, part, search } = readCall(request);
     await requireRoles(client, declaration.need, { name, search, request });
 
@@ -53,6 +53,6 @@ export function adminHandler(node: ComputeNode, identity: Identity): AdminHandle
     if (declaration.forward !== 'primary') return respond();
     // The primary gets the body as the client sent it, since a newer release may know more fields.
     const isEmptyPost = request.method === 'POST' && declaration.body === undefined;
-    return atHolder({ request, response, passOn }, isEmptyPost ? {} : json, respond);
+    return atPrimary({ request, response, proxy }, isEmptyPost ? {} : json, respond);
   };
 }

@@ -1,11 +1,11 @@
 /** The admin routes for a volume's history: its timeline, its commits, and resolving a point in time. */
 import type { IncomingMessage } from 'node:http';
 import { toLsn } from '../../../src/log/lsn.ts';
-import { parseMoment } from '../../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { MEANT_HEADER } from '../../cluster/io/compute-node-request.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { Commits, Timeline } from '../../volumes/timelines/history.ts';
-import type { ToldMoment } from '../../volumes/timelines/primary-access.ts';
+import type { PointInTimeJson } from '../../volumes/timelines/primary-access.ts';
 import { mayRead } from '../access/require.ts';
 import { backedUpTimes } from './backup.ts';
 import { bad } from './http.ts';
@@ -18,7 +18,7 @@ export const HISTORY_ROUTES = {
   'GET /-/volumes/NAME/moment': route({
     what: 'resolves a point in time to a read point',
     need: { volume: 'read' },
-    handle: ({ node, name, search, request }) => readMoment(node, name, search, request),
+    handle: ({ node, name, search, request }) => readPointInTime(node, name, search, request),
   }),
   'GET /-/volumes/NAME/timeline': route({
     what: 'returns the write history and the clones of the volume',
@@ -49,24 +49,28 @@ function readCommits(
   const limit = numberIn(search, 'limit') ?? DEFAULT_COMMITS;
   if (limit > MAX_COMMITS) throw bad(`"limit" must be at most ${MAX_COMMITS}`);
   return timelines.commits(volume, {
-    at: at === null ? null : parseMoment(at),
+    at: at === null ? null : parsePointInTime(at),
     before: before === null ? null : toLsn(before),
     limit,
   });
 }
 
-async function readMoment(
+async function readPointInTime(
   { timelines }: Pick<ComputeNode, 'timelines'>,
   volume: string,
   search: URLSearchParams,
   { headers }: Pick<IncomingMessage, 'headers'>,
-): Promise<ToldMoment> {
+): Promise<PointInTimeJson> {
   const at = search.get('at');
-  const moment = at === null ? null : parseMoment(at);
+  const pointInTime = at === null ? null : parsePointInTime(at);
   // Another compute node wants the primary's own response. Forwarding the request could cause a loop.
   if (headers[MEANT_HEADER] !== undefined || search.has('ago-from'))
-    return timelines.resolveHeld(volume, moment, search.get('ago-from') === 'second' ? 'second' : 'instant');
-  const { point, committedAtMicros, requiredScls } = await timelines.resolve(volume, moment);
+    return timelines.resolveHeld(
+      volume,
+      pointInTime,
+      search.get('ago-from') === 'second' ? 'second' : 'instant',
+    );
+  const { point, committedAtMicros, requiredScls } = await timelines.resolve(volume, pointInTime);
   return { ...point, committedAtMicros, requiredScls };
 }
 

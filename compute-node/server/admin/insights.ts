@@ -5,14 +5,14 @@ import {
   type InsightsReport,
   reportOf,
   type InsightsSpan,
-  type ToldInsights,
-  toldInsights,
+  type InsightsJson,
+  insightsToJson,
 } from '../../insights/report.ts';
 import type { ComputeNode } from '../../node.ts';
 import { bad } from './http.ts';
 import { route } from './route.ts';
 
-const ASK_TIMEOUT_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 const DEFAULT_MS = 15 * MINUTE_MS;
 
 export const INSIGHT_ROUTES = {
@@ -24,15 +24,15 @@ export const INSIGHT_ROUTES = {
 };
 
 async function readInsights(
-  node: Pick<ComputeNode, 'insights' | 'askOthers'>,
+  node: Pick<ComputeNode, 'insights' | 'requestFromOthers'>,
   search: URLSearchParams,
-): Promise<InsightsReport | ToldInsights> {
+): Promise<InsightsReport | InsightsJson> {
   const nowMs = Date.now();
   const toMs = timeIn(search, 'to') ?? nowMs;
   const fromMs = timeIn(search, 'from') ?? toMs - DEFAULT_MS;
   const volume = search.get('volume') || null;
   const stretch: InsightsSpan = { volume, fromMs, toMs };
-  const own = toldInsights(node.insights, stretch);
+  const own = insightsToJson(node.insights, stretch);
   if (search.get('own') === 'true') return own;
   const query = new URLSearchParams({
     own: 'true',
@@ -40,12 +40,12 @@ async function readInsights(
     to: String(toMs),
     ...(volume === null ? {} : { volume }),
   });
-  const question = { path: `/-/insights?${query}`, body: null, timeoutMs: ASK_TIMEOUT_MS };
-  const asking = node.askOthers(question).catch(() => []);
+  const question = { path: `/-/insights?${query}`, body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const requesting = node.requestFromOthers(question).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const told = await Promise.race([asking, sleep(ASK_TIMEOUT_MS, [], { ref: false })]);
-  const others = told.flatMap((answer) =>
-    answer.status === 'fulfilled' ? [answer.value as ToldInsights] : [],
+  const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
+  const others = reported.flatMap((response) =>
+    response.status === 'fulfilled' ? [response.value as InsightsJson] : [],
   );
   return reportOf([own, ...others], stretch, nowMs);
 }

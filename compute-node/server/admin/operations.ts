@@ -4,12 +4,12 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ComputeNode } from '../../node.ts';
 import type { OperationProgress } from '../../operations/nodes.ts';
 import type { ScrubProgress } from '../../operations/scrub.ts';
-import type { OperationStatus, OperationUnderWay } from '../../operations/running-operations.ts';
+import type { OperationStatus, RunningOperation } from '../../operations/running-operations.ts';
 import { route } from './route.ts';
 
 type Progress = OperationProgress | ScrubProgress;
 
-const ASK_TIMEOUT_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 
 export const OPERATION_ROUTES = {
   'GET /-/operations': route({
@@ -22,7 +22,7 @@ export const OPERATION_ROUTES = {
 };
 
 export async function* noted<Step extends Progress>(
-  operation: OperationUnderWay,
+  operation: RunningOperation,
   progress: AsyncIterable<Step>,
 ): AsyncGenerator<Step> {
   try {
@@ -53,15 +53,15 @@ export async function* noted<Step extends Progress>(
 
 /** Lists the operations of all compute nodes that respond in time, newest first. */
 async function operationsEverywhere(
-  node: Pick<ComputeNode, 'underWay' | 'askOthers'>,
+  node: Pick<ComputeNode, 'underWay' | 'requestFromOthers'>,
 ): Promise<readonly OperationStatus[]> {
-  const question = { path: '/-/operations?own=true', body: null, timeoutMs: ASK_TIMEOUT_MS };
-  const asking = node.askOthers(question).catch(() => []);
+  const question = { path: '/-/operations?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
+  const requesting = node.requestFromOthers(question).catch(() => []);
   // Without a quorum, listing the other compute nodes takes a long time.
-  const told = await Promise.race([asking, sleep(ASK_TIMEOUT_MS, [], { ref: false })]);
-  const others = told.flatMap((answer) =>
-    answer.status === 'fulfilled'
-      ? (answer.value as { readonly operations: readonly OperationStatus[] }).operations
+  const reported = await Promise.race([requesting, sleep(REQUEST_TIMEOUT_MS, [], { ref: false })]);
+  const others = reported.flatMap((response) =>
+    response.status === 'fulfilled'
+      ? (response.value as { readonly operations: readonly OperationStatus[] }).operations
       : [],
   );
   return [...node.underWay.list(), ...others].sort((a, b) => b.startedAtMicros - a.startedAtMicros);

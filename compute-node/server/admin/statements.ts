@@ -1,7 +1,7 @@
 /** The admin routes that list and kill running statements. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { type RunningPrograms, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
+import { type RunningBatches, type RunningStatement, wasRunningHere } from '../../engine/running-batches.ts';
 import type { ComputeNode } from '../../node.ts';
 import { route } from './route.ts';
 
@@ -27,12 +27,12 @@ export interface KilledStatement extends RunningStatement {
 }
 
 /** Lists the running statements, oldest first. */
-export function runningStatements(engines: readonly RunningPrograms[]): readonly RunningStatement[] {
+export function runningStatements(engines: readonly RunningBatches[]): readonly RunningStatement[] {
   return engines.flatMap((running) => running.list()).sort((a, b) => b.ageMs - a.ageMs);
 }
 
 /** Kills a statement on this node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
-async function killStatement(engines: readonly RunningPrograms[], id: string): Promise<KilledStatement> {
+async function killStatement(engines: readonly RunningBatches[], id: string): Promise<KilledStatement> {
   for (const running of engines) {
     const killed = running.kill(id);
     if (killed === null) continue;
@@ -54,7 +54,7 @@ async function killStatement(engines: readonly RunningPrograms[], id: string): P
 
 /** Kills a statement on any compute node. Rejects with STATEMENT_NOT_FOUND or STATEMENT_OVER. */
 async function killAnywhere(
-  node: Pick<ComputeNode, 'running' | 'askOthers'>,
+  node: Pick<ComputeNode, 'running' | 'requestFromOthers'>,
   id: string,
 ): Promise<KilledStatement> {
   try {
@@ -62,10 +62,13 @@ async function killAnywhere(
   } catch (error) {
     if (!isTidemarkError(error, 'STATEMENT_NOT_FOUND')) throw error;
     const path = `/-/statements/${encodeURIComponent(id)}/kill?own=true`;
-    const said = await node.askOthers({ path, body: {}, timeoutMs: 2 * END_TIMEOUT_MS }).catch(() => []);
-    for (const answer of said) if (answer.status === 'fulfilled') return answer.value as KilledStatement;
-    const over = said.find(
-      (answer) => answer.status === 'rejected' && isTidemarkError(answer.reason, 'STATEMENT_OVER'),
+    const message = await node
+      .requestFromOthers({ path, body: {}, timeoutMs: 2 * END_TIMEOUT_MS })
+      .catch(() => []);
+    for (const response of message)
+      if (response.status === 'fulfilled') return response.value as KilledStatement;
+    const over = message.find(
+      (response) => response.status === 'rejected' && isTidemarkError(response.reason, 'STATEMENT_OVER'),
     );
     throw over === undefined ? error : (over as PromiseRejectedResult).reason;
   }

@@ -30,7 +30,7 @@ export const STATUS_ROUTES = {
     handle: ({ node, search, isOwn }) => {
       const volume = search.get('volume') ?? '';
       if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
-      return node.pulse(volume, { own: isOwn });
+      return node.liveStatus(volume, { own: isOwn });
     },
   }),
   'GET /-/topology': route({

@@ -3,8 +3,8 @@
  * users write them (src/timeline/point-in-time.ts), and `source` is VOLUME or VOLUME@WHEN.
  */
 import * as v from 'valibot';
-import { parseMoment, splitMoment } from '../../../src/timeline/point-in-time.ts';
-import type { ResolvedMoment } from '../../volumes/timelines/api.ts';
+import { parsePointInTime, splitPointInTime } from '../../../src/timeline/point-in-time.ts';
+import type { ResolvedPointInTime } from '../../volumes/timelines/api.ts';
 import { count, text } from './body.ts';
 import { route } from './route.ts';
 
@@ -15,8 +15,8 @@ export const TIMELINE_ROUTES = {
     body: v.object({ source: text, name: text }),
     status: 201,
     handle: async ({ node, body }) => {
-      const { name, volume, from } = await node.timelines.clone(splitMoment(body.source), body.name);
-      return { name, volume, from: momentBody(from) };
+      const { name, volume, from } = await node.timelines.clone(splitPointInTime(body.source), body.name);
+      return { name, volume, from: pointInTimeBody(from) };
     },
   }),
   'GET /-/volumes/NAME/snapshots': route({
@@ -31,7 +31,11 @@ export const TIMELINE_ROUTES = {
     body: v.object({ name: text, at: v.optional(text) }),
     status: 201,
     handle: ({ node, name, body }) =>
-      node.timelines.createSnapshot(name, body.name, body.at === undefined ? null : parseMoment(body.at)),
+      node.timelines.createSnapshot(
+        name,
+        body.name,
+        body.at === undefined ? null : parsePointInTime(body.at),
+      ),
   }),
   'DELETE /-/volumes/NAME/snapshots/NAME': route({
     what: 'drops a snapshot',
@@ -44,8 +48,8 @@ export const TIMELINE_ROUTES = {
     need: { volume: 'branch' },
     body: v.object({ to: text }),
     handle: async ({ node, name: volume, body }) => {
-      const { name, to, undo } = await node.timelines.backtrack(volume, parseMoment(body.to));
-      return { name, to: momentBody(to), undo };
+      const { name, to, undo } = await node.timelines.backtrack(volume, parsePointInTime(body.to));
+      return { name, to: pointInTimeBody(to), undo };
     },
   }),
   'GET /-/volumes/NAME/window': route({
@@ -63,7 +67,7 @@ export const TIMELINE_ROUTES = {
 };
 
 /** Copies only the public fields, so that clients cannot come to depend on internal ones. */
-function momentBody({ name, point, committedAtMicros }: ResolvedMoment): ResolvedMoment {
+function pointInTimeBody({ name, point, committedAtMicros }: ResolvedPointInTime): ResolvedPointInTime {
   const { volume, run, lsn } = point;
   return { name, point: { volume, run, lsn }, committedAtMicros };
 }

@@ -1,8 +1,8 @@
 /** Wraps a client's connection, and writes each statement to the audit log when it has finished. */
 import type {
   EngineConnection,
-  ProgramEvent,
-  ProgramResult,
+  BatchEvent,
+  BatchResult,
   RunOptions,
   StatementDescription,
   Step,
@@ -66,9 +66,9 @@ class AuditedConnection implements EngineConnection {
     return this.#inner.holdsUpWriters;
   }
 
-  async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const outcomes = new Map<number, string | null>();
-    const onEvent = (event: ProgramEvent): void | Promise<void> => {
+    const onEvent = (event: BatchEvent): void | Promise<void> => {
       if (event.kind === 'step-end') outcomes.set(event.step, 'ok');
       if (event.kind === 'step-error') outcomes.set(event.step, event.error.code);
       if (event.kind === 'step-skipped') outcomes.set(event.step, null);
@@ -90,7 +90,7 @@ class AuditedConnection implements EngineConnection {
     }
   }
 
-  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
+  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     let outcome = 'ok';
     try {
       return await this.#inner.runScript(sql, options);

@@ -10,7 +10,7 @@ import { type AdminCall, readCall } from '../admin/call.ts';
 import { knownJson } from '../admin/http.ts';
 
 /** What is known about a request so far. */
-export interface Asked {
+export interface Requested {
   /** The client, or null if it was not authenticated. */
   client: Caller | null;
   isAdmin: boolean;
@@ -25,10 +25,10 @@ const REFUSALS: ReadonlySet<string> = new Set(['UNAUTHORIZED', 'FORBIDDEN']);
 export async function recordRequest(
   audit: AuditLog,
   request: IncomingMessage,
-  { client, isAdmin, volume, outcome }: Asked,
+  { client, isAdmin, volume, outcome }: Requested,
 ): Promise<void> {
   // The node that proxied the request audits it.
-  if (client?.isPassedOn === true) return;
+  if (client?.isProxied === true) return;
   const call = isAdmin ? tryReadCall(request) : null;
   // A GET usually only inspects the cluster, and some are polled every second.
   const isAct = call !== null && (call.declaration.audit ?? request.method !== 'GET');

@@ -4,7 +4,7 @@
  * cursor has no such limit.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { NOTHING_DONE, type ProgramEvent, SqlFailure, type StepEnd } from '../../engine/api.ts';
+import { NOTHING_DONE, type BatchEvent, SqlFailure, type StepEnd } from '../../engine/api.ts';
 import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { Part, ResultEncoding, ResultWriter } from './encoding.ts';
@@ -49,7 +49,7 @@ export class ResultCollector<T extends Part> {
     return this.#refusal;
   }
 
-  readonly onEvent = (event: ProgramEvent): void => {
+  readonly onEvent = (event: BatchEvent): void => {
     switch (event.kind) {
       case 'step-begin':
         this.#result = this.#encoding.result(event.columns);
@@ -105,7 +105,7 @@ export class ResultCollector<T extends Part> {
     );
   }
 
-  #takeRows(rows: Extract<ProgramEvent, { kind: 'rows' }>['rows']): void {
+  #takeRows(rows: Extract<BatchEvent, { kind: 'rows' }>['rows']): void {
     this.#result ??= this.#encoding.result([]);
     this.#result.add(rows);
     this.#checkSize(this.#doneBytes + this.#result.length);

@@ -2,7 +2,7 @@
  * Encodes the engine's events as the JSON of Hrana's results. Fields that Hrana does not define (statistics,
  * commit LSNs, offsets) come last, and clients ignore them.
  */
-import type { Column, ProgramEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
+import type { Column, BatchEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep, reportSqlError } from '../../session/errors.ts';
 import { encodeRow } from './encode-value.ts';
 import { type Text, text } from './long-text.ts';
@@ -64,7 +64,7 @@ export function encodeDescription(description: StatementDescription): string {
 }
 
 /** Calls `emit` for each Hrana 3 cursor entry of one event. */
-export function encodeCursorEntries(event: ProgramEvent, emit: (entry: string) => void): void {
+export function encodeCursorEntries(event: BatchEvent, emit: (entry: string) => void): void {
   switch (event.kind) {
     case 'step-begin':
       emit(`{"type":"step_begin","step":${event.step},"cols":${encodeColumns(event.columns)}}`);

@@ -1,9 +1,9 @@
 /**
- * One interface for Hrana's two encodings, JSON and Protobuf. A request handler produces an `Answer`, and an
+ * One interface for Hrana's two encodings, JSON and Protobuf. A request handler produces an `Reply`, and an
  * `Encoding` turns it into a `Part`. Both encodings decode requests into the objects of the JSON form.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { Column, ProgramEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
+import type { Column, BatchEvent, SqlValue, StatementDescription, StepEnd } from '../../engine/api.ts';
 import type { ErrorReport } from '../../session/errors.ts';
 import type { JsonObject } from './json-read.ts';
 import type { WaitingEntries } from './waiting-entries.ts';
@@ -23,15 +23,15 @@ export interface ResultWriter<T> extends Part {
 }
 
 /** The response to one request, over either HTTP or WebSocket. */
-export type Answer<T> =
+export type Reply<T> =
   | { readonly type: 'execute' | 'batch' | 'describe'; readonly result: T }
   | { readonly type: 'get_autocommit'; readonly isAutocommit: boolean }
   /** One element of `entries` may hold several entries. */
   | { readonly type: 'fetch_cursor'; readonly entries: readonly T[]; readonly done: boolean }
-  | { readonly type: PlainAnswer };
+  | { readonly type: PlainResponse };
 
 /** The response types that only confirm success. */
-export type PlainAnswer =
+export type PlainResponse =
   | 'sequence'
   | 'store_sql'
   | 'close_sql'
@@ -48,7 +48,7 @@ export interface ResultEncoding<T extends Part> {
   description(description: StatementDescription): T;
   error(error: ErrorReport): T;
   /** Calls `emit` for each cursor entry of one event. */
-  entries(event: ProgramEvent, emit: (entry: T) => void): void;
+  entries(event: BatchEvent, emit: (entry: T) => void): void;
   /** Buffers one event's entries until they are fetched. */
   waiting(entries: readonly T[]): WaitingEntries<T>;
   /** Returns the entry that ends a cursor whose whole batch failed. */
@@ -61,7 +61,7 @@ export interface HttpEncoding<T extends Part> extends ResultEncoding<T> {
   /** These decode the body of a pipeline or cursor request. Both throw BAD_REQUEST. */
   readPipeline(body: Buffer): JsonObject;
   readCursorRequest(body: Buffer): JsonObject;
-  answered(answer: Answer<T>): T;
+  answered(response: Reply<T>): T;
   failed(error: ErrorReport): T;
   pipeline(baton: string | null, results: readonly T[], lsn: Lsn): Body;
   /** Returns the start of a cursor's response, which precedes the entries. */
@@ -76,7 +76,7 @@ export interface WsEncoding<T extends Part> extends ResultEncoding<T> {
   readMessage(data: Buffer): JsonObject;
   helloOk(): string | Uint8Array;
   helloError(error: ErrorReport): string | Uint8Array;
-  responseOk(requestId: number, answer: Answer<T>, lsn: Lsn): Body;
+  responseOk(requestId: number, response: Reply<T>, lsn: Lsn): Body;
   responseError(requestId: number, error: ErrorReport): string | Uint8Array;
 }
 

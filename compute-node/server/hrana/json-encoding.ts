@@ -9,7 +9,7 @@ import {
   encodeStmtResult,
 } from './encode-result.ts';
 import { encodeRow } from './encode-value.ts';
-import type { Answer, Encoding, ResultWriter } from './encoding.ts';
+import type { Reply, Encoding, ResultWriter } from './encoding.ts';
 import { parseJsonBytes } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';
 import { ListedEntries, PackedEntries } from './waiting-entries.ts';
@@ -45,18 +45,18 @@ class JsonResult implements ResultWriter<Text> {
 }
 
 /** Encodes the `response` object. */
-export function encodeAnswer(answer: Answer<Text>): Text {
-  switch (answer.type) {
+export function encodeResponse(response: Reply<Text>): Text {
+  switch (response.type) {
     case 'execute':
     case 'batch':
     case 'describe':
-      return text`{"type":"${answer.type}","result":${answer.result}}`;
+      return text`{"type":"${response.type}","result":${response.result}}`;
     case 'get_autocommit':
-      return `{"type":"get_autocommit","is_autocommit":${answer.isAutocommit}}`;
+      return `{"type":"get_autocommit","is_autocommit":${response.isAutocommit}}`;
     case 'fetch_cursor':
-      return text`{"type":"fetch_cursor","entries":[${joined(answer.entries, ',')}],"done":${answer.done}}`;
+      return text`{"type":"fetch_cursor","entries":[${joined(response.entries, ',')}],"done":${response.done}}`;
     default:
-      return `{"type":"${answer.type}"}`;
+      return `{"type":"${response.type}"}`;
   }
 }
 
@@ -85,7 +85,7 @@ export const JSON_ENCODING: Encoding<Text> = {
   cursorType: 'application/x-ndjson',
   readPipeline: (body) => parseJsonBytes(body),
   readCursorRequest: (body) => parseJsonBytes(body),
-  answered: (answer) => text`{"type":"ok","response":${encodeAnswer(answer)}}`,
+  answered: (response) => text`{"type":"ok","response":${encodeResponse(response)}}`,
   failed: (error) => `{"type":"error","error":${encodeError(error)}}`,
   pipeline: (baton, results, lsn) =>
     text`{"baton":${JSON.stringify(baton)},"base_url":null,"results":[${joined(results, ',')}],"lsn":${lsn}}`,
@@ -96,9 +96,9 @@ export const JSON_ENCODING: Encoding<Text> = {
   readMessage: (data) => parseJsonBytes(data),
   helloOk: () => '{"type":"hello_ok"}',
   helloError: (error) => `{"type":"hello_error","error":${encodeError(error)}}`,
-  responseOk: (requestId, answer, lsn) => {
+  responseOk: (requestId, response, lsn) => {
     const tail = lsn === NO_LSN ? '}' : `,"lsn":${lsn}}`;
-    return text`{"type":"response_ok","request_id":${requestId},"response":${encodeAnswer(answer)}${tail}`;
+    return text`{"type":"response_ok","request_id":${requestId},"response":${encodeResponse(response)}${tail}`;
   },
   responseError: (requestId, error) =>
     `{"type":"response_error","request_id":${requestId},"error":${encodeError(error)}}`,

@@ -4,7 +4,7 @@
  * JSON, blobs `{"base64"}`.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import type { ProgramEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
+import type { BatchEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { CollectOptions } from './collect-result.ts';
 import { beyondFloats, decodeBlob, int64 } from './decode-value.ts';
@@ -112,7 +112,7 @@ export class LegacyCollector {
     return this.#refusal;
   }
 
-  readonly onEvent = (event: ProgramEvent): void => {
+  readonly onEvent = (event: BatchEvent): void => {
     switch (event.kind) {
       case 'step-begin':
         this.#columns = event.columns.map(({ name }) => JSON.stringify(name)).join(',');

@@ -3,10 +3,10 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { assertNever } from '../../../src/base/assert.ts';
 import type { Statement, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
-import type { ProgramRequest, SessionStream } from '../../session/session-stream.ts';
+import type { BatchRequest, SessionStream } from '../../session/session-stream.ts';
 import { failureOf, ResultCollector } from './collect-result.ts';
 import { type DecodeContext, decodeBatch, decodeSql, decodeStmt } from './decode-stmt.ts';
-import type { Answer, Part, ResultEncoding } from './encoding.ts';
+import type { Reply, Part, ResultEncoding } from './encoding.ts';
 import type { JsonObject } from './json-read.ts';
 import type { ResponseAccount } from './response-budget.ts';
 import { requireVersion } from './version.ts';
@@ -48,11 +48,11 @@ export interface PerformContext<T extends Part> {
   readonly consistency: Consistency;
   readonly account: ResponseAccount;
   readonly maxResponseBytes: number;
-  readonly beforeStart?: ProgramRequest['beforeStart'];
+  readonly beforeStart?: BatchRequest['beforeStart'];
 }
 
 export interface Performed<T> {
-  readonly answer: Answer<T>;
+  readonly answer: Reply<T>;
   /** The LSN that the result depends on, or NO_LSN if there is none. */
   readonly lsn: Lsn;
 }

@@ -5,13 +5,15 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { readBody } from '../hrana/http-body.ts';
 import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
-import { passSocket } from '../peers/proxy-socket.ts';
+import { proxySocket } from '../peers/proxy-socket.ts';
 import { NEARBY } from './routes.ts';
 import type { ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
 /** Returns the compute nodes with a label, or null if this node has it. */
-export type FindLabelled = (label: string) => Promise<readonly Pick<ClusterMember, 'life' | 'url'>[] | null>;
+export type FindLabelled = (
+  label: string,
+) => Promise<readonly Pick<ClusterMember, 'incarnation' | 'url'>[] | null>;
 
 /**
  * Proxies a request to a labeled node, or returns false if this node should handle it. `body` is null if it
@@ -19,19 +21,19 @@ export type FindLabelled = (label: string) => Promise<readonly Pick<ClusterMembe
  * OUTCOME_UNKNOWN.
  */
 export async function passToLabel(
-  { findLabelled, passingOn, limits }: ServerContext,
+  { findLabelled, requestProxy, limits }: ServerContext,
   { place, caller }: VolumeCall,
   body: Uint8Array | null,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<boolean> {
-  if (place === null || place === NEARBY || caller.isPassedOn) return false;
+  if (place === null || place === NEARBY || caller.isProxied) return false;
   const nodes = await findLabelled(place);
   if (nodes === null) return false;
   // Buffer the whole body, because the first node may not respond.
   const whole = body ?? (await readBody(request, limits.maxRequestBytes));
   return atOneOf(place, nodes, (to) =>
-    passingOn.pass({ to, client: caller, body: whole, request, response }),
+    requestProxy.pass({ to, client: caller, body: whole, request, response }),
   );
 }
 
@@ -45,14 +47,14 @@ export async function passSocketToLabel(
 ): Promise<boolean> {
   const { secret } = await member();
   return atOneOf(label, await findLabelled(label), (to) =>
-    passSocket(to, secret, tls, request, socket, head),
+    proxySocket(to, secret, tls, request, socket, head),
   );
 }
 
 async function atOneOf(
   label: string,
   nodes: Awaited<ReturnType<FindLabelled>>,
-  pass: (to: Pick<ClusterMember, 'life' | 'url'>) => Promise<void>,
+  pass: (to: Pick<ClusterMember, 'incarnation' | 'url'>) => Promise<void>,
 ): Promise<boolean> {
   if (nodes === null) return false;
   const first = Math.floor(Math.random() * nodes.length);

@@ -25,7 +25,7 @@ export interface BatonClaim {
   /** If the stream is gone, a new one may take its place. */
   readonly isReplaceable: boolean;
   /** The compute node that has the stream, or null if it is this one. */
-  readonly elsewhere: Pick<ClusterMember, 'life' | 'url'> | null;
+  readonly elsewhere: Pick<ClusterMember, 'incarnation' | 'url'> | null;
 }
 
 export class Batons {
@@ -34,7 +34,7 @@ export class Batons {
 
   constructor(member: ClusterMember) {
     this.#key = keyFor(member, 'batons');
-    this.#home = Buffer.from(`${member.life}\n${member.url}`);
+    this.#home = Buffer.from(`${member.incarnation}\n${member.url}`);
   }
 
   write({ stream, turn, isReplaceable }: Omit<BatonClaim, 'elsewhere'>, subject: string): string {
@@ -70,9 +70,9 @@ export class Batons {
   }
 }
 
-function memberIn(home: string): Pick<ClusterMember, 'life' | 'url'> {
-  const [life = '', url = ''] = home.split('\n');
-  return { life, url };
+function memberIn(home: string): Pick<ClusterMember, 'incarnation' | 'url'> {
+  const [incarnation = '', url = ''] = home.split('\n');
+  return { incarnation, url };
 }
 
 export function invalidBaton(): SessionError {

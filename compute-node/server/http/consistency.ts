@@ -37,13 +37,13 @@ export function consistencyOf(
   return chooseConsistency((name) => headers[name], call, defaults);
 }
 
-/** `said` returns the client's value for a setting, or null or undefined if it gave none. */
+/** `message` returns the client's value for a setting, or null or undefined if it gave none. */
 export function chooseConsistency(
-  said: (name: (typeof CONSISTENCY_WORDS)[number]) => unknown,
+  message: (name: (typeof CONSISTENCY_WORDS)[number]) => unknown,
   { volume, place }: Pick<VolumeCall, 'volume' | 'place'>,
   defaults: DefaultConsistencies,
 ): Consistency {
-  const [level, minLsn, staleness] = CONSISTENCY_WORDS.map(said);
+  const [level, minLsn, staleness] = CONSISTENCY_WORDS.map(message);
   if (level != null) return withMaxStaleness(parseConsistency(level, minLsn), staleness);
   const usual = defaults.find(({ volumes }) => matchesVolume(volumes, volume))?.consistency ?? STRONG;
   // A client that picks the node to read from, or allows staleness, does not want to wait for the primary.

@@ -4,7 +4,7 @@
  * writer lock.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ProgramEvent, Step } from '../../engine/api.ts';
+import type { BatchEvent, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError } from '../../session/errors.ts';
 import type { SessionStream } from '../../session/session-stream.ts';
@@ -47,12 +47,12 @@ export async function handleCursor<T extends Part>(
     throw error;
   }
   // Queue the batch on the stream before the next baton can take the stream.
-  const done = streamProgram(context, encoding, taken.stream, steps, consistency, response);
+  const done = streamBatch(context, encoding, taken.stream, steps, consistency, response);
   context.httpStreams.rest(taken);
   await done;
 }
 
-async function streamProgram<T extends Part>(
+async function streamBatch<T extends Part>(
   context: ServerContext,
   encoding: HttpEncoding<T>,
   stream: SessionStream,
@@ -65,7 +65,7 @@ async function streamProgram<T extends Part>(
     if (!response.writableFinished) stopper.abort();
   });
   if (response.destroyed) stopper.abort();
-  const onEvent = (event: ProgramEvent): void | Promise<void> => {
+  const onEvent = (event: BatchEvent): void | Promise<void> => {
     if (response.destroyed) return;
     const entries: T[] = [];
     encoding.entries(event, (entry) => entries.push(entry));

@@ -1,7 +1,7 @@
 /** Dispatches the HTTP requests for a volume to their endpoints. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { roleForPath, type VolumePath } from '../../../src/access/needs.ts';
-import { splitMoment } from '../../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
 import { mayRead, requireVolume } from '../access/require.ts';
 import { passToLabel } from './at-label.ts';
@@ -57,7 +57,7 @@ async function greet(
   _request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { name } = splitMoment(volume);
+  const { name } = splitPointInTime(volume);
   if (name !== DEFAULT_VOLUME && mayRead(caller, name) && !(await hasVolume(name))) {
     throw new SessionError(
       'VOLUME_NOT_FOUND',

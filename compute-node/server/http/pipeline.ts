@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { DecodeContext } from '../hrana/decode-stmt.ts';
-import type { HttpEncoding, Part, PlainAnswer } from '../hrana/encoding.ts';
+import type { HttpEncoding, Part, PlainResponse } from '../hrana/encoding.ts';
 import { releaseWhenTaken } from './account.ts';
 import { readBody } from '../hrana/http-body.ts';
 import { consistencyOf } from './consistency.ts';
@@ -29,7 +29,7 @@ import type { VolumeCall } from './volume-call.ts';
 type PipelineRequest =
   | { readonly kind: 'perform'; readonly request: StreamRequest }
   /** The request is already handled, because it needs no database. */
-  | { readonly kind: 'answered'; readonly type: PlainAnswer }
+  | { readonly kind: 'answered'; readonly type: PlainResponse }
   | { readonly kind: 'refused'; readonly error: SessionError };
 
 interface Pipeline {
@@ -64,8 +64,8 @@ export async function handlePipeline<T extends Part>(
     for (const entry of requests) {
       let result: T;
       try {
-        const performed = await performEntry<T>(entry, taken, (asked) =>
-          performStreamRequest(taken.stream, asked, {
+        const performed = await performEntry<T>(entry, taken, (requested) =>
+          performStreamRequest(taken.stream, requested, {
             encoding,
             consistency,
             account,

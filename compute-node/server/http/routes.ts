@@ -4,7 +4,7 @@
  * compute node that receives the request, and `/NAME~LABEL/…` on one with that label.
  */
 import { RESERVED_VOLUME_NAMES, VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { splitMoment } from '../../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SessionError } from '../../session/errors.ts';
 import { normalizeTarget } from '../transport/request-target.ts';
 
@@ -55,7 +55,7 @@ function volumeAndPlace(segment: string): { readonly volume: string; readonly pl
   const text = decoded(segment);
   const parts = /^([^~@]*)~([^@]*)(.*)$/s.exec(text);
   if (parts === null) return { volume: checkedName(text) };
-  const [, name = '', place = '', moment = ''] = parts;
+  const [, name = '', place = '', pointInTime = ''] = parts;
   if (!LABEL_PATTERN.test(place)) {
     throw new SessionError(
       'BAD_NAME',
@@ -63,7 +63,7 @@ function volumeAndPlace(segment: string): { readonly volume: string; readonly pl
       'use /VOLUME~read/, or /VOLUME~LABEL/ with the label of a compute node',
     );
   }
-  return { volume: checkedName(name + moment), place };
+  return { volume: checkedName(name + pointInTime), place };
 }
 
 function decoded(segment: string): string {
@@ -75,7 +75,7 @@ function decoded(segment: string): string {
 }
 
 function checkedName(text: string): string {
-  const { name } = splitMoment(text);
+  const { name } = splitPointInTime(text);
   if (!VOLUME_NAME_PATTERN.test(name)) {
     throw new SessionError(
       'BAD_NAME',

@@ -12,7 +12,7 @@ import type { HranaLimits } from '../transport/limits.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
 import type { Origins } from '../access/origins.ts';
 import type { ClusterMember } from '../peers/member.ts';
-import type { PassingOn } from '../peers/proxy-request.ts';
+import type { RequestProxy } from '../peers/proxy-request.ts';
 import type { ResponseBudget } from '../hrana/response-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
@@ -23,7 +23,7 @@ export interface ServerContext {
   readonly member: () => Promise<ClusterMember>;
   readonly findLabelled: FindLabelled;
   readonly hasVolume: HasVolume;
-  readonly passingOn: PassingOn;
+  readonly requestProxy: RequestProxy;
   readonly resolveVolume: ResolveVolume;
   /** Null if TLS is disabled. */
   readonly tls: Tls | null;

@@ -36,14 +36,14 @@ export async function handleV1(
     sqls: new StoredSql(context.sessions.limits),
     maxConditionDepth: context.limits.maxConditionDepth,
   };
-  const asked: StreamRequest =
+  const requested: StreamRequest =
     endpoint === 'execute'
       ? { kind: 'execute', statement: decodeStmt(body.stmt, decode) }
       : { kind: 'batch', steps: decodeBatch(body.batch, decode) };
   const account = context.budget.account();
   try {
     const { answer, lsn } = await onFreshStream(context, call, response, (stream) =>
-      performStreamRequest(stream, asked, {
+      performStreamRequest(stream, requested, {
         encoding: JSON_ENCODING,
         consistency,
         account,

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { assert } from '../../../src/base/assert.ts';
 import type { EngineConnection, Step } from '../../engine/api.ts';
 import { firstWords } from '../../engine/sql/words.ts';
-import { isReadProgram } from '../../peers/classify-batch.ts';
+import { isReadRequest } from '../../peers/classify-batch.ts';
 import { SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
 import type { Sessions } from '../../session/sessions.ts';
@@ -18,7 +18,7 @@ import type { ClusterMember } from '../peers/member.ts';
 
 /** How long an expired stream is remembered, so that its client gets STREAM_EXPIRED. */
 const REMEMBER_EXPIRED_MS = 10 * 60_000;
-const MAX_REMEMBERED = 10_000;
+const MAX_CACHED = 10_000;
 /** Outside a transaction, these statements leave nothing on a connection but its write counts. */
 const STATELESS = new Set(['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']);
 
@@ -163,7 +163,7 @@ export class HttpStreams {
     this.#entries.delete(id);
     timer?.cancel();
     if (hadReplaceableBaton) this.#ended.add(id);
-    if (this.#ended.size > MAX_REMEMBERED) this.#ended.delete(this.#ended.values().next().value as bigint);
+    if (this.#ended.size > MAX_CACHED) this.#ended.delete(this.#ended.values().next().value as bigint);
     await taken.stream.close();
   }
 
@@ -193,7 +193,7 @@ export class HttpStreams {
 
   #expire(entry: KeptStream): void {
     this.#entries.delete(entry.id);
-    if (this.#expired.size < MAX_REMEMBERED) {
+    if (this.#expired.size < MAX_CACHED) {
       this.#expired.set(
         entry.id,
         this.#sessions.timers.after(REMEMBER_EXPIRED_MS, () => this.#expired.delete(entry.id)),
@@ -223,6 +223,6 @@ export class HttpStreams {
 function isStateless(steps: readonly Step[]): boolean {
   return (
     steps.every(({ statement }) => STATELESS.has(firstWords(statement.sql, 1)[0] ?? '')) ||
-    isReadProgram(steps)
+    isReadRequest(steps)
   );
 }

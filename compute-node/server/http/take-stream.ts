@@ -8,7 +8,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { SessionError } from '../../session/errors.ts';
-import { transactionWord } from '../../session/transaction-effect.ts';
+import { transactionEffect } from '../../session/transaction-effect.ts';
 import { connector } from '../../session/volume-sessions.ts';
 import { passToLabel } from './at-label.ts';
 import type { BatonClaim } from './baton.ts';
@@ -43,11 +43,10 @@ export async function takeStream(
     taken?.stream.acknowledge();
     if (taken !== null) return taken;
   } else if (claim !== null) {
-    if (!caller.isPassedOn && (await passOn(context, call, claim.elsewhere, bytes, request, response)))
+    if (!caller.isProxied && (await proxy(context, call, claim.elsewhere, bytes, request, response)))
       return null;
     // A request is forwarded with another node's baton only to replace its stream at a labeled node.
-    if (!(claim.isReplaceable || endsTransaction) || (caller.isPassedOn && place === null))
-      throw streamLost();
+    if (!(claim.isReplaceable || endsTransaction) || (caller.isProxied && place === null)) throw streamLost();
   }
   if (await passToLabel(context, call, bytes, request, response)) return null;
   const connect = connector(context.resolveVolume, volume, {
@@ -71,8 +70,8 @@ export function endQuietly(context: ServerContext, taken: HttpStream): void {
 }
 
 /** Proxies the request. Returns false if the node is gone and has not received it. */
-async function passOn(
-  { passingOn, logger }: ServerContext,
+async function proxy(
+  { requestProxy, logger }: ServerContext,
   { caller }: VolumeCall,
   to: NonNullable<BatonClaim['elsewhere']>,
   body: Uint8Array,
@@ -80,7 +79,7 @@ async function passOn(
   response: ServerResponse,
 ): Promise<boolean> {
   try {
-    await passingOn.pass({ to, client: caller, body, request, response });
+    await requestProxy.pass({ to, client: caller, body, request, response });
     return true;
   } catch (error) {
     if (!(error instanceof NodeGone)) throw error;
@@ -99,7 +98,7 @@ function beginsWithRollback(body: JsonObject): boolean {
   };
   const first = (Array.isArray(body.requests) ? body.requests[0] : body) as Request | null | undefined;
   const sql = (first?.batch?.steps?.[0]?.stmt ?? first?.stmt ?? first)?.sql;
-  return typeof sql === 'string' && transactionWord(sql) === 'rollback';
+  return typeof sql === 'string' && transactionEffect(sql) === 'rollback';
 }
 
 function streamLost(): SessionError {

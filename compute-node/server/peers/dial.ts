@@ -4,7 +4,7 @@ import { json } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { rest } from '../../../src/adapters/guest.ts';
 import type { Logger } from '../../../src/adapters/logger.ts';
-import type { FromHolder, Peer, PeerChannel, ToHolder } from '../../peers/messages.ts';
+import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../peers/messages.ts';
 import { type Dial, PeerUnreachable } from '../../peers/links.ts';
 import { PEER_PATH, peerHeaders } from '../../peers/peer-key.ts';
 import { MAX_PEER_MESSAGE_BYTES, SocketChannel } from './socket-channel.ts';
@@ -13,7 +13,7 @@ import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
 /** These errors mean that no process listens at the address any more. */
-const NOBODY = new Set(['ECONNREFUSED', 'ECONNRESET']);
+const NO_LISTENER_CODES = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
 export function dialBy(secret: () => Promise<string>, tls: Tls | null, logger: Logger): Dial {
   const agents = new PeerAgents(tls, {}, HANDSHAKE_TIMEOUT_MS);
@@ -25,7 +25,7 @@ function connect(
   agents: PeerAgents,
   headers: Readonly<Record<string, string>>,
   logger: Logger,
-): Promise<PeerChannel<ToHolder, FromHolder>> {
+): Promise<PeerChannel<ToPrimary, FromPrimary>> {
   if (!URL.canParse(peer.url) || !/^https?:/.test(peer.url)) {
     return Promise.reject(new PeerUnreachable(peer, false, new Error('it does not accept connections')));
   }
@@ -39,14 +39,14 @@ function connect(
       maxPayload: MAX_PEER_MESSAGE_BYTES,
       perMessageDeflate: false,
     });
-    const channel = new SocketChannel<ToHolder, FromHolder>(socket, logger);
+    const channel = new SocketChannel<ToPrimary, FromPrimary>(socket, logger);
     socket.once('upgrade', (response) => {
       channel.transport = response.socket;
       rest(response.socket);
     });
     socket.once('open', () => resolve(channel));
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      reject(new PeerUnreachable(peer, NOBODY.has(error.code ?? ''), error));
+      reject(new PeerUnreachable(peer, NO_LISTENER_CODES.has(error.code ?? ''), error));
     });
     // Any status but 503 means that another incarnation, or an unrelated server, has the address now.
     socket.once('unexpected-response', async (request, response) => {

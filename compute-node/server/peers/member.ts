@@ -3,7 +3,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 
 export interface ClusterMember {
   /** This process's incarnation (cluster/incarnation.ts). */
-  readonly life: string;
+  readonly incarnation: string;
   /** The URL at which the other compute nodes reach it. */
   readonly url: string;
   /** The secret that only the cluster's compute nodes share. */
@@ -12,7 +12,7 @@ export interface ClusterMember {
 
 /** Returns the identity of a server that has no peers. */
 export function loneMember(): ClusterMember {
-  return { life: 'alone', url: '', secret: randomBytes(32).toString('base64url') };
+  return { incarnation: 'alone', url: '', secret: randomBytes(32).toString('base64url') };
 }
 
 /** Derives a separate key per purpose, so that an HMAC made for one purpose is invalid for any other. */

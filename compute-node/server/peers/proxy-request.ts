@@ -7,8 +7,8 @@
 import type { ClientRequest, IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { nameOfLife } from '../../cluster/incarnation.ts';
-import { type AccessClient, type Caller, tellClient } from '../access/caller.ts';
+import { nameOfIncarnation } from '../../cluster/incarnation.ts';
+import { type AccessClient, type Caller, encodeClient } from '../access/caller.ts';
 import { CONSISTENCY_WORDS } from '../../session/consistency.ts';
 import type { ClusterMember } from './member.ts';
 import { ANSWERED_BY, CLIENT, peerHeaders } from '../../peers/peer-key.ts';
@@ -34,10 +34,10 @@ const KEPT_BACK = new Set([ANSWERED_BY, 'connection', 'keep-alive', 'transfer-en
  * Calls `onLost` when the other compute node is gone, and returns a function to stop watching. The socket
  * cannot show this: a machine that loses power closes no connection, and a statement may be silent for long.
  */
-export type Watch = (to: PassedOn['to'], onLost: () => void) => () => void;
+export type Watch = (to: ProxiedRequest['to'], onLost: () => void) => () => void;
 
-export interface PassedOn {
-  readonly to: Pick<ClusterMember, 'life' | 'url'>;
+export interface ProxiedRequest {
+  readonly to: Pick<ClusterMember, 'incarnation' | 'url'>;
   readonly client: AccessClient & Pick<Caller, 'from'>;
   /** The body, or null to stream it from the client. */
   readonly body: Uint8Array | null;
@@ -53,9 +53,9 @@ export class NodeGone extends Error {
   /** True if the other node may have received the request. */
   readonly mayHaveBegun: boolean;
 
-  constructor({ life, url }: PassedOn['to'], mayHaveBegun: boolean, cause: unknown) {
+  constructor({ incarnation, url }: ProxiedRequest['to'], mayHaveBegun: boolean, cause: unknown) {
     const why = cause instanceof Error ? ` (${cause.message})` : '';
-    super(`compute node ${nameOfLife(life)} is no longer reachable at ${url}${why}`, { cause });
+    super(`compute node ${nameOfIncarnation(incarnation)} is no longer reachable at ${url}${why}`, { cause });
     this.mayHaveBegun = mayHaveBegun;
   }
 
@@ -69,7 +69,7 @@ export class NodeGone extends Error {
   }
 }
 
-export class PassingOn {
+export class RequestProxy {
   readonly #member: () => Promise<ClusterMember>;
   readonly #watch: Watch;
   readonly #keptAlive: PeerAgents;
@@ -83,22 +83,22 @@ export class PassingOn {
   }
 
   /** Resolves when the response is sent or the client is gone. Rejects with NodeGone if none arrives. */
-  async pass(passed: PassedOn): Promise<void> {
+  async pass(passed: ProxiedRequest): Promise<void> {
     const { to, response, onOutcome } = passed;
     const { secret, url } = await this.#member();
     // A target with this node's own URL is an earlier incarnation, which has ended.
     if (to.url === url || !/^https?:/.test(to.url)) throw new NodeGone(to, false, null);
-    const answer = await this.#ask(passed, secret, false);
-    if (answer === null) return onOutcome?.('OUTCOME_UNKNOWN');
-    for (const [name, value] of Object.entries(answer.headers)) {
+    const reply = await this.#request(passed, secret, false);
+    if (reply === null) return onOutcome?.('OUTCOME_UNKNOWN');
+    for (const [name, value] of Object.entries(reply.headers)) {
       if (value !== undefined && !KEPT_BACK.has(name)) response.setHeader(name, value);
     }
     if (!canSendTrailers(response)) response.removeHeader('trailer');
-    response.writeHead(answer.statusCode ?? 502);
-    const outcome = onOutcome === undefined ? null : watchOutcome(answer);
+    response.writeHead(reply.statusCode ?? 502);
+    const outcome = onOutcome === undefined ? null : watchOutcome(reply);
     try {
-      await pipeline(answer, response, { end: false });
-      if (Object.keys(answer.trailers).length > 0) response.addTrailers(answer.trailers as Trailers);
+      await pipeline(reply, response, { end: false });
+      if (Object.keys(reply.trailers).length > 0) response.addTrailers(reply.trailers as Trailers);
       response.end();
     } catch {
       // One side disconnected. The client must see that the response is incomplete.
@@ -113,12 +113,15 @@ export class PassingOn {
   }
 
   /** Returns null if the client is gone. `isAgain` marks a retry: the node may have had the request. */
-  #ask(passed: PassedOn, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
+  #request(passed: ProxiedRequest, secret: string, isAgain: boolean): Promise<IncomingMessage | null> {
     const { to, client, body, request, response } = passed;
     const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
     // A streamed body cannot be sent twice, so it gets a new connection, which cannot be stale.
     const agents = body === null ? this.#usedOnce : this.#keptAlive;
-    const headers: Record<string, string> = { ...peerHeaders(secret, to.life), [CLIENT]: tellClient(client) };
+    const headers: Record<string, string> = {
+      ...peerHeaders(secret, to.incarnation),
+      [CLIENT]: encodeClient(client),
+    };
     for (const name of body === null ? [...PASSED_HEADERS, ...BODY_HEADERS] : PASSED_HEADERS) {
       const value = request.headers[name];
       if (typeof value === 'string') headers[name] = value;
@@ -126,52 +129,52 @@ export class PassingOn {
     if (body !== null) headers['content-length'] = String(body.byteLength);
     return new Promise((resolve, reject) => {
       let isConnected = false;
-      const asked = agents.request(url, { method: request.method ?? 'GET', headers });
+      const requested = agents.request(url, { method: request.method ?? 'GET', headers });
       const onConnected = (): void => {
         isConnected = true;
-        if (body === null) sendOn(request, asked);
+        if (body === null) sendOn(request, requested);
       };
-      asked.on('socket', (socket) => {
+      requested.on('socket', (socket) => {
         if (!socket.connecting) return onConnected();
         const late = setTimeout(
-          () => asked.destroy(new Error('it does not accept connections')),
+          () => requested.destroy(new Error('it does not accept connections')),
           CONNECT_TIMEOUT_MS,
         );
         socket.once('connect', onConnected);
         for (const event of ['connect', 'close']) socket.once(event, () => clearTimeout(late));
       });
-      const stop = this.#watch(to, () => asked.destroy(new Error('it stopped responding')));
-      asked.once('close', stop);
-      asked.on('response', (answer) => {
-        if (answer.headers[ANSWERED_BY] === encodeURIComponent(to.life)) return resolve(answer);
-        answer.destroy();
+      const stop = this.#watch(to, () => requested.destroy(new Error('it stopped responding')));
+      requested.once('close', stop);
+      requested.on('response', (response) => {
+        if (response.headers[ANSWERED_BY] === encodeURIComponent(to.incarnation)) return resolve(response);
+        response.destroy();
         reject(new NodeGone(to, isAgain, new Error('a different process responds at that address')));
       });
-      asked.on('error', (error: NodeJS.ErrnoException) => {
+      requested.on('error', (error: NodeJS.ErrnoException) => {
         if (response.closed) return;
         // A live node closes a connection without responding only if it was idle, so a retry is safe.
-        const isStale = asked.reusedSocket && !isAgain && ENDED.has(error.code ?? '');
-        if (isStale) resolve(this.#ask(passed, secret, true));
+        const isStale = requested.reusedSocket && !isAgain && ENDED.has(error.code ?? '');
+        if (isStale) resolve(this.#request(passed, secret, true));
         else reject(new NodeGone(to, isAgain || isConnected, error));
       });
       const onGone = (): void => {
         if (response.writableFinished) return;
-        asked.destroy();
+        requested.destroy();
         resolve(null);
       };
       response.once('close', onGone);
       if (response.closed) onGone();
-      else if (body === null) asked.flushHeaders();
-      else asked.end(body);
+      else if (body === null) requested.flushHeaders();
+      else requested.end(body);
     });
   }
 }
 
 type Trailers = Readonly<Record<string, string>>;
 
-function sendOn(request: IncomingMessage, asked: ClientRequest): void {
+function sendOn(request: IncomingMessage, requested: ClientRequest): void {
   request.setTimeout(MAX_SILENCE_MS);
-  pipeline(request, asked)
-    .catch((error: Error) => asked.destroy(error))
+  pipeline(request, requested)
+    .catch((error: Error) => requested.destroy(error))
     .finally(() => request.setTimeout(0));
 }

@@ -9,8 +9,8 @@ import type { Tls } from '../../../src/adapters/tls/tls.ts';
 import { PeerAgents } from '../../../src/adapters/tls/agents.ts';
 
 /** Resolves once the two sockets are joined. Rejects with NodeGone, leaving `socket` untouched. */
-export function passSocket(
-  to: Pick<ClusterMember, 'life' | 'url'>,
+export function proxySocket(
+  to: Pick<ClusterMember, 'incarnation' | 'url'>,
   secret: string,
   tls: Tls | null,
   request: IncomingMessage,
@@ -19,7 +19,7 @@ export function passSocket(
 ): Promise<void> {
   const url = new URL(normalizeTarget(request.url ?? '/'), to.url);
   const headers: Record<string, string> = {
-    ...peerHeaders(secret, to.life),
+    ...peerHeaders(secret, to.incarnation),
     [CLIENT_ADDRESS]: request.socket.remoteAddress ?? '',
     connection: 'upgrade',
     upgrade: 'websocket',
@@ -28,15 +28,15 @@ export function passSocket(
     if (name.startsWith('sec-websocket-') && typeof value === 'string') headers[name] = value;
   }
   return new Promise((resolve, reject) => {
-    const asked = new PeerAgents(tls).request(url, { headers, timeout: CONNECT_TIMEOUT_MS });
+    const requested = new PeerAgents(tls).request(url, { headers, timeout: CONNECT_TIMEOUT_MS });
     const fail = (cause: Error): void => {
-      asked.destroy();
+      requested.destroy();
       reject(new NodeGone(to, false, cause));
     };
-    asked.on('timeout', () => fail(new Error('it does not respond')));
-    asked.on('error', fail);
-    asked.on('response', ({ statusCode }) => fail(new Error(`status ${statusCode}`)));
-    asked.on('upgrade', ({ rawHeaders }, behind, first) => {
+    requested.on('timeout', () => fail(new Error('it does not respond')));
+    requested.on('error', fail);
+    requested.on('response', ({ statusCode }) => fail(new Error(`status ${statusCode}`)));
+    requested.on('upgrade', ({ rawHeaders }, behind, first) => {
       behind.setTimeout(0);
       const lines = rawHeaders.map((text, i) => (i % 2 === 0 ? `${text}: ` : `${text}\r\n`));
       socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`);
@@ -45,7 +45,7 @@ export function passSocket(
       joined(socket, behind);
       resolve();
     });
-    asked.end();
+    requested.end();
   });
 }
 

@@ -10,17 +10,17 @@ interface LastLine {
 }
 
 /** Call it just before piping the response. Afterwards the result returns `ok` or the error's code. */
-export function watchOutcome(answer: IncomingMessage): () => string {
+export function watchOutcome(response: IncomingMessage): () => string {
   let tail = Buffer.alloc(0);
-  if (answer.headers['content-type']?.includes('json') === true) {
-    answer.on('data', (chunk: Buffer) => {
+  if (response.headers['content-type']?.includes('json') === true) {
+    response.on('data', (chunk: Buffer) => {
       tail = Buffer.concat([tail, chunk]).subarray(-TAIL_BYTES);
     });
   }
   return () => {
-    if (!answer.complete) return 'OUTCOME_UNKNOWN';
+    if (!response.complete) return 'OUTCOME_UNKNOWN';
     const last = lastLineOf(tail.toString());
-    return (answer.statusCode ?? 500) >= 400 ? (last?.code ?? 'INTERNAL') : (last?.error?.code ?? 'ok');
+    return (response.statusCode ?? 500) >= 400 ? (last?.code ?? 'INTERNAL') : (last?.error?.code ?? 'ok');
   };
 }
 

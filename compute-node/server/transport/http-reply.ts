@@ -90,11 +90,11 @@ export function allowAnyOrigin(response: ServerResponse): void {
 }
 
 export function replyPreflight(request: IncomingMessage, response: ServerResponse): void {
-  const asked = request.headers['access-control-request-headers'];
+  const requested = request.headers['access-control-request-headers'];
   response.writeHead(204, {
     'access-control-allow-methods': 'GET, POST, OPTIONS',
     'access-control-allow-headers':
-      asked !== undefined && /^[\w\-, ]+$/.test(asked) ? asked : 'authorization, content-type',
+      requested !== undefined && /^[\w\-, ]+$/.test(requested) ? requested : 'authorization, content-type',
     'access-control-max-age': '86400',
   });
   response.end();

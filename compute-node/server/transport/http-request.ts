@@ -15,7 +15,7 @@ export class ServerRequest extends IncomingMessage {
     return this.method === 'GET' && lists(connection, 'upgrade') && lists(upgrade, 'websocket');
   }
 
-  set upgrade(_asked: boolean | null) {}
+  set upgrade(_requested: boolean | null) {}
 }
 
 function lists(header: string | undefined, name: string): boolean {

@@ -24,7 +24,7 @@ import { connector } from '../../session/volume-sessions.ts';
 import type { AccessClient } from '../access/caller.ts';
 import { requireVolume } from '../access/require.ts';
 import { type DecodeContext, decodeBatch } from '../hrana/decode-stmt.ts';
-import type { Body, Part, PlainAnswer, WsEncoding } from '../hrana/encoding.ts';
+import type { Body, Part, PlainResponse, WsEncoding } from '../hrana/encoding.ts';
 import { asInt32, asObject, asText, asUint32, type JsonObject } from '../hrana/json-read.ts';
 import { MalformedError, ProtocolError } from '../hrana/protocol-error.ts';
 import type { ResponseAccount } from '../hrana/response-budget.ts';
@@ -515,7 +515,7 @@ export class WsConnection<T extends Part> {
   }
 }
 
-function done(type: PlainAnswer): Performed<never> {
+function done(type: PlainResponse): Performed<never> {
   return { answer: { type }, lsn: NO_LSN };
 }
 

@@ -3,7 +3,7 @@
  * waits. If the client stops fetching, the cursor times out, and sooner if it holds the writer lock.
  */
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
-import type { ProgramEvent, Step } from '../../engine/api.ts';
+import type { BatchEvent, Step } from '../../engine/api.ts';
 import type { Consistency } from '../../session/consistency.ts';
 import { reportError, SessionError } from '../../session/errors.ts';
 import type { Timer } from '../../../src/env/env.ts';
@@ -40,7 +40,7 @@ export class WsCursor<T extends Part> {
   #fetches: Promise<unknown> = Promise.resolve();
   /** These wake the fetch that waits for entries, and the batch that waits for fetches. */
   #wakeFetch: (() => void) | null = null;
-  #wakeProgram: (() => void) | null = null;
+  #wakeBatch: (() => void) | null = null;
 
   constructor(options: WsCursorOptions<T>) {
     this.#options = options;
@@ -74,7 +74,7 @@ export class WsCursor<T extends Part> {
     this.#status = 'closed';
     this.#stopper.abort();
     this.#waiting = [];
-    this.#wakeProgram?.();
+    this.#wakeBatch?.();
     this.#wakeFetch?.();
   }
 
@@ -96,7 +96,7 @@ export class WsCursor<T extends Part> {
     this.#wakeFetch?.();
   }
 
-  #take(event: ProgramEvent): void | Promise<void> {
+  #take(event: BatchEvent): void | Promise<void> {
     if (this.#status === 'closed') return;
     const entries: T[] = [];
     this.#options.encoding.entries(event, (entry) => entries.push(entry));
@@ -115,9 +115,9 @@ export class WsCursor<T extends Part> {
   #untilFetched(): Promise<void> {
     this.#watchStall();
     return new Promise((resolve) => {
-      this.#wakeProgram = () => {
+      this.#wakeBatch = () => {
         this.#stallTimer?.cancel();
-        this.#wakeProgram = null;
+        this.#wakeBatch = null;
         resolve();
       };
     });
@@ -133,7 +133,7 @@ export class WsCursor<T extends Part> {
         'fetch more often, or read in parts with LIMIT',
       );
       this.#stopper.abort();
-      this.#wakeProgram?.();
+      this.#wakeBatch?.();
     });
   }
 
@@ -160,8 +160,8 @@ export class WsCursor<T extends Part> {
       this.#bufferedBytes -= length - next.length;
       if (next.count === 0) this.#waiting.shift();
     }
-    if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#wakeProgram?.();
-    else if (this.#wakeProgram !== null) this.#watchStall();
+    if (this.#bufferedBytes <= this.#options.bufferBytes / 2) this.#wakeBatch?.();
+    else if (this.#wakeBatch !== null) this.#watchStall();
     this.#options.stream.keepAwake();
     const done = this.#status === 'ended' && this.#waiting.length === 0;
     return { entries, done, lsn: done ? this.#lsn : NO_LSN };

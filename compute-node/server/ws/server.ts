@@ -31,21 +31,21 @@ export class WsServer {
   readonly #server: WebSocketServer;
   readonly #connections = new Set<Pick<WsConnection<Part>, 'ping' | 'goAway'>>();
   /** The sockets that are proxied to other compute nodes. */
-  readonly #passedOn = new Set<Socket>();
+  readonly #proxied = new Set<Socket>();
   readonly #pings: NodeJS.Timeout;
 
   constructor(context: ServerContext) {
     this.#context = context;
     const { maxRequestBytes } = context.limits;
     /** Adds a reason when the library closes the socket for an oversized message, since it gives none. */
-    class TellingWebSocket extends WebSocket {
+    class NotifyingWebSocket extends WebSocket {
       override close(code?: number, reason?: string | Buffer): void {
         const limit = `a message is larger than the limit of ${sizeText(maxRequestBytes)}; send the statements in several messages`;
         super.close(code, reason ?? (code === TOO_BIG ? limit : undefined));
       }
     }
     this.#server = new WebSocketServer({
-      WebSocket: TellingWebSocket,
+      WebSocket: NotifyingWebSocket,
       noServer: true,
       // On a point select, compression costs more than it saves.
       perMessageDeflate: false,
@@ -72,11 +72,11 @@ export class WsServer {
       target = upgradeTarget(request, this.#context.defaultConsistency);
       const { place } = target;
       if (claimsToBePeer(request.headers)) {
-        const { secret, life } = await this.#context.member();
-        checkPeer(request.headers, secret, life);
+        const { secret, incarnation } = await this.#context.member();
+        checkPeer(request.headers, secret, incarnation);
       } else if (place !== null && place !== NEARBY) {
         if (await passSocketToLabel(this.#context, place, request, socket, head))
-          return this.#keepPassedOn(socket);
+          return this.#keepProxied(socket);
       }
     } catch (error) {
       noteIfBug(this.#context, error, `the upgrade of ${request.url}`);
@@ -87,9 +87,9 @@ export class WsServer {
 
   refuse(request: IncomingMessage, socket: Duplex, error: unknown): void {
     const { audit } = this.#context;
-    const asked = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
+    const requested = { client: null, isAdmin: false, volume: null, outcome: reportError(error).code };
     if (audit !== null)
-      recordRequest(audit, request, asked).catch((bug: unknown) =>
+      recordRequest(audit, request, requested).catch((bug: unknown) =>
         noteIfBug(this.#context, bug, 'an audit record'),
       );
     refuseSocket(socket, error);
@@ -97,8 +97,8 @@ export class WsServer {
 
   #accept(target: Target, request: IncomingMessage, socket: Socket, head: Buffer): void {
     // The claim to be a compute node has already been verified.
-    const told = claimsToBePeer(request.headers) ? request.headers[CLIENT_ADDRESS] : undefined;
-    const from = typeof told === 'string' ? told : (socket.remoteAddress ?? null);
+    const reported = claimsToBePeer(request.headers) ? request.headers[CLIENT_ADDRESS] : undefined;
+    const from = typeof reported === 'string' ? reported : (socket.remoteAddress ?? null);
     // The header may list several protocols, but the library accepts only this exact value.
     request.headers.upgrade = 'websocket';
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
@@ -118,16 +118,16 @@ export class WsServer {
     });
   }
 
-  #keepPassedOn(socket: Socket): void {
+  #keepProxied(socket: Socket): void {
     if (socket.destroyed) return;
-    this.#passedOn.add(socket);
-    socket.once('close', () => this.#passedOn.delete(socket));
+    this.#proxied.add(socket);
+    socket.once('close', () => this.#proxied.delete(socket));
   }
 
   async close(late: AbortSignal, handshakeMs: number): Promise<void> {
     clearInterval(this.#pings);
     await Promise.all([...this.#connections].map((connection) => connection.goAway(late, handshakeMs)));
-    for (const socket of this.#passedOn) socket.destroy();
+    for (const socket of this.#proxied) socket.destroy();
     this.#server.close();
   }
 }

@@ -10,41 +10,41 @@ import { pause } from '../../cluster/io/pause.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
-import type { FollowedVolume, FollowedVolumes } from './read-replicas.ts';
-import type { HandOvers } from './outgoing-failovers.ts';
+import type { ReadReplica, ReadReplicas } from './read-replicas.ts';
+import type { OutgoingFailovers } from './outgoing-failovers.ts';
 import type { OpenVolumes } from '../open.ts';
 
 /** How long a request waits for the volume to have a primary before it fails. */
-const HOLDER_TIMEOUT_MS = 15_000;
+const PRIMARY_TIMEOUT_MS = 15_000;
 /** How long a client that wants local reads waits for the replica to open. Then the primary serves it. */
 const FOLLOW_TIMEOUT_MS = 5_000;
 /** The pause between two attempts to find the primary. */
 const RETRY_MS = 25;
 
-export interface VolumePlacesOptions {
+export interface VolumeLocatorOptions {
   /** The id of this compute node's incarnation. */
-  readonly life: string;
+  readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'get' | 'peek'>;
   readonly peers: PeerLinks;
-  readonly followed: Pick<FollowedVolumes, 'peek' | 'whenOpen'>;
-  readonly handOvers: Pick<HandOvers, 'underWay'>;
+  readonly replicas: Pick<ReadReplicas, 'peek' | 'whenOpen'>;
+  readonly outgoingFailovers: Pick<OutgoingFailovers, 'underWay'>;
   readonly clock: Clock;
   readonly timers: Timers;
 }
 
 /** A connection to the volume's primary. */
-export interface HolderConnection {
+export interface PrimaryConnection {
   readonly connection: EngineConnection;
   readonly isHere: boolean;
 }
 
-export class VolumePlaces {
-  readonly #options: VolumePlacesOptions;
+export class VolumeLocator {
+  readonly #options: VolumeLocatorOptions;
   /** The last known primary of each volume. */
-  readonly #holders = new Map<string, Peer>();
+  readonly #primaries = new Map<string, Peer>();
   #successors: readonly Peer[] = [];
 
-  constructor(options: VolumePlacesOptions) {
+  constructor(options: VolumeLocatorOptions) {
     this.#options = options;
   }
 
@@ -52,9 +52,9 @@ export class VolumePlaces {
    * Connects to the primary, waiting through a failover. Rejects with VOLUME_NOT_FOUND, NO_QUORUM or any
    * other error from opening a volume.
    */
-  async connect(name: string, role: Role): Promise<HolderConnection> {
+  async connect(name: string, role: Role): Promise<PrimaryConnection> {
     const { clock, timers } = this.#options;
-    const untilMs = clock.now().monotonicMs + HOLDER_TIMEOUT_MS;
+    const untilMs = clock.now().monotonicMs + PRIMARY_TIMEOUT_MS;
     for (;;) {
       try {
         return await this.#tryConnect(name, role);
@@ -67,8 +67,8 @@ export class VolumePlaces {
 
   /** Replaces the cached primary with `next`, or forgets it if the new primary is unknown (null). */
   hasMoved(name: string, next: Peer | null): void {
-    if (next === null) this.#holders.delete(name);
-    else this.#holders.set(name, next);
+    if (next === null) this.#primaries.delete(name);
+    else this.#primaries.set(name, next);
   }
 
   /** Sets the nodes that open volumes in place of this node while it shuts down. */
@@ -80,8 +80,8 @@ export class VolumePlaces {
    * Returns the target of a planned failover in progress, or null. Cached primaries are not shared, because
    * two nodes with outdated entries would send requests to each other forever.
    */
-  nextHolder(name: string): Peer | null {
-    return this.#options.handOvers.underWay(name)?.next ?? null;
+  nextPrimary(name: string): Peer | null {
+    return this.#options.outgoingFailovers.underWay(name)?.next ?? null;
   }
 
   /** Pauses between two attempts to find a volume's primary. */
@@ -90,30 +90,30 @@ export class VolumePlaces {
   }
 
   /** Returns the volume's read replica on this node, or null if none is ready. */
-  follower(name: string): FollowedVolume | null {
-    const holder = this.#holders.get(name);
-    return holder === undefined ? null : this.#options.followed.peek(name, holder);
+  replica(name: string): ReadReplica | null {
+    const primary = this.#primaries.get(name);
+    return primary === undefined ? null : this.#options.replicas.peek(name, primary);
   }
 
   /** Works like `follower`, but waits for a replica that is being opened. */
-  async whenFollowed(name: string): Promise<FollowedVolume | null> {
-    const holder = this.#holders.get(name);
-    return holder === undefined ? null : this.#options.followed.whenOpen(name, holder, FOLLOW_TIMEOUT_MS);
+  async whenReplicaOpen(name: string): Promise<ReadReplica | null> {
+    const primary = this.#primaries.get(name);
+    return primary === undefined ? null : this.#options.replicas.whenOpen(name, primary, FOLLOW_TIMEOUT_MS);
   }
 
   /** Returns the last known primary of a volume that another node holds, or null. */
-  holderOf(name: string): Peer | null {
-    return this.#holders.get(name) ?? null;
+  primaryOf(name: string): Peer | null {
+    return this.#primaries.get(name) ?? null;
   }
 
-  async #connectAtSuccessor(name: string, role: Role): Promise<HolderConnection> {
-    const { peers, life } = this.#options;
+  async #connectAtSuccessor(name: string, role: Role): Promise<PrimaryConnection> {
+    const { peers, incarnation } = this.#options;
     let failure: unknown = null;
     for (const successor of this.#successors) {
       try {
         const link = await peers.to(successor);
-        await link.take(name, life).isOver;
-        this.#holders.set(name, successor);
+        await link.take(name, incarnation).isOver;
+        this.#primaries.set(name, successor);
         return { connection: link.connect(name, role), isHere: false };
       } catch (error) {
         failure = error;
@@ -122,26 +122,26 @@ export class VolumePlaces {
     throw failure;
   }
 
-  async #tryConnect(name: string, role: Role): Promise<HolderConnection> {
-    const { volumes, peers, handOvers } = this.#options;
-    const moving = handOvers.underWay(name);
-    if (moving !== null) this.#holders.set(name, moving.next);
+  async #tryConnect(name: string, role: Role): Promise<PrimaryConnection> {
+    const { volumes, peers, outgoingFailovers } = this.#options;
+    const moving = outgoingFailovers.underWay(name);
+    if (moving !== null) this.#primaries.set(name, moving.next);
     const isHere = moving === null && volumes.peek(name) !== null;
-    const known = isHere ? undefined : this.#holders.get(name);
+    const known = isHere ? undefined : this.#primaries.get(name);
     if (known !== undefined) {
       const link = await peers.to(known).catch(() => null);
       if (link !== null) return { connection: link.connect(name, role), isHere: false };
-      this.#holders.delete(name);
+      this.#primaries.delete(name);
     }
     if (!isHere && this.#successors.length > 0) return this.#connectAtSuccessor(name, role);
     try {
       const { engine } = await volumes.get(name);
-      this.#holders.delete(name);
+      this.#primaries.delete(name);
       return { connection: await engine.connect({ readonly: false, role }), isHere: true };
     } catch (error) {
       if (!(error instanceof VolumeHeld)) throw error;
       const link = await peers.to(error.holder);
-      this.#holders.set(name, error.holder);
+      this.#primaries.set(name, error.holder);
       return { connection: link.connect(name, role), isHere: false };
     }
   }

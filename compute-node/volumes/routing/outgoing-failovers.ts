@@ -10,55 +10,55 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
-import { nameOfLife } from '../../cluster/incarnation.ts';
+import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { OpenVolumes } from '../open.ts';
 
 /** Transactions still open after this time fail, and must be retried at the next primary. */
 export const DRAIN_MS = 2_000;
 
-export interface HandOversOptions {
+export interface OutgoingFailoversOptions {
   /** The id of this compute node's incarnation. */
-  readonly life: string;
+  readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'release'>;
   readonly peers: PeerLinks;
   readonly logger: Logger;
 }
 
-export interface HandingOver {
+export interface OutgoingFailover {
   readonly next: Peer;
   /** Resolves when the failover has ended, successfully or not. */
   readonly over: Promise<void>;
 }
 
-export class HandOvers {
-  readonly #options: HandOversOptions;
-  readonly #underWay = new Map<string, HandingOver>();
+export class OutgoingFailovers {
+  readonly #options: OutgoingFailoversOptions;
+  readonly #inFlight = new Map<string, OutgoingFailover>();
 
-  constructor(options: HandOversOptions) {
+  constructor(options: OutgoingFailoversOptions) {
     this.#options = options;
   }
 
-  underWay(name: string): HandingOver | null {
-    return this.#underWay.get(name) ?? null;
+  underWay(name: string): OutgoingFailover | null {
+    return this.#inFlight.get(name) ?? null;
   }
 
   /** Rejects if `next` is unreachable or fails to take over. The next request then triggers a takeover. */
   async handOver(name: string, next: Peer): Promise<void> {
-    const known = this.#underWay.get(name);
+    const known = this.#inFlight.get(name);
     if (known !== undefined) return known.over;
     const link = await this.#options.peers.to(next);
-    const taking = link.take(name, this.#options.life);
+    const taking = link.take(name, this.#options.incarnation);
     await taking.hasBegun;
     const moving = this.#release(name, next).then(() => taking.isOver);
-    const over = moving.finally(() => this.#underWay.delete(name));
+    const over = moving.finally(() => this.#inFlight.delete(name));
     over.catch(() => undefined);
-    this.#underWay.set(name, { next, over: over.catch(() => undefined) });
+    this.#inFlight.set(name, { next, over: over.catch(() => undefined) });
     return over;
   }
 
   async #release(name: string, next: Peer): Promise<void> {
     const { volumes, logger } = this.#options;
-    const to = nameOfLife(next.computeId);
+    const to = nameOfIncarnation(next.computeId);
     logger.log('info', 'planned failover of a volume', { volume: name, to });
     const reason = new TidemarkError(
       'DEPOSED',

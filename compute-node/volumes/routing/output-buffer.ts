@@ -1,35 +1,35 @@
 /** Tracks whether output of a batch may have reached its client. Until then the batch can be retried elsewhere. */
-import type { ProgramEvent, RunOptions } from '../../engine/api.ts';
+import type { BatchEvent, RunOptions } from '../../engine/api.ts';
 
 /** The most chunks of rows to buffer, each bounded in bytes. A larger result is streamed. */
 const MAX_GATHERED_CHUNKS = 16;
 
-export interface GivingOptions {
+export interface OutputBufferOptions {
   /** The error codes that are hidden from the client, so that the batch can be retried. */
   readonly withheld?: ReadonlySet<string>;
   /** Buffers events until `flush`, so that a batch can still be retried after a later step fails. */
   readonly gathers?: boolean;
 }
 
-export class GivenOut {
+export class OutputBuffer {
   readonly #onEvent: RunOptions['onEvent'];
   readonly #onRestart: RunOptions['onRestart'];
   readonly #withheld: ReadonlySet<string> | undefined;
-  #gathered: ProgramEvent[] | null;
+  #gathered: BatchEvent[] | null;
   #chunks = 0;
   /** True once output has been sent that cannot be discarded. */
   hasGiven = false;
   /** True if the batch failed with a withheld error before any output reached the client. */
   isWithheld = false;
 
-  constructor({ onEvent, onRestart }: RunOptions, { withheld, gathers = false }: GivingOptions = {}) {
+  constructor({ onEvent, onRestart }: RunOptions, { withheld, gathers = false }: OutputBufferOptions = {}) {
     this.#onEvent = onEvent;
     this.#onRestart = onRestart;
     this.#withheld = withheld;
     this.#gathered = gathers ? [] : null;
   }
 
-  readonly onEvent = (event: ProgramEvent): void | Promise<void> => {
+  readonly onEvent = (event: BatchEvent): void | Promise<void> => {
     if (!this.hasGiven && event.kind === 'step-error' && this.#withheld?.has(event.error.code) === true) {
       this.isWithheld = true;
     }

@@ -1,18 +1,18 @@
 /** Planned failovers move one volume at an operator's request, or all volumes when this node stops. */
 import type { Logger } from '../../../src/adapters/logger.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
-import { nameOfLife } from '../../cluster/incarnation.ts';
+import { nameOfIncarnation } from '../../cluster/incarnation.ts';
 import type { ComputeNodes } from '../../cluster/io/compute-nodes.ts';
-import { KeyedTurns } from '../../cluster/io/keyed-mutex.ts';
-import type { HandOvers } from './outgoing-failovers.ts';
+import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
+import type { OutgoingFailovers } from './outgoing-failovers.ts';
 import type { OpenVolumes } from '../open.ts';
-import type { VolumePlaces } from './locator.ts';
+import type { VolumeLocator } from './locator.ts';
 
 export interface PlannedFailoversOptions {
   readonly volumes: Pick<OpenVolumes, 'get' | 'opened'>;
   readonly computeNodes: Pick<ComputeNodes, 'others' | 'leave'>;
-  readonly handOvers: Pick<HandOvers, 'handOver'>;
-  readonly places: Pick<VolumePlaces, 'leaveTo'>;
+  readonly outgoingFailovers: Pick<OutgoingFailovers, 'handOver'>;
+  readonly locator: Pick<VolumeLocator, 'leaveTo'>;
   readonly logger: Logger;
 }
 
@@ -25,7 +25,7 @@ export interface MovedVolume {
 export class PlannedFailovers {
   readonly #options: PlannedFailoversOptions;
   /** A second failover of a volume waits for the first, whose outcome it would otherwise report as its own. */
-  readonly #turns = new KeyedTurns();
+  readonly #mutex = new KeyedMutex();
 
   constructor(options: PlannedFailoversOptions) {
     this.#options = options;
@@ -33,21 +33,23 @@ export class PlannedFailovers {
 
   /** Moves the volume to the node `to`, or to the first node that accepts it if `to` is null. */
   move(name: string, to: string | null): Promise<MovedVolume> {
-    return this.#turns.take(name, () => this.#move(name, to));
+    return this.#mutex.take(name, () => this.#move(name, to));
   }
 
   async #move(name: string, to: string | null): Promise<MovedVolume> {
-    const { volumes, computeNodes, handOvers } = this.#options;
+    const { volumes, computeNodes, outgoingFailovers } = this.#options;
     await volumes.get(name);
     const others = await computeNodes.others();
     const called = (id: string | null) =>
-      others.filter(({ life }) => id === null || life === id || nameOfLife(life) === id);
+      others.filter(
+        ({ incarnation }) => id === null || incarnation === id || nameOfIncarnation(incarnation) === id,
+      );
     const wanted = to === null || called(to).length > 0 ? called(to) : called(currentNameOf(to));
     let failure: unknown = null;
-    for (const { life, url } of wanted) {
+    for (const { incarnation, url } of wanted) {
       try {
-        await handOvers.handOver(name, { computeId: life, url });
-        return { name, to: nameOfLife(life), url };
+        await outgoingFailovers.handOver(name, { computeId: incarnation, url });
+        return { name, to: nameOfIncarnation(incarnation), url };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         failure = error;
@@ -62,12 +64,12 @@ export class PlannedFailovers {
   }
 
   async leave(): Promise<void> {
-    const { volumes, computeNodes, places, logger } = this.#options;
+    const { volumes, computeNodes, locator, logger } = this.#options;
     // If the departure cannot be recorded, no other node could take a volume over either.
     if (!(await computeNodes.leave())) return;
     const next = await computeNodes.others().catch(() => []);
     if (next.length === 0) return;
-    places.leaveTo(next.map(({ life, url }) => ({ computeId: life, url })));
+    locator.leaveTo(next.map(({ incarnation, url }) => ({ computeId: incarnation, url })));
     const moves = volumes.opened().map(({ name }) => this.move(name, null));
     const results = await Promise.allSettled(moves);
     for (const result of results) {

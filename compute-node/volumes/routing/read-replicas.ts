@@ -10,8 +10,8 @@ import type { Lsn } from '../../../src/log/lsn.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { EngineConnection } from '../../engine/api.ts';
-import { FollowedLog } from '../../log/replica/io/replica-log.ts';
-import type { FollowedFeed } from '../../peers/link.ts';
+import { ReplicaLog } from '../../log/replica/io/replica-log.ts';
+import type { ReplicaFeed } from '../../peers/link.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
 import type { OpenVolumes } from '../open.ts';
@@ -21,8 +21,8 @@ const RETRY_AFTER_MS = 1_000;
 /** A replica that the primary rejects twice within this time (too slow, or too many) pauses this long. */
 const TURNED_AWAY_MS = 60_000;
 
-export interface FollowedVolumesOptions {
-  readonly volumes: Pick<OpenVolumes, 'openFollowed'>;
+export interface ReadReplicasOptions {
+  readonly volumes: Pick<OpenVolumes, 'openReplica'>;
   readonly peers: PeerLinks;
   readonly links: StorageLinks;
   readonly clock: Clock;
@@ -30,17 +30,17 @@ export interface FollowedVolumesOptions {
   readonly logger: Logger;
 }
 
-export class FollowedVolume {
-  readonly log: FollowedLog;
-  readonly #feed: FollowedFeed;
+export class ReadReplica {
+  readonly log: ReplicaLog;
+  readonly #feed: ReplicaFeed;
   readonly #connect: () => Promise<EngineConnection>;
   readonly #clock: Clock;
   /** The primary's last response. It covers every commit acknowledged before the request was sent. */
-  #answered: { readonly lsn: Lsn; readonly askedAtMs: number } | null = null;
-  #asking: Promise<Lsn | null> | null = null;
+  #answered: { readonly lsn: Lsn; readonly requestedAtMs: number } | null = null;
+  #requesting: Promise<Lsn | null> | null = null;
   #next: Promise<Lsn | null> | null = null;
 
-  constructor(log: FollowedLog, feed: FollowedFeed, connect: () => Promise<EngineConnection>, clock: Clock) {
+  constructor(log: ReplicaLog, feed: ReplicaFeed, connect: () => Promise<EngineConnection>, clock: Clock) {
     this.#clock = clock;
     this.log = log;
     this.#feed = feed;
@@ -55,90 +55,91 @@ export class FollowedVolume {
    * Returns an LSN that covers every commit acknowledged before this call, or null if the primary cannot
    * answer. Calls made while a request is in flight share the next request.
    */
-  askNewest(): Promise<Lsn | null> {
-    if (this.#asking === null) return this.#ask();
-    this.#next ??= this.#asking.then(() => {
+  requestNewest(): Promise<Lsn | null> {
+    if (this.#requesting === null) return this.#request();
+    this.#next ??= this.#requesting.then(() => {
       this.#next = null;
-      return this.#ask();
+      return this.#request();
     });
     return this.#next;
   }
 
-  /** Works like `askNewest`, but reuses a response whose request is less than `maxStalenessMs` old. */
-  askRecent(maxStalenessMs: number): Promise<Lsn | null> {
+  /** Works like `requestNewest`, but reuses a response whose request is less than `maxStalenessMs` old. */
+  requestRecent(maxStalenessMs: number): Promise<Lsn | null> {
     const answered = this.#answered;
-    const isRecent = answered !== null && this.#clock.now().monotonicMs - answered.askedAtMs < maxStalenessMs;
-    return isRecent ? Promise.resolve(answered.lsn) : this.askNewest();
+    const isRecent =
+      answered !== null && this.#clock.now().monotonicMs - answered.requestedAtMs < maxStalenessMs;
+    return isRecent ? Promise.resolve(answered.lsn) : this.requestNewest();
   }
 
-  #ask(): Promise<Lsn | null> {
-    const askedAtMs = this.#clock.now().monotonicMs;
-    const asking = this.#feed.askNewest();
-    this.#asking = asking;
-    void asking.then((lsn) => {
-      if (lsn !== null) this.#answered = { lsn, askedAtMs };
-      if (this.#asking === asking) this.#asking = null;
+  #request(): Promise<Lsn | null> {
+    const requestedAtMs = this.#clock.now().monotonicMs;
+    const requesting = this.#feed.requestNewest();
+    this.#requesting = requesting;
+    void requesting.then((lsn) => {
+      if (lsn !== null) this.#answered = { lsn, requestedAtMs };
+      if (this.#requesting === requesting) this.#requesting = null;
     });
-    return asking;
+    return requesting;
   }
 }
 
 type Entry =
   | { readonly kind: 'opening'; readonly isOver: Promise<void> }
-  | { readonly kind: 'open'; readonly volume: FollowedVolume }
+  | { readonly kind: 'open'; readonly volume: ReadReplica }
   | { readonly kind: 'failed'; readonly untilMs: number };
 
-export class FollowedVolumes {
-  readonly #options: FollowedVolumesOptions;
+export class ReadReplicas {
+  readonly #options: ReadReplicasOptions;
   readonly #entries = new Map<string, Entry>();
   readonly #turnedAwayAtMs = new Map<string, number>();
 
-  constructor(options: FollowedVolumesOptions) {
+  constructor(options: ReadReplicasOptions) {
     this.#options = options;
   }
 
   /** Returns the replica if it is open. Otherwise returns null, and starts opening it unless backing off. */
-  peek(name: string, holder: Peer): FollowedVolume | null {
+  peek(name: string, primary: Peer): ReadReplica | null {
     const entry = this.#entries.get(name);
     if (entry?.kind === 'open') return entry.volume;
     if (entry === undefined || (entry.kind === 'failed' && entry.untilMs <= this.#nowMs())) {
-      this.#entries.set(name, { kind: 'opening', isOver: this.#open(name, holder) });
+      this.#entries.set(name, { kind: 'opening', isOver: this.#open(name, primary) });
     }
     return null;
   }
 
   /** Works like `peek`, but waits up to `timeoutMs` for the replica to open. */
-  async whenOpen(name: string, holder: Peer, timeoutMs: number): Promise<FollowedVolume | null> {
-    const open = this.peek(name, holder);
+  async whenOpen(name: string, primary: Peer, timeoutMs: number): Promise<ReadReplica | null> {
+    const open = this.peek(name, primary);
     const entry = this.#entries.get(name);
     if (open !== null || entry?.kind !== 'opening') return open;
     await Promise.race([entry.isOver, pause(this.#options.timers, timeoutMs)]);
-    return this.peek(name, holder);
+    return this.peek(name, primary);
   }
 
   /** Returns the logs of the open replicas, by volume name. */
-  list(): ReadonlyMap<string, FollowedLog> {
+  list(): ReadonlyMap<string, ReplicaLog> {
     const open = [...this.#entries].flatMap(([name, entry]) =>
       entry.kind === 'open' ? ([[name, entry.volume.log]] as const) : [],
     );
     return new Map(open);
   }
 
-  async #open(name: string, holder: Peer): Promise<void> {
+  async #open(name: string, primary: Peer): Promise<void> {
     const { volumes, clock, logger } = this.#options;
-    let feed: FollowedFeed | null = null;
+    let feed: ReplicaFeed | null = null;
     try {
-      const engine = await volumes.openFollowed(name, async () => {
-        const followed = await this.#follow(name, holder);
-        feed = followed.feed;
-        return followed.log;
+      const engine = await volumes.openReplica(name, async () => {
+        const replica = await this.#follow(name, primary);
+        feed = replica.feed;
+        return replica.log;
       });
       if (feed === null)
         throw new TidemarkError(
           'UNAVAILABLE',
           `volume '${name}' already has a read replica on this compute node`,
         );
-      const volume = new FollowedVolume(engine.log, feed, () => engine.connect(), clock);
+      const volume = new ReadReplica(engine.log, feed, () => engine.connect(), clock);
       this.#entries.set(name, { kind: 'open', volume });
       engine.log.onDeposed((reason) => this.#failed(name, reason));
     } catch (error) {
@@ -153,21 +154,21 @@ export class FollowedVolumes {
 
   async #follow(
     name: string,
-    holder: Peer,
-  ): Promise<{ readonly log: FollowedLog; readonly feed: FollowedFeed }> {
+    primary: Peer,
+  ): Promise<{ readonly log: ReplicaLog; readonly feed: ReplicaFeed }> {
     const { peers, links, clock, timers } = this.#options;
-    const link = await peers.to(holder);
+    const link = await peers.to(primary);
     return new Promise((resolve, reject) => {
-      let log: FollowedLog | null = null;
+      let log: ReplicaLog | null = null;
       const feed = link.follow(name, {
         onBegin: (start) => {
-          log = new FollowedLog({
+          log = new ReplicaLog({
             name,
             start,
             links,
             clock,
             timers,
-            tellReadPoint: (lsn) => feed.tellReadPoint(lsn),
+            reportReadPoint: (lsn) => feed.reportReadPoint(lsn),
             onClosed: () => feed.end(),
           });
           resolve({ log, feed });

@@ -14,24 +14,24 @@ import type { Clock } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type {
   EngineConnection,
-  ProgramResult,
+  BatchResult,
   RunOptions,
   StatementDescription,
   Step,
 } from '../../engine/api.ts';
-import { isReadBatch, isReadProgram } from '../../peers/classify-batch.ts';
+import { isReadBatch, isReadRequest } from '../../peers/classify-batch.ts';
 import type { Peer } from '../../peers/messages.ts';
 import { NotBegun } from '../../peers/remote-connection.ts';
-import type { FollowedVolume } from './read-replicas.ts';
-import { GivenOut } from './output-buffer.ts';
-import type { HolderConnection, VolumePlaces } from './locator.ts';
+import type { ReadReplica } from './read-replicas.ts';
+import { OutputBuffer } from './output-buffer.ts';
+import type { PrimaryConnection, VolumeLocator } from './locator.ts';
 
 /** How long a batch is retried while primaries keep changing. */
 const REPEAT_TIMEOUT_MS = 15_000;
 /** How long a read waits for the replica to catch up before it goes to the primary. */
 const CATCH_UP_MS = 250;
 /** Errors of a replica that the primary may not have, so the read is retried there. */
-const FOLLOWERS_TROUBLE: ReadonlySet<string> = new Set([
+const REPLICA_ERRORS: ReadonlySet<string> = new Set([
   'GONE',
   'CUT',
   'NO_QUORUM',
@@ -46,136 +46,136 @@ export interface HowRouted {
   readonly role: Role;
 }
 
-export type Places = Pick<
-  VolumePlaces,
-  'connect' | 'hasMoved' | 'rest' | 'holderOf' | 'follower' | 'whenFollowed'
+export type Locator = Pick<
+  VolumeLocator,
+  'connect' | 'hasMoved' | 'rest' | 'primaryOf' | 'replica' | 'whenReplicaOpen'
 >;
 
 /**
  * Routes to a point in time, which is always read locally and may be closed while its connections are idle.
  */
-export function onlyHere(connect: () => Promise<EngineConnection>): Places {
+export function onlyHere(connect: () => Promise<EngineConnection>): Locator {
   return {
     connect: async () => ({ connection: await connect(), isHere: true }),
     hasMoved: () => undefined,
     rest: async () => undefined,
-    holderOf: () => null,
-    follower: () => null,
-    whenFollowed: async () => null,
+    primaryOf: () => null,
+    replica: () => null,
+    whenReplicaOpen: async () => null,
   };
 }
 
 type Consistency = Omit<RunOptions, 'onEvent'>;
 
-interface RoutedProgram {
+interface RoutedBatch {
   /** True if the connection had session state or an open transaction when the batch arrived. */
   readonly isBound: boolean;
   /** Returns true if the batch is read-only, so it has no lasting effect whatever its outcome. */
   readonly isRead: () => boolean;
   readonly signal?: AbortSignal | undefined;
-  readonly output?: GivenOut;
+  readonly output?: OutputBuffer;
 }
 
 export class RoutedConnection implements EngineConnection {
-  readonly #places: Places;
+  readonly #locator: Locator;
   readonly #clock: Clock;
   readonly #name: string;
   /** True if the client wants local reads, so the primary is contacted only when necessary. */
   readonly #isNearby: boolean;
   /** The client's role at the primary. Replicas need no role, because every role may read. */
   readonly #role: Role;
-  #holder: HolderConnection | null;
-  #reading: { readonly volume: FollowedVolume; readonly connection: EngineConnection } | null = null;
+  #primary: PrimaryConnection | null;
+  #reading: { readonly volume: ReadReplica; readonly connection: EngineConnection } | null = null;
   /** True if the connection to the primary was replaced and the session has not been notified yet. */
   #isReplaced = false;
   #seenLsn: Lsn = NO_LSN;
   #isClosed = false;
 
   static async open(
-    places: Places,
+    locator: Locator,
     clock: Clock,
     name: string,
     how: HowRouted = { isNearby: false, role: 'admin' },
   ): Promise<RoutedConnection> {
-    const isFollowed = how.isNearby && places.holderOf(name) !== null;
-    const holder = isFollowed ? null : await places.connect(name, how.role);
-    return new RoutedConnection(places, clock, name, how, holder);
+    const hasReplica = how.isNearby && locator.primaryOf(name) !== null;
+    const primary = hasReplica ? null : await locator.connect(name, how.role);
+    return new RoutedConnection(locator, clock, name, how, primary);
   }
 
   private constructor(
-    places: Places,
+    locator: Locator,
     clock: Clock,
     name: string,
     { isNearby, role }: HowRouted,
-    holder: HolderConnection | null,
+    primary: PrimaryConnection | null,
   ) {
-    this.#places = places;
+    this.#locator = locator;
     this.#clock = clock;
     this.#name = name;
     this.#isNearby = isNearby;
     this.#role = role;
-    this.#holder = holder;
+    this.#primary = primary;
   }
 
   get isAutocommit(): boolean {
-    return this.#holder?.connection.isAutocommit ?? true;
+    return this.#primary?.connection.isAutocommit ?? true;
   }
 
   /** True if the primary's connection has ended. The next batch fails or continues at the next primary. */
   get hasEnded(): boolean {
-    return this.#holder?.connection.hasEnded ?? false;
+    return this.#primary?.connection.hasEnded ?? false;
   }
 
   get hasState(): boolean {
-    return this.#holder?.connection.hasState ?? false;
+    return this.#primary?.connection.hasState ?? false;
   }
 
   get holdsWriterLock(): boolean {
-    return this.#holder?.connection.holdsWriterLock ?? false;
+    return this.#primary?.connection.holdsWriterLock ?? false;
   }
 
   get holdsUpWriters(): boolean {
-    return this.#holder?.connection.holdsUpWriters ?? false;
+    return this.#primary?.connection.holdsUpWriters ?? false;
   }
 
-  run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const isBound = this.#isBound;
-    const mayBeHere = this.#holder?.isHere ?? !this.#isNearby;
-    if (isBound || mayBeHere) return this.#runAtHolder(steps, options, isBound);
-    return isReadProgram(steps)
+    const mayBeHere = this.#primary?.isHere ?? !this.#isNearby;
+    if (isBound || mayBeHere) return this.#runAtPrimary(steps, options, isBound);
+    return isReadRequest(steps)
       ? this.#readNearby(steps, options)
-      : this.#runAtHolder(steps, options, isBound);
+      : this.#runAtPrimary(steps, options, isBound);
   }
 
-  runScript(sql: string, options: Consistency): Promise<ProgramResult> {
+  runScript(sql: string, options: Consistency): Promise<BatchResult> {
     const isBound = this.#isBound;
-    const call = async (connection: EngineConnection): Promise<ProgramResult> => {
+    const call = async (connection: EngineConnection): Promise<BatchResult> => {
       this.#reportReplacement(options);
       return this.#noteSeen(await connection.runScript(sql, options));
     };
-    return this.#atHolder(call, { isBound, isRead: () => false, signal: options.signal });
+    return this.#atPrimary(call, { isBound, isRead: () => false, signal: options.signal });
   }
 
   describe(sql: string): Promise<StatementDescription> {
     const call = (connection: EngineConnection): Promise<StatementDescription> => connection.describe(sql);
-    return this.#atHolder(call, { isBound: this.#isBound, isRead: () => true });
+    return this.#atPrimary(call, { isBound: this.#isBound, isRead: () => true });
   }
 
   renew(): void {
     this.#isReplaced = false;
     this.#seenLsn = NO_LSN;
-    this.#holder?.connection.renew();
+    this.#primary?.connection.renew();
     this.#reading?.connection.renew();
   }
 
   interrupt(): void {
-    this.#holder?.connection.interrupt();
+    this.#primary?.connection.interrupt();
     this.#reading?.connection.interrupt();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const connections = [this.#holder?.connection, this.#reading?.connection];
+    const connections = [this.#primary?.connection, this.#reading?.connection];
     await Promise.all(connections.map((connection) => connection?.close()));
   }
 
@@ -184,32 +184,32 @@ export class RoutedConnection implements EngineConnection {
     return this.hasState || !this.isAutocommit;
   }
 
-  async #readNearby(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
-    const follower =
-      this.#places.follower(this.#name) ??
-      (this.#isNearby ? await this.#places.whenFollowed(this.#name) : null);
-    const result = follower === null ? null : await this.#readAt(follower, steps, options);
+  async #readNearby(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
+    const replica =
+      this.#locator.replica(this.#name) ??
+      (this.#isNearby ? await this.#locator.whenReplicaOpen(this.#name) : null);
+    const result = replica === null ? null : await this.#readAt(replica, steps, options);
     if (result !== null) return result;
     options.onRestart?.();
-    return this.#runAtHolder(steps, options, false);
+    return this.#runAtPrimary(steps, options, false);
   }
 
   /** Runs a read on the replica. Returns null if no output was sent and the primary must run it instead. */
   async #readAt(
-    follower: FollowedVolume,
+    replica: ReadReplica,
     steps: readonly Step[],
     options: RunOptions,
-  ): Promise<ProgramResult | null> {
+  ): Promise<BatchResult | null> {
     const { consistency, minLsn = NO_LSN, maxStalenessMs = 0 } = options;
-    const newest = consistency === 'strong' ? await follower.askRecent(maxStalenessMs) : NO_LSN;
+    const newest = consistency === 'strong' ? await replica.requestRecent(maxStalenessMs) : NO_LSN;
     if (newest === null) return null;
     const wanted = Math.max(newest, minLsn, this.#seenLsn) as Lsn;
-    if (!(await follower.log.reaches(wanted, CATCH_UP_MS))) return null;
+    if (!(await replica.log.reaches(wanted, CATCH_UP_MS))) return null;
     const isBatch = isReadBatch(steps);
-    const output = new GivenOut(options, { withheld: FOLLOWERS_TROUBLE, gathers: isBatch });
+    const output = new OutputBuffer(options, { withheld: REPLICA_ERRORS, gathers: isBatch });
     let isAtRest = !isBatch;
     try {
-      const connection = await this.#readingAt(follower);
+      const connection = await this.#readingAt(replica);
       const { lsn, isAutocommit } = await connection.run(steps, {
         ...options,
         consistency: 'snapshot',
@@ -231,12 +231,12 @@ export class RoutedConnection implements EngineConnection {
     }
   }
 
-  #noteSeen(result: ProgramResult): ProgramResult {
+  #noteSeen(result: BatchResult): BatchResult {
     if (result.lsn > this.#seenLsn) this.#seenLsn = result.lsn;
     return result;
   }
 
-  async #readingAt(volume: FollowedVolume): Promise<EngineConnection> {
+  async #readingAt(volume: ReadReplica): Promise<EngineConnection> {
     if (this.#reading?.volume === volume) return this.#reading.connection;
     const before = this.#reading;
     const connection = await volume.connect();
@@ -246,58 +246,59 @@ export class RoutedConnection implements EngineConnection {
     return connection;
   }
 
-  #runAtHolder(steps: readonly Step[], options: RunOptions, isBound: boolean): Promise<ProgramResult> {
-    const output = new GivenOut(options);
+  #runAtPrimary(steps: readonly Step[], options: RunOptions, isBound: boolean): Promise<BatchResult> {
+    const output = new OutputBuffer(options);
     const given = { ...options, onEvent: output.onEvent };
-    const call = async (connection: EngineConnection): Promise<ProgramResult> => {
+    const call = async (connection: EngineConnection): Promise<BatchResult> => {
       this.#reportReplacement(options);
       return this.#noteSeen(await connection.run(steps, given));
     };
-    return this.#atHolder(call, {
+    return this.#atPrimary(call, {
       isBound,
-      isRead: () => isReadProgram(steps),
+      isRead: () => isReadRequest(steps),
       signal: options.signal,
       output,
     });
   }
 
-  async #atHolder<T>(call: (connection: EngineConnection) => Promise<T>, program: RoutedProgram): Promise<T> {
+  async #atPrimary<T>(call: (connection: EngineConnection) => Promise<T>, batch: RoutedBatch): Promise<T> {
     let untilMs: number | null = null;
     for (let attempt = 1; ; attempt += 1) {
-      const { connection } = this.#holder ?? (await this.#connect());
+      const { connection } = this.#primary ?? (await this.#connect());
       try {
         return await call(connection);
       } catch (error) {
         const nowMs = this.#clock.now().monotonicMs;
         untilMs ??= nowMs + REPEAT_TIMEOUT_MS;
-        const isWanted = !this.#isClosed && program.signal?.aborted !== true && nowMs < untilMs;
-        if (!isWanted || !mayBeginAnew(error, program, connection)) {
+        const isWanted = !this.#isClosed && batch.signal?.aborted !== true && nowMs < untilMs;
+        if (!isWanted || !mayRetry(error, batch, connection)) {
           // Forget the cached primary, so that the next request looks it up.
-          if (connection.hasEnded && this.#holder?.isHere === false) this.#places.hasMoved(this.#name, null);
+          if (connection.hasEnded && this.#primary?.isHere === false)
+            this.#locator.hasMoved(this.#name, null);
           throw error;
         }
-        program.output?.discard();
-        if (attempt > 1) await this.#places.rest();
+        batch.output?.discard();
+        if (attempt > 1) await this.#locator.rest();
         // Older releases send outdated hints. After one hint, the storage nodes are asked for the primary.
-        this.#leaveHolder(connection, attempt === 1 && error instanceof NotBegun ? error.next : null);
+        this.#leavePrimary(connection, attempt === 1 && error instanceof NotBegun ? error.next : null);
       }
     }
   }
 
-  async #connect(): Promise<HolderConnection> {
-    const holder = await this.#places.connect(this.#name, this.#role);
+  async #connect(): Promise<PrimaryConnection> {
+    const primary = await this.#locator.connect(this.#name, this.#role);
     if (this.#isClosed) {
-      await holder.connection.close();
+      await primary.connection.close();
       throw new TidemarkError('INTERRUPTED', 'the connection was closed');
     }
-    this.#holder = holder;
-    return holder;
+    this.#primary = primary;
+    return primary;
   }
 
-  #leaveHolder(connection: EngineConnection, next: Peer | null): void {
-    if (this.#holder?.connection !== connection) return;
-    if (!this.#holder.isHere) this.#places.hasMoved(this.#name, next);
-    this.#holder = null;
+  #leavePrimary(connection: EngineConnection, next: Peer | null): void {
+    if (this.#primary?.connection !== connection) return;
+    if (!this.#primary.isHere) this.#locator.hasMoved(this.#name, next);
+    this.#primary = null;
     this.#isReplaced = true;
     void connection.close();
   }
@@ -310,8 +311,8 @@ export class RoutedConnection implements EngineConnection {
 }
 
 /** Returns true if a retry satisfies invariant 2 and would lose no session state. */
-function mayBeginAnew(error: unknown, program: RoutedProgram, { hasEnded }: EngineConnection): boolean {
-  if (program.isBound || program.output?.hasGiven === true) return false;
+function mayRetry(error: unknown, batch: RoutedBatch, { hasEnded }: EngineConnection): boolean {
+  if (batch.isBound || batch.output?.hasGiven === true) return false;
   if (error instanceof NotBegun || isTidemarkError(error, 'DEPOSED')) return true;
-  return hasEnded && isTidemarkError(error, 'UNAVAILABLE') && program.isRead();
+  return hasEnded && isTidemarkError(error, 'UNAVAILABLE') && batch.isRead();
 }

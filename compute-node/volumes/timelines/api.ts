@@ -4,13 +4,13 @@
  * the registers, or changes nothing and rejects with a specific error code.
  */
 import type { Lsn, RunId, VolumeId } from '../../../src/log/lsn.ts';
-import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { SettingsChange } from '../../cluster/io/volume-settings.ts';
 import type { Engine } from '../../engine/api.ts';
 
 /** A resolved point in time. Its content never changes. */
-export interface ResolvedMoment {
+export interface ResolvedPointInTime {
   readonly name: string;
   readonly point: ReadPoint;
   /**
@@ -21,7 +21,7 @@ export interface ResolvedMoment {
 }
 
 /** A volume opened read-only at a point in time. */
-export interface OpenedMoment extends ResolvedMoment {
+export interface OpenedPointInTime extends ResolvedPointInTime {
   readonly engine: Engine;
   /** Releases this use. The engine stays open for a while for the next one. */
   release(): void;
@@ -47,12 +47,12 @@ export interface Snapshot {
 export interface Clone {
   readonly name: string;
   readonly volume: VolumeId;
-  readonly from: ResolvedMoment;
+  readonly from: ResolvedPointInTime;
 }
 
 export interface Backtracked {
   readonly name: string;
-  readonly to: ResolvedMoment;
+  readonly to: ResolvedPointInTime;
   /** The undo bookmark, `lsn:N`. A backtrack to it restores the state before this backtrack. */
   readonly undo: string;
 }
@@ -86,21 +86,24 @@ export interface VolumeNode {
 
 export interface Timelines {
   /**
-   * Resolves a point in time. A null `moment` means now, and takes the volume over if it has no primary.
+   * Resolves a point in time. A null `pointInTime` means now, and takes the volume over if it has no primary.
    * Rejects with IN_FUTURE, CLOCK_SKEW, BEFORE_CREATION, VOLUME_NOT_FOUND, SNAPSHOT_NOT_FOUND, GONE (outside
    * the window, which the error names) or CUT (no such LSN; the error names the nearest points).
    */
-  resolve(name: string, moment: Moment | null): Promise<ResolvedMoment>;
+  resolve(name: string, pointInTime: PointInTime | null): Promise<ResolvedPointInTime>;
   /**
    * Opens a point in time read-only. Many can be open at once, and equal points share an engine. Rejects like
    * `resolve`, or with OVERLOADED.
    */
-  open(name: string, moment: Moment): Promise<OpenedMoment>;
+  open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime>;
   /**
    * Creates a clone that is writable at once. Rejects like `resolve`, or with VOLUME_EXISTS, CYCLE or
    * BAD_NAME.
    */
-  clone(source: { readonly name: string; readonly moment: Moment | null }, newName: string): Promise<Clone>;
+  clone(
+    source: { readonly name: string; readonly pointInTime: PointInTime | null },
+    newName: string,
+  ): Promise<Clone>;
   /**
    * Removes the name immediately, and later the data that no clone needs. Rejects with VOLUME_NOT_FOUND, or,
    * unless `force` is set, with IN_USE while the volume is in use on any node.
@@ -110,9 +113,9 @@ export interface Timelines {
    * Rewinds the volume in place. Open sessions get BACKTRACKED, and their next statement works. Rejects like
    * `resolve`.
    */
-  backtrack(name: string, to: Moment): Promise<Backtracked>;
+  backtrack(name: string, to: PointInTime): Promise<Backtracked>;
   /** Rejects like `resolve`, or with SNAPSHOT_EXISTS or BAD_NAME. */
-  createSnapshot(name: string, snapshot: string, moment: Moment | null): Promise<Snapshot>;
+  createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot>;
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot>;
   snapshots(name: string): Promise<readonly Snapshot[]>;
   settings(name: string): Promise<VolumeSettings>;

@@ -15,14 +15,14 @@ import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { KIB } from '../../../src/base/limits.ts';
 import { encodeManifest } from '../../../src/register/codec.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
-import { KeyedTurns } from '../../cluster/io/keyed-mutex.ts';
+import { KeyedMutex } from '../../cluster/io/keyed-mutex.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import { MOVED, whileMoving } from '../../cluster/io/retry-while-moving.ts';
+import { MOVED, retryWhileMoving } from '../../cluster/io/retry-while-moving.ts';
 import type { Backtracked } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver } from './point-in-time-resolver.ts';
+import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { backtrackPin, pinInstead, unpin } from './pins.ts';
 
 const ATTEMPT_CHARS = 16;
@@ -31,36 +31,36 @@ const MAX_MANIFEST_BYTES = 512 * KIB;
 
 export class Backtracks {
   readonly #context: TimelineContext;
-  readonly #resolver: MomentResolver;
+  readonly #resolver: PointInTimeResolver;
   /** A mutex per volume, so that its backtracks run one at a time. */
-  readonly #turns = new KeyedTurns();
+  readonly #mutex = new KeyedMutex();
   /** The unpins of finished backtracks, by volume. They run without delaying the response. */
   readonly #unpinning = new Map<string, Promise<void>>();
 
-  constructor(context: TimelineContext, resolver: MomentResolver) {
+  constructor(context: TimelineContext, resolver: PointInTimeResolver) {
     this.#context = context;
     this.#resolver = resolver;
   }
 
-  backtrack(name: string, to: Moment): Promise<Backtracked> {
-    return whileMoving(this.#context, MOVED, async () => {
+  backtrack(name: string, to: PointInTime): Promise<Backtracked> {
+    return retryWhileMoving(this.#context, MOVED, async () => {
       try {
         await this.#context.volumes.get(name);
       } catch (error) {
         if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-        return this.#atHolder(name, to, error);
+        return this.#atPrimary(name, to, error);
       }
-      return this.#turns.take(name, () => this.#backtrack(name, to));
+      return this.#mutex.take(name, () => this.#backtrack(name, to));
     });
   }
 
   /** Resolves when all backtracks and unpins on this node have finished. */
   async stop(): Promise<void> {
-    await this.#turns.settled();
+    await this.#mutex.settled();
     await Promise.all(this.#unpinning.values());
   }
 
-  async #backtrack(name: string, to: Moment): Promise<Backtracked> {
+  async #backtrack(name: string, to: PointInTime): Promise<Backtracked> {
     await this.#unpinning.get(name);
     const { directory, logger, random } = this.#context;
     const { registers } = directory;
@@ -76,7 +76,7 @@ export class Backtracks {
     } catch (error) {
       // Another node took the volume while it was closed here. That node backtracks to the same LSN.
       if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      return await this.#atHolder(name, { kind: 'lsn', lsn: point.lsn }, error);
+      return await this.#atPrimary(name, { kind: 'lsn', lsn: point.lsn }, error);
     } finally {
       const unpinning = this.#unpin(named, pin.name).finally(() => this.#unpinning.delete(name));
       this.#unpinning.set(name, unpinning);
@@ -85,7 +85,7 @@ export class Backtracks {
     return {
       name,
       to: { name, point, committedAtMicros },
-      undo: formatMoment({ kind: 'lsn', lsn: leftAtLsn }),
+      undo: formatPointInTime({ kind: 'lsn', lsn: leftAtLsn }),
     };
   }
 
@@ -100,12 +100,12 @@ export class Backtracks {
     });
   }
 
-  async #atHolder(name: string, to: Moment, held: TidemarkError): Promise<Backtracked> {
-    const { holders, volumes } = this.#context;
-    const holder = await volumes.holder(await volumes.lookup(name));
+  async #atPrimary(name: string, to: PointInTime, held: TidemarkError): Promise<Backtracked> {
+    const { primaries, volumes } = this.#context;
+    const primary = await volumes.holder(await volumes.lookup(name));
     // The primary has closed the volume meanwhile: the retry opens it here.
-    if (holder === null) throw held;
-    return holders.backtrack(holder, name, to);
+    if (primary === null) throw held;
+    return primaries.backtrack(primary, name, to);
   }
 }
 
@@ -120,8 +120,8 @@ function checkRoom(name: string, manifest: ManifestValue): void {
   });
 }
 
-function backtracked(name: string, to: Moment): TidemarkError {
-  return new TidemarkError('BACKTRACKED', `volume '${name}' was backtracked to ${formatMoment(to)}`, {
+function backtracked(name: string, to: PointInTime): TidemarkError {
+  return new TidemarkError('BACKTRACKED', `volume '${name}' was backtracked to ${formatPointInTime(to)}`, {
     nextStep: 'Retry; the next statement sees the volume as of that point in time.',
   });
 }

@@ -16,14 +16,14 @@ import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { encodeManifest, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
-import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { checkVolumeName, type NamedVolume, volumeExists } from '../../cluster/io/directory.ts';
 import { makingTooSlow } from '../../cluster/io/volume-records.ts';
 import { cloneManifest } from '../../cluster/manifests.ts';
 import { placeSix } from '../../cluster/placement.ts';
 import type { Clone } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { clonePin, pinPoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 
@@ -33,12 +33,12 @@ const ORPHANS_ARE_OLDER_MS = 500;
 
 export interface CloneSource {
   readonly name: string;
-  readonly moment: Moment | null;
+  readonly pointInTime: PointInTime | null;
 }
 
 export interface CloneOptions {
   readonly context: TimelineContext;
-  readonly resolver: MomentResolver;
+  readonly resolver: PointInTimeResolver;
   /** Cleans up the remains of a clone whose creation failed. */
   readonly giveUp: (volume: NamedVolume) => Promise<void>;
 }
@@ -52,7 +52,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
       nextStep: 'Choose another name. To rewind a volume in place, use a backtrack.',
     });
   }
-  const resolving = resolver.resolve(source.name, source.moment);
+  const resolving = resolver.resolve(source.name, source.pointInTime);
   resolving.catch(() => undefined);
   if ((await directory.lookup(name)) !== null) throw volumeExists(name);
   const from = await resolving;
@@ -96,7 +96,7 @@ export async function cloneVolume(options: CloneOptions, source: CloneSource, na
  * Sends the parent's VDL to its storage nodes. A PG without a record near the clone point is known to be
  * complete up to it only by nodes that have a later VDL. The next heartbeat would carry it, but if the writer
  * died first, the clone would wait until the parent is reopened. (A writer on another node has already
- * announced it in MomentResolver.resolveHeld.)
+ * announced it in PointInTimeResolver.resolveHeld.)
  */
 async function announce(context: TimelineContext, { named }: ResolvedPoint): Promise<void> {
   const opened = await context.volumes.peek(named.name)?.catch(() => null);

@@ -5,7 +5,7 @@ import type { VolumeDirectory } from '../../cluster/io/directory.ts';
 import type { StorageNodeClients } from '../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../cluster/io/storage-links.ts';
 import type { OpenVolumes } from '../open.ts';
-import type { HolderAccess } from './primary-access.ts';
+import type { PrimaryAccess } from './primary-access.ts';
 
 /** The notifications that the backup service needs. None of them rejects or takes long. */
 export interface BackupHooks {
@@ -22,7 +22,7 @@ export interface TimelineContext {
   /** The volumes that are open on this compute node. */
   readonly volumes: OpenVolumes;
   /** The client for requests to primaries on other compute nodes. */
-  readonly holders: HolderAccess;
+  readonly primaries: PrimaryAccess;
   readonly clients: StorageNodeClients;
   readonly links: StorageLinks;
   readonly clock: Clock;

@@ -22,11 +22,11 @@ import { decodeManifest, decodeRetention, encodeRetention } from '../../../src/r
 import { placeOf } from '../../../src/register/place.ts';
 import { REGISTER_FORMAT, type RetentionValue } from '../../../src/register/values.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
-import type { VolumeHolder } from '../../cluster/io/primary-survey.ts';
+import type { VolumePrimary } from '../../cluster/io/primary-survey.ts';
 import { pause } from '../../cluster/io/pause.ts';
 import { volumeDropped } from '../../log/write/writer-errors.ts';
 import type { OpenedVolume } from '../registry.ts';
-import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/retry-while-moving.ts';
+import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../../cluster/io/retry-while-moving.ts';
 import type { TimelineContext } from './context.ts';
 import { keyPrefix } from './open-points-in-time.ts';
 import { childOf, clonePin, isClonePin, type Pin, unpin } from './pins.ts';
@@ -41,7 +41,7 @@ const CLOSING_POLL_MS = 10;
 const END_OF_HISTORY = Number.MAX_SAFE_INTEGER as Lsn;
 
 /** The volumes that each storage node holds data of, or null for a node that did not respond. */
-type Holdings = ReadonlyMap<NodeId, ReadonlySet<VolumeId> | null>;
+type Dependents = ReadonlyMap<NodeId, ReadonlySet<VolumeId> | null>;
 
 interface Nameless {
   /** The time when the volume was first seen nameless, or when its retention register last changed. */
@@ -85,7 +85,7 @@ export class Drops {
     const { backups, directory, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
     if (!force && (await this.#dropAtPrimary(named))) {
-      await volumes.endPasts(keyPrefix(named.volume), volumeDropped(name));
+      await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
       return { name };
     }
     await backups?.beforeDrop(name);
@@ -94,7 +94,7 @@ export class Drops {
     // The volume is now dropped. The sweep retries any later step that fails.
     try {
       await volumes.end(name, volumeDropped(name));
-      await volumes.endPasts(keyPrefix(named.volume), volumeDropped(name));
+      await volumes.endPointsInTime(keyPrefix(named.volume), volumeDropped(name));
       await this.clearAway(named);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
@@ -111,14 +111,14 @@ export class Drops {
   async clearAway(named: NamedVolume, standing: ReadonlySet<VolumeId> = new Set()): Promise<void> {
     await this.#context.directory.takeName(named);
     const { bytes, value } = await this.#markDropped(named);
-    await this.#tell(named, bytes);
+    await this.#notify(named, bytes);
     if (value.pins.length > 0) {
       await this.#unpinGivenUp(named, value.pins, standing);
       return;
     }
     const parent = await this.#unpinFromParent(named);
     this.#over.set(named.volume, bytes);
-    await this.#endIfGone(named, await this.#holdings());
+    await this.#endIfGone(named, await this.#dependents());
     if (parent !== null && !(await this.#isNamed(parent))) await this.clearAway(parent);
   }
 
@@ -140,8 +140,8 @@ export class Drops {
   }
 
   /** Removes the record if no storage node holds data of the volume (invariant 2). */
-  async #endIfGone({ volume }: NamedVolume, holdings: Holdings): Promise<void> {
-    if (![...holdings.values()].every((kept) => kept?.has(volume) === false)) return;
+  async #endIfGone({ volume }: NamedVolume, dependents: Dependents): Promise<void> {
+    if (![...dependents.values()].every((kept) => kept?.has(volume) === false)) return;
     await this.#context.directory.records.giveUp(volume);
     this.#over.delete(volume);
     this.#nameless.delete(volume);
@@ -173,7 +173,7 @@ export class Drops {
     for (const volume of [...this.#nameless.keys()])
       if (!nameless.some((record) => record.volume === volume)) this.#nameless.delete(volume);
     const nowMs = clock.now().monotonicMs;
-    const holdings = nameless.length === 0 ? new Map() : await this.#holdings();
+    const dependents = nameless.length === 0 ? new Map() : await this.#dependents();
     for (const one of named) {
       if (standing.has(one.volume)) continue;
       await this.#logged(one, () => this.#clearEmptyName(one));
@@ -184,9 +184,9 @@ export class Drops {
       await this.#logged(record, async () => {
         const over = this.#over.get(record.volume);
         if (over !== undefined) {
-          const isHeld = [...holdings.values()].some((kept) => kept?.has(record.volume) === true);
-          if (isHeld) await this.#tell(record, over);
-          await this.#endIfGone(record, holdings);
+          const isHeld = [...dependents.values()].some((kept) => kept?.has(record.volume) === true);
+          if (isHeld) await this.#notify(record, over);
+          await this.#endIfGone(record, dependents);
         } else if (await this.#isLeft(record, seen, nowMs)) {
           await this.clearAway(record, standing);
         }
@@ -222,27 +222,27 @@ export class Drops {
    */
   async #dropAtPrimary(named: NamedVolume): Promise<boolean> {
     const { name } = named;
-    const { volumes, holders } = this.#context;
-    let asked: VolumeHolder | null = null;
+    const { volumes, primaries } = this.#context;
+    let requested: VolumePrimary | null = null;
     try {
-      return await whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+      return await retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
         // The request may have succeeded although its response was lost.
-        if (asked !== null && !(await this.#isNamed(named))) return true;
+        if (requested !== null && !(await this.#isNamed(named))) return true;
         const opened = await volumes.peek(name)?.catch(() => null);
         if (opened != null) {
           await this.#refuseIfConnected(opened);
           return false;
         }
-        const holder = await volumes.holderElsewhere(named);
-        if (holder === null) return false;
-        asked = holder;
-        await holders.drop(holder, name);
+        const primary = await volumes.primaryElsewhere(named);
+        if (primary === null) return false;
+        requested = primary;
+        await primaries.drop(primary, name);
         return true;
       });
     } catch (error) {
-      const holder = asked as VolumeHolder | null;
-      if (holder === null || !isTidemarkError(error, 'UNAVAILABLE')) throw error;
-      const why = `its primary, compute node ${holder.computeId} at ${holder.url}, does not respond`;
+      const primary = requested as VolumePrimary | null;
+      if (primary === null || !isTidemarkError(error, 'UNAVAILABLE')) throw error;
+      const why = `its primary, compute node ${primary.computeId} at ${primary.url}, does not respond`;
       throw inUse(name, why);
     }
   }
@@ -303,7 +303,7 @@ export class Drops {
   }
 
   /** Sends the retention value to all storage nodes. A later sweep retries those that do not respond. */
-  async #tell({ volume }: NamedVolume, retention: Uint8Array): Promise<void> {
+  async #notify({ volume }: NamedVolume, retention: Uint8Array): Promise<void> {
     const { clients, directory } = this.#context;
     const { clusterId, nodes } = directory.cluster;
     const request = { clusterId, volume, retention };
@@ -328,7 +328,7 @@ export class Drops {
     return parent;
   }
 
-  async #holdings(): Promise<Holdings> {
+  async #dependents(): Promise<Dependents> {
     const { clients, directory } = this.#context;
     const { clusterId, nodes } = directory.cluster;
     const kept = nodes.map(async ({ nodeId }): Promise<[NodeId, ReadonlySet<VolumeId> | null]> => {

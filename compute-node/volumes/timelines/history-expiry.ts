@@ -143,13 +143,13 @@ export class HistoryExpiry {
   /** Returns the LSN that was durable a whole window ago (invariant 2). */
   async #windowStart(watched: Watched, manifest: ManifestValue, windowMs: number): Promise<Lsn> {
     const { clients, clock, timers, directory } = this.#context;
-    const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+    const request = { clients, clusterId: directory.cluster.clusterId, clock, timers };
     const { samples, vdl } = watched;
     const now = clock.now();
     samples.onDurable(vdl, now.monotonicMs, windowMs);
     const sampled = samples.floorAt(now.monotonicMs, windowMs, vdl) ?? NO_LSN;
     if (sampled === vdl) return vdl;
-    const at = (micros: number) => stateAt(ask, manifest, vdl, micros);
+    const at = (micros: number) => stateAt(request, manifest, vdl, micros);
     watched.clock ??= await WindowClock.of(now, async (micros) => (await at(micros))?.micros ?? null);
     const stamped = await at(watched.clock.windowStartMicros(now, windowMs));
     return Math.max(sampled, Math.min(vdl, stamped?.lsn ?? NO_LSN)) as Lsn;
@@ -163,7 +163,7 @@ export class HistoryExpiry {
     const { volumes } = this.#context;
     const opened = volumes.opened().find(({ log }) => log.volume === named.volume);
     opened?.log.past.noteWindowStart(windowStart, windowMs);
-    const isRead = volumes.openedPasts().some(({ log }) => log.volume === named.volume);
+    const isRead = volumes.openPointsInTime().some(({ log }) => log.volume === named.volume);
     return opened === undefined && !isRead && (await volumes.holder(named)) === null;
   }
 

@@ -11,7 +11,7 @@ import { headRun } from '../../../src/timeline/visibility.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { HistoryWindow } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver } from './point-in-time-resolver.ts';
+import type { PointInTimeResolver } from './point-in-time-resolver.ts';
 import { changeRetention } from './pins.ts';
 
 const STATUS_TIMEOUT_MS = 1_000;
@@ -19,11 +19,15 @@ const MS_PER_HOUR = 3_600_000;
 
 export class HistoryWindows {
   readonly #context: TimelineContext;
-  readonly #resolver: MomentResolver;
+  readonly #resolver: PointInTimeResolver;
   readonly #onReleased: (named: NamedVolume) => void;
 
   /** `onReleased` is called when some of a volume's history may have become collectable. */
-  constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
+  constructor(
+    context: TimelineContext,
+    resolver: PointInTimeResolver,
+    onReleased: (named: NamedVolume) => void,
+  ) {
     this.#onReleased = onReleased;
     this.#context = context;
     this.#resolver = resolver;
@@ -74,7 +78,7 @@ export class HistoryWindows {
     const segments = replies.flatMap((reply) =>
       reply.status === 'fulfilled' ? (reply.value?.segments ?? []) : [],
     );
-    const told = segments.flatMap(({ volume, vdl }) => (volume === manifest.volume ? [vdl] : []));
-    return Math.max(headRun(manifest.runs).firstLsn - 1, ...told) as Lsn;
+    const reported = segments.flatMap(({ volume, vdl }) => (volume === manifest.volume ? [vdl] : []));
+    return Math.max(headRun(manifest.runs).firstLsn - 1, ...reported) as Lsn;
   }
 }

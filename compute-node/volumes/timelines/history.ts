@@ -2,12 +2,12 @@
 import type { Lsn, RunId } from '../../../src/log/lsn.ts';
 import type { RunParent } from '../../../src/log/run.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
-import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import { ANY_TIME } from '../../../src/timeline/resolve-point-in-time.ts';
 import { type VisibleStretch, visiblePath } from '../../../src/timeline/visibility.ts';
 import { type FoundCommit, findCommit } from '../../log/read/io/find-commit.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { childOf, isClonePin } from './pins.ts';
 
 export interface Timeline {
@@ -26,9 +26,9 @@ export interface Timeline {
   readonly backups: readonly { readonly fromMicros: number; readonly toMicros: number }[];
 }
 
-export interface CommitsWish {
+export interface CommitsOptions {
   /** Lists the commits visible at this point in time. Null means now. */
-  readonly at: Moment | null;
+  readonly at: PointInTime | null;
   /** Lists only commits below this LSN. */
   readonly before: Lsn | null;
   readonly limit: number;
@@ -43,9 +43,9 @@ export interface Commits {
 
 export class Histories {
   readonly #context: TimelineContext;
-  readonly #resolver: MomentResolver;
+  readonly #resolver: PointInTimeResolver;
 
-  constructor(context: TimelineContext, resolver: MomentResolver) {
+  constructor(context: TimelineContext, resolver: PointInTimeResolver) {
     this.#context = context;
     this.#resolver = resolver;
   }
@@ -71,7 +71,7 @@ export class Histories {
     };
   }
 
-  async commits(name: string, { at, before, limit }: CommitsWish): Promise<Commits> {
+  async commits(name: string, { at, before, limit }: CommitsOptions): Promise<Commits> {
     const resolved = await this.#resolver.resolve(name, at);
     const commits: Commits['commits'][number][] = [];
     for await (const { lsn, micros } of this.#newestFirst(resolved, before)) {

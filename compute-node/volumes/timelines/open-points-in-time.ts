@@ -17,7 +17,7 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { MIN_PAUSE_MS } from '../../log/write/io/floor-keeper.ts';
 import type { VolumeLog } from '../../log/volume-log.ts';
 import { readPointAt } from '../../log/read-point.ts';
-import type { OpenedMoment } from './api.ts';
+import type { OpenedPointInTime } from './api.ts';
 import type { TimelineContext } from './context.ts';
 import type { ResolvedPoint } from './point-in-time-resolver.ts';
 import { PastLog, runsSeenBy } from '../../log/read/io/past-log.ts';
@@ -27,10 +27,10 @@ const HOLD_MS = 15 * 60_000;
 /**
  * Holds are renewed this often, because with a short window a new writer raises the horizon after one pause.
  */
-const TELL_INTERVAL_MS = MIN_PAUSE_MS / 2;
+const REPORT_INTERVAL_MS = MIN_PAUSE_MS / 2;
 
 /** An open point in time with its log, for callers that read pages directly. */
-export interface OpenedPoint extends OpenedMoment {
+export interface OpenedPoint extends OpenedPointInTime {
   readonly log: VolumeLog;
 }
 
@@ -41,14 +41,14 @@ interface PastReader {
   readonly untilMs: number;
 }
 
-export class OpenedPasts {
+export class OpenPointsInTime {
   readonly #context: TimelineContext;
   readonly #readers = new Map<string, PastReader>();
   readonly #timer: Timer;
 
   constructor(context: TimelineContext) {
     this.#context = context;
-    this.#timer = context.timers.every(TELL_INTERVAL_MS, () => this.#tellAll());
+    this.#timer = context.timers.every(REPORT_INTERVAL_MS, () => this.#notifyAll());
   }
 
   close(): void {
@@ -83,11 +83,11 @@ export class OpenedPasts {
 
   #hold(key: string, reader: PastReader): Promise<void> {
     this.#readers.set(key, reader);
-    return this.#tell(key);
+    return this.#notify(key);
   }
 
   /** Reports the hold to the volume's writer, if that is on this node. An expired hold has no effect. */
-  async #tell(key: string): Promise<void> {
+  async #notify(key: string): Promise<void> {
     const reader = this.#readers.get(key);
     if (reader === undefined) return;
     const { name, lsn, untilMs } = reader;
@@ -95,9 +95,9 @@ export class OpenedPasts {
     opened?.log.past.holdReadPoint(key, lsn, untilMs - this.#nowMs());
   }
 
-  #tellAll(): void {
+  #notifyAll(): void {
     for (const [key, { untilMs }] of [...this.#readers]) {
-      void this.#tell(key);
+      void this.#notify(key);
       if (untilMs <= this.#nowMs()) this.#readers.delete(key);
     }
   }
@@ -107,7 +107,7 @@ export class OpenedPasts {
     if (reader === undefined) return;
     const ended = { ...reader, untilMs: 0 };
     this.#readers.set(key, ended);
-    await this.#tell(key);
+    await this.#notify(key);
     // The point may have been reopened meanwhile.
     if (this.#readers.get(key) === ended) this.#readers.delete(key);
   }

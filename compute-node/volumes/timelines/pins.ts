@@ -12,7 +12,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts';
 import { placeOf } from '../../../src/register/place.ts';
 import type { ManifestValue, RetentionValue } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { Registers } from '../../cluster/io/registers.ts';
@@ -88,7 +88,7 @@ function withPin(
 ): RetentionValue | null {
   if (current.pins.some(({ name }) => name === pin.name)) return null;
   if (current.dropped && !isClonePin(pin)) throw droppedMeanwhile(named);
-  if (!isKept(runs, current, pin.point)) throw notKept(named, current, pin.point);
+  if (!isRetained(runs, current, pin.point)) throw notKept(named, current, pin.point);
   return { ...current, pins: [...current.pins, pin] };
 }
 

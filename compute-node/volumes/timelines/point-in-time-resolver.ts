@@ -17,17 +17,17 @@ import {
   type SkewedSpan,
 } from '../../../src/register/values.ts';
 import { clockBehindError, skewedTimeError, stampLeadMicros } from '../../../src/timeline/clock-skew.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
-import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
+import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   ANY_TIME,
   floorPoint,
   foundPoint,
   type KnownHistory,
-  type MomentPlan,
-  planMoment,
-  requireKept,
+  type PointInTimePlan,
+  planPointInTime,
+  requireRetained,
   timeAgo,
 } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
@@ -36,15 +36,15 @@ import type { NamedVolume } from '../../cluster/io/directory.ts';
 import { type FoundCommit, type CommitBounds, findCommit, stateAt } from '../../log/read/io/find-commit.ts';
 import { isOrigin } from '../../cluster/manifests.ts';
 import type { OpenedVolume } from '../registry.ts';
-import { MOVED_OR_UNAVAILABLE, whileMoving } from '../../cluster/io/retry-while-moving.ts';
-import type { ResolvedMoment } from './api.ts';
+import { MOVED_OR_UNAVAILABLE, retryWhileMoving } from '../../cluster/io/retry-while-moving.ts';
+import type { ResolvedPointInTime } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { ToldMoment } from './primary-access.ts';
+import type { PointInTimeJson } from './primary-access.ts';
 import { droppedMeanwhile } from './pins.ts';
 import { readManifest, readRetention } from './volume-registers.ts';
 
 /** A resolved point in time, with the values of the volume's registers at resolution. */
-export interface ResolvedPoint extends ResolvedMoment {
+export interface ResolvedPoint extends ResolvedPointInTime {
   readonly named: NamedVolume;
   readonly manifest: ManifestValue;
   readonly retention: RetentionValue;
@@ -63,9 +63,9 @@ export interface KnownVolume {
   readonly newest: FoundCommit | null;
 }
 
-type Find = Extract<MomentPlan, { kind: 'find' }>;
+type Find = Extract<PointInTimePlan, { kind: 'find' }>;
 
-export class MomentResolver {
+export class PointInTimeResolver {
   readonly #context: TimelineContext;
   readonly #spansOf: (volume: VolumeId) => Promise<readonly SkewedSpan[]>;
 
@@ -77,17 +77,25 @@ export class MomentResolver {
     this.#context = context;
   }
 
-  /** A null `moment` means now. Rejects like Timelines.resolve. */
-  async resolve(name: string, moment: Moment | null, agoFrom: AgoFrom = 'instant'): Promise<ResolvedPoint> {
-    return whileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
+  /** A null `pointInTime` means now. Rejects like Timelines.resolve. */
+  async resolve(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom = 'instant',
+  ): Promise<ResolvedPoint> {
+    return retryWhileMoving(this.#context, MOVED_OR_UNAVAILABLE, async () => {
       const opening = this.#context.volumes.peek(name);
-      if (opening !== null) return this.#fromWriter(await opening, moment, agoFrom);
-      return this.#fromRegisters(name, moment, agoFrom);
+      if (opening !== null) return this.#fromWriter(await opening, pointInTime, agoFrom);
+      return this.#fromRegisters(name, pointInTime, agoFrom);
     });
   }
 
   /** Resolves a point for another compute node. Rejects with UNAVAILABLE unless the volume is open here. */
-  async resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
+  async resolveHeld(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<PointInTimeJson> {
     const opening = this.#context.volumes.peek(name);
     if (opening === null) {
       throw new TidemarkError('UNAVAILABLE', `volume '${name}' is no longer open on this compute node`, {
@@ -95,7 +103,7 @@ export class MomentResolver {
       });
     }
     const opened = await opening;
-    const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, moment, agoFrom);
+    const { point, committedAtMicros, requiredScls } = await this.#fromWriter(opened, pointInTime, agoFrom);
     // The caller may clone at this point after this writer has died, so storage nodes need the VDL now.
     await opened.log.past.announce();
     return { ...point, committedAtMicros, requiredScls };
@@ -131,7 +139,7 @@ export class MomentResolver {
 
   async #fromWriter(
     { name, log }: OpenedVolume,
-    moment: Moment | null,
+    pointInTime: PointInTime | null,
     agoFrom: AgoFrom,
   ): Promise<ResolvedPoint> {
     const { clock, volumes } = this.#context;
@@ -170,48 +178,57 @@ export class MomentResolver {
         nowMicros: Math.max(clock.now().wallMicros, lastCommitMicros),
       },
     };
-    await this.#requireRightClock(known, moment, agoFrom);
-    const plan = planMoment(known.history, moment, agoFrom);
+    await this.#requireRightClock(known, pointInTime, agoFrom);
+    const plan = planPointInTime(known.history, pointInTime, agoFrom);
     if (plan.kind === 'find' && log.headLsn > log.vdl && (await this.#mayGrow(known, plan))) {
       await log.whenDurable(log.headLsn).catch((error: unknown) => {
         throw asUnsettled(name, error);
       });
       const history = { ...known.history, durableLsn: log.vdl };
-      return this.#settle({ ...known, history }, planMoment(history, moment, agoFrom));
+      return this.#settle({ ...known, history }, planPointInTime(history, pointInTime, agoFrom));
     }
     return this.#settle(known, plan);
   }
 
-  async #fromRegisters(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ResolvedPoint> {
-    const { clock, holders, volumes } = this.#context;
+  async #fromRegisters(
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<ResolvedPoint> {
+    const { clock, primaries, volumes } = this.#context;
     const named = await volumes.lookup(name);
     const known = await this.#knownOfRegisters(named, clock.now().wallMicros);
-    await this.#requireRightClock(known, moment, agoFrom);
-    const plan = planMoment(known.history, moment, agoFrom);
+    await this.#requireRightClock(known, pointInTime, agoFrom);
+    const plan = planPointInTime(known.history, pointInTime, agoFrom);
     // A volume has no segments before its first opening, so a reader or clone of this point would hang.
     if (plan.kind !== 'unknown' && !isOrigin(known.manifest)) return this.#settle(known, plan);
-    const holder = await volumes.holder(named);
-    if (holder === null) return this.#fromWriter(await volumes.get(name), moment, agoFrom);
-    return this.#asTold(named, await holders.resolve(holder, name, moment, agoFrom));
+    const primary = await volumes.holder(named);
+    if (primary === null) return this.#fromWriter(await volumes.get(name), pointInTime, agoFrom);
+    return this.#fromJson(named, await primaries.resolve(primary, name, pointInTime, agoFrom));
   }
 
   /** Rejects with CLOCK_SKEW if the time might resolve to a different state than clients saw then. */
-  async #requireRightClock(known: KnownVolume, moment: Moment | null, agoFrom: AgoFrom): Promise<void> {
-    if (moment?.kind !== 'time' && moment?.kind !== 'ago') return;
+  async #requireRightClock(
+    known: KnownVolume,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<void> {
+    if (pointInTime?.kind !== 'time' && pointInTime?.kind !== 'ago') return;
     // This means the newest state, whatever its timestamp.
-    if (moment.kind === 'ago' && moment.micros === 0 && agoFrom === 'instant') return;
+    if (pointInTime.kind === 'ago' && pointInTime.micros === 0 && agoFrom === 'instant') return;
     const { clients, clock, timers, directory } = this.#context;
     const { name, volume, durableLsn, nowMicros } = known.history;
     const what = `volume '${name}'`;
     const { wallMicros } = clock.now();
     if (stampLeadMicros(nowMicros, wallMicros) > 0) {
-      if (moment.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
+      if (pointInTime.kind === 'ago') throw clockBehindError(what, nowMicros, wallMicros);
       // A later timestamp that the clock has passed proves that no commit of that time was stamped ahead.
-      const ask = { clients, clusterId: directory.cluster.clusterId, clock, timers };
-      const lastRight = await stateAt(ask, known.manifest, durableLsn, wallMicros, known.tailOf);
-      if (moment.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
+      const request = { clients, clusterId: directory.cluster.clusterId, clock, timers };
+      const lastRight = await stateAt(request, known.manifest, durableLsn, wallMicros, known.tailOf);
+      if (pointInTime.micros > (lastRight?.micros ?? 0)) throw clockBehindError(what, nowMicros, wallMicros);
     }
-    const micros = moment.kind === 'ago' ? timeAgo(nowMicros, moment.micros, agoFrom) : moment.micros;
+    const micros =
+      pointInTime.kind === 'ago' ? timeAgo(nowMicros, pointInTime.micros, agoFrom) : pointInTime.micros;
     const error = skewedTimeError(what, await this.#spansOf(volume), micros);
     if (error !== null) throw error;
   }
@@ -219,9 +236,9 @@ export class MomentResolver {
   /**
    * Completes the primary's response. It rereads the registers, which may have changed since the last read.
    */
-  async #asTold(named: NamedVolume, told: ToldMoment): Promise<ResolvedPoint> {
+  async #fromJson(named: NamedVolume, reported: PointInTimeJson): Promise<ResolvedPoint> {
     const { manifest, retention } = await this.#knownOfRegisters(named, 0);
-    const { volume, run, lsn, committedAtMicros, requiredScls } = told;
+    const { volume, run, lsn, committedAtMicros, requiredScls } = reported;
     if (volume !== named.volume || runById(manifest.runs, run) === null) {
       throw new TidemarkError(
         'UNAVAILABLE',
@@ -273,7 +290,7 @@ export class MomentResolver {
     return newest === null || newest.micros <= throughMicros;
   }
 
-  async #settle(known: KnownVolume, plan: MomentPlan): Promise<ResolvedPoint> {
+  async #settle(known: KnownVolume, plan: PointInTimePlan): Promise<ResolvedPoint> {
     const { named, manifest, history } = known;
     let { retention } = known;
     if (plan.kind === 'unknown') {
@@ -303,9 +320,9 @@ export class MomentResolver {
 
   async #requireKept(known: KnownVolume, point: ReadPoint): Promise<void> {
     const { history } = known;
-    if (isKept(history.runs, history.retention, point)) return;
+    if (isRetained(history.runs, history.retention, point)) return;
     // The error names the window's start time if possible. A failed lookup of it must not mask GONE.
-    requireKept(history, point, await this.floorStamp(known));
+    requireRetained(history, point, await this.floorStamp(known));
   }
 
   #find(

@@ -5,11 +5,11 @@
  * `POST /-/volumes/NAME/settings`, `POST /-/volumes/NAME/backup` and `DELETE /-/volumes/NAME`.
  */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { ReadPoint } from '../../../src/log/run.ts';
-import { askComputeNode, type Credentials } from '../../cluster/io/compute-node-request.ts';
-import type { VolumeHolder } from '../../cluster/io/primary-survey.ts';
+import { callComputeNode, type Credentials } from '../../cluster/io/compute-node-request.ts';
+import type { VolumePrimary } from '../../cluster/io/primary-survey.ts';
 import type { Backtracked } from './api.ts';
 
 const RESOLVE_TIMEOUT_MS = 15_000;
@@ -23,39 +23,52 @@ const SETTINGS_TIMEOUT_MS = 5_000;
 const BACKTRACK_TIMEOUT_MS = 60_000;
 
 /** A read point as it is sent between compute nodes. It serializes to JSON unchanged. */
-export interface ToldMoment extends ReadPoint {
+export interface PointInTimeJson extends ReadPoint {
   readonly committedAtMicros: number | null;
   readonly requiredScls: readonly Lsn[];
 }
 
 /** Each method rejects with the primary's error, or with UNAVAILABLE if the primary does not respond. */
-export interface HolderAccess {
-  resolve(holder: VolumeHolder, name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment>;
-  backtrack(holder: VolumeHolder, name: string, to: Moment): Promise<Backtracked>;
+export interface PrimaryAccess {
+  resolve(
+    primary: VolumePrimary,
+    name: string,
+    pointInTime: PointInTime | null,
+    agoFrom: AgoFrom,
+  ): Promise<PointInTimeJson>;
+  backtrack(primary: VolumePrimary, name: string, to: PointInTime): Promise<Backtracked>;
   /** Rejects IN_USE if the volume has connections. */
-  drop(holder: VolumeHolder, name: string): Promise<void>;
+  drop(primary: VolumePrimary, name: string): Promise<void>;
   /** Notifies the primary that the volume's settings have changed. */
-  followSettings(holder: VolumeHolder, name: string): Promise<void>;
+  followSettings(primary: VolumePrimary, name: string): Promise<void>;
   /** Flushes the volume's backup. Returns false if the backup still lacks durable commits. */
-  flushBackup(holder: VolumeHolder, name: string): Promise<boolean>;
+  flushBackup(primary: VolumePrimary, name: string): Promise<boolean>;
 }
 
-export function httpHolderAccess(credentials: Credentials): HolderAccess {
+export function httpPrimaryAccess(credentials: Credentials): PrimaryAccess {
   const pathOf = (name: string): string => `/-/volumes/${encodeURIComponent(name)}`;
   return {
-    async resolve(holder, name, moment, agoFrom) {
-      const at = moment === null ? '' : `?at=${encodeURIComponent(formatMoment(moment))}&ago-from=${agoFrom}`;
+    async resolve(primary, name, pointInTime, agoFrom) {
+      const at =
+        pointInTime === null
+          ? ''
+          : `?at=${encodeURIComponent(formatPointInTime(pointInTime))}&ago-from=${agoFrom}`;
       const path = `${pathOf(name)}/moment${at}`;
       const question = { path, body: null, credentials, timeoutMs: RESOLVE_TIMEOUT_MS };
-      return (await askComputeNode(holder, question)) as ToldMoment;
+      return (await callComputeNode(primary, question)) as PointInTimeJson;
     },
-    async backtrack(holder, name, to) {
+    async backtrack(primary, name, to) {
       const path = `${pathOf(name)}/backtrack`;
-      const question = { path, body: { to: formatMoment(to) }, credentials, timeoutMs: BACKTRACK_TIMEOUT_MS };
-      return (await askComputeNode(holder, question)) as Backtracked;
+      const question = {
+        path,
+        body: { to: formatPointInTime(to) },
+        credentials,
+        timeoutMs: BACKTRACK_TIMEOUT_MS,
+      };
+      return (await callComputeNode(primary, question)) as Backtracked;
     },
-    async drop(holder, name) {
-      await askComputeNode(holder, {
+    async drop(primary, name) {
+      await callComputeNode(primary, {
         path: pathOf(name),
         method: 'DELETE',
         body: null,
@@ -63,18 +76,18 @@ export function httpHolderAccess(credentials: Credentials): HolderAccess {
         timeoutMs: DROP_TIMEOUT_MS,
       });
     },
-    async flushBackup(holder, name) {
+    async flushBackup(primary, name) {
       const question = {
         path: `${pathOf(name)}/backup`,
         body: {},
         credentials,
         timeoutMs: RESOLVE_TIMEOUT_MS,
       };
-      return ((await askComputeNode(holder, question)) as { readonly isCurrent: boolean }).isCurrent;
+      return ((await callComputeNode(primary, question)) as { readonly isCurrent: boolean }).isCurrent;
     },
-    async followSettings(holder, name) {
+    async followSettings(primary, name) {
       const path = `${pathOf(name)}/settings`;
-      await askComputeNode(holder, { path, body: {}, credentials, timeoutMs: SETTINGS_TIMEOUT_MS });
+      await callComputeNode(primary, { path, body: {}, credentials, timeoutMs: SETTINGS_TIMEOUT_MS });
     },
   };
 }

@@ -4,34 +4,34 @@
  * history may be collected (reads then fail with GONE).
  */
 import type { Clock } from '../../../src/env/env.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ResolvedPoint } from './point-in-time-resolver.ts';
 
 const AGE_MS = 2_000;
 const MAX_ENTRIES = 256;
 
-interface RecentMoment {
+interface RecentPointInTime {
   readonly resolved: ResolvedPoint;
   readonly untilMs: number;
 }
 
-export class RecentMoments {
+export class RecentPointsInTime {
   readonly #clock: Clock;
   /** The entries, oldest first. */
-  readonly #entries = new Map<string, RecentMoment>();
+  readonly #entries = new Map<string, RecentPointInTime>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  get(name: string, moment: Moment): ResolvedPoint | null {
-    const entry = this.#entries.get(keyOf(name, moment));
+  get(name: string, pointInTime: PointInTime): ResolvedPoint | null {
+    const entry = this.#entries.get(keyOf(name, pointInTime));
     return entry === undefined || entry.untilMs <= this.#nowMs() ? null : entry.resolved;
   }
 
-  note(moment: Moment, resolved: ResolvedPoint): void {
-    if (!isFixed(moment)) return;
-    const key = keyOf(resolved.name, moment);
+  note(pointInTime: PointInTime, resolved: ResolvedPoint): void {
+    if (!isFixed(pointInTime)) return;
+    const key = keyOf(resolved.name, pointInTime);
     this.#entries.delete(key);
     this.#entries.set(key, { resolved, untilMs: this.#nowMs() + AGE_MS });
     const oldest = this.#entries.keys().next();
@@ -52,10 +52,10 @@ export class RecentMoments {
  * Returns true if the point always resolves the same way. A snapshot can be dropped and recreated, and a
  * relative time moves with the clock.
  */
-function isFixed({ kind }: Moment): boolean {
+function isFixed({ kind }: PointInTime): boolean {
   return kind === 'time' || kind === 'lsn';
 }
 
-function keyOf(name: string, moment: Moment): string {
-  return `${name}@${formatMoment(moment)}`;
+function keyOf(name: string, pointInTime: PointInTime): string {
+  return `${name}@${formatPointInTime(pointInTime)}`;
 }

@@ -25,20 +25,20 @@ export class SettingsOfVolumes {
    * values, or is found here as the primary and notified.
    */
   async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
-    const { directory, holders, logger, volumes } = this.#context;
+    const { directory, primaries, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
     const { foreignKeys } = await directory.settings.change(named.volume, change);
     if (!(await this.followHere(name))) {
-      const holder = await volumes.holderElsewhere(named);
-      if (holder !== null) {
-        await holders.followSettings(holder, name).catch((error: unknown) => {
+      const primary = await volumes.primaryElsewhere(named);
+      if (primary !== null) {
+        await primaries.followSettings(primary, name).catch((error: unknown) => {
           if (!isTidemarkError(error)) throw error;
           logger.log(
             'warn',
             'a compute node will use the old settings of a volume until it reopens the volume',
             {
               name,
-              computeId: holder.computeId,
+              computeId: primary.computeId,
               error,
             },
           );

@@ -4,12 +4,12 @@
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { VOLUME_NAME_PATTERN } from '../../../src/base/limits.ts';
-import { type Moment, parseMoment } from '../../../src/timeline/point-in-time.ts';
+import { type PointInTime, parsePointInTime } from '../../../src/timeline/point-in-time.ts';
 import { SNAPSHOT_PIN_PREFIX } from '../../../src/timeline/resolve-point-in-time.ts';
 import type { NamedVolume } from '../../cluster/io/directory.ts';
 import type { Snapshot } from './api.ts';
 import type { TimelineContext } from './context.ts';
-import type { MomentResolver, ResolvedPoint } from './point-in-time-resolver.ts';
+import type { PointInTimeResolver, ResolvedPoint } from './point-in-time-resolver.ts';
 import { changeRetention, type Pin, pinPoint, samePoint } from './pins.ts';
 import { readRetention } from './volume-registers.ts';
 
@@ -18,23 +18,27 @@ const LIST_CONCURRENCY = 8;
 
 export class Snapshots {
   readonly #context: TimelineContext;
-  readonly #resolver: MomentResolver;
+  readonly #resolver: PointInTimeResolver;
   readonly #onReleased: (named: NamedVolume) => void;
 
   /** `onReleased` is called when some of a volume's history may have become collectable. */
-  constructor(context: TimelineContext, resolver: MomentResolver, onReleased: (named: NamedVolume) => void) {
+  constructor(
+    context: TimelineContext,
+    resolver: PointInTimeResolver,
+    onReleased: (named: NamedVolume) => void,
+  ) {
     this.#onReleased = onReleased;
     this.#context = context;
     this.#resolver = resolver;
   }
 
-  async create(volume: string, snapshot: string, moment: Moment | null): Promise<Snapshot> {
+  async create(volume: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
     checkSnapshotName(snapshot);
     const { registers } = this.#context.directory;
     const known = await readRetention(registers, await this.#context.volumes.lookup(volume));
     if (known.pins.some(({ name }) => name === SNAPSHOT_PIN_PREFIX + snapshot))
       throw exists(volume, snapshot);
-    const resolved = await this.#resolver.resolve(volume, moment);
+    const resolved = await this.#resolver.resolve(volume, pointInTime);
     const { named, manifest, point } = resolved;
     const pin: Pin = { name: SNAPSHOT_PIN_PREFIX + snapshot, point };
     const { pins } = await pinPoint(registers, named, manifest, pin);
@@ -91,7 +95,7 @@ function described(
 
 /** Throws BAD_NAME for an invalid name, or one that parses as a time and so could never be looked up. */
 export function checkSnapshotName(name: string): void {
-  if (VOLUME_NAME_PATTERN.test(name) && parseMoment(name).kind === 'snapshot') return;
+  if (VOLUME_NAME_PATTERN.test(name) && parsePointInTime(name).kind === 'snapshot') return;
   throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' is not a valid snapshot name`, {
     nextStep:
       'Use 1 to 63 lower-case letters, digits and hyphens, beginning with a letter or digit. The name must not look like a date or time.',

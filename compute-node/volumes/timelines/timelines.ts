@@ -1,11 +1,11 @@
 /** Implements Timelines for the volumes that this compute node can reach. Each operation has its own file. */
-import type { Moment } from '../../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { AgoFrom } from '../../../src/timeline/resolve-point-in-time.ts';
 import type {
   Backtracked,
   Clone,
   HistoryWindow,
-  OpenedMoment,
+  OpenedPointInTime,
   Snapshot,
   Timelines,
   VolumeNode,
@@ -18,22 +18,22 @@ import { ClockWatch } from './clock-watch.ts';
 import { type CloneSource, cloneVolume } from './clone.ts';
 import type { TimelineContext } from './context.ts';
 import { Drops } from './drops.ts';
-import { type Commits, type CommitsWish, Histories, type Timeline } from './history.ts';
+import { type Commits, type CommitsOptions, Histories, type Timeline } from './history.ts';
 import { HistoryExpiry } from './history-expiry.ts';
 import { HistoryWindows } from './history-window.ts';
-import type { ToldMoment } from './primary-access.ts';
-import { MomentResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
-import { type OpenedPoint, OpenedPasts } from './open-points-in-time.ts';
-import { RecentMoments } from './recent-points-in-time.ts';
+import type { PointInTimeJson } from './primary-access.ts';
+import { PointInTimeResolver, type ResolvedPoint } from './point-in-time-resolver.ts';
+import { type OpenedPoint, OpenPointsInTime } from './open-points-in-time.ts';
+import { RecentPointsInTime } from './recent-points-in-time.ts';
 import { SettingsOfVolumes } from './settings.ts';
 import { Snapshots } from './snapshots.ts';
 import { volumeTree } from './volume-tree.ts';
 
 export class TimelinesOnNode implements Timelines {
   readonly #context: TimelineContext;
-  readonly #resolver: MomentResolver;
-  readonly #pasts: OpenedPasts;
-  readonly #recent: RecentMoments;
+  readonly #resolver: PointInTimeResolver;
+  readonly #pointsInTime: OpenPointsInTime;
+  readonly #recent: RecentPointsInTime;
   readonly #snapshots: Snapshots;
   readonly #windows: HistoryWindows;
   readonly #histories: Histories;
@@ -47,9 +47,9 @@ export class TimelinesOnNode implements Timelines {
   constructor(context: TimelineContext, { orphanAgeMs }: { readonly orphanAgeMs?: number } = {}) {
     this.#context = context;
     this.#clockWatch = new ClockWatch(context);
-    this.#resolver = new MomentResolver(context, (volume) => this.#clockWatch.spansOf(volume));
-    this.#pasts = new OpenedPasts(context);
-    this.#recent = new RecentMoments(context.clock);
+    this.#resolver = new PointInTimeResolver(context, (volume) => this.#clockWatch.spansOf(volume));
+    this.#pointsInTime = new OpenPointsInTime(context);
+    this.#recent = new RecentPointsInTime(context.clock);
     this.#expiry = new HistoryExpiry(context);
     const onReleased = (named: NamedVolume): void => this.#expiry.checkSoon(named);
     this.#snapshots = new Snapshots(context, this.#resolver, onReleased);
@@ -61,17 +61,19 @@ export class TimelinesOnNode implements Timelines {
     this.#drops.start();
   }
 
-  resolve(name: string, moment: Moment | null): Promise<ResolvedPoint> {
-    return this.#resolver.resolve(name, moment);
+  resolve(name: string, pointInTime: PointInTime | null): Promise<ResolvedPoint> {
+    return this.#resolver.resolve(name, pointInTime);
   }
 
-  async open(name: string, moment: Moment): Promise<OpenedMoment> {
-    return this.#pasts.open(this.#recent.get(name, moment) ?? (await this.#resolveAndNote(name, moment)));
+  async open(name: string, pointInTime: PointInTime): Promise<OpenedPointInTime> {
+    return this.#pointsInTime.open(
+      this.#recent.get(name, pointInTime) ?? (await this.#resolveAndNote(name, pointInTime)),
+    );
   }
 
   /** Opens a point in time that is already resolved. */
   openPoint(resolved: ResolvedPoint): Promise<OpenedPoint> {
-    return this.#pasts.open(resolved);
+    return this.#pointsInTime.open(resolved);
   }
 
   clone(source: CloneSource, newName: string): Promise<Clone> {
@@ -100,12 +102,12 @@ export class TimelinesOnNode implements Timelines {
     return this.#drops.sweep();
   }
 
-  backtrack(name: string, to: Moment): Promise<Backtracked> {
+  backtrack(name: string, to: PointInTime): Promise<Backtracked> {
     return this.#backtracks.backtrack(name, to);
   }
 
-  createSnapshot(name: string, snapshot: string, moment: Moment | null): Promise<Snapshot> {
-    return this.#backedUp(name, this.#snapshots.create(name, snapshot, moment));
+  createSnapshot(name: string, snapshot: string, pointInTime: PointInTime | null): Promise<Snapshot> {
+    return this.#backedUp(name, this.#snapshots.create(name, snapshot, pointInTime));
   }
 
   dropSnapshot(name: string, snapshot: string): Promise<Snapshot> {
@@ -138,8 +140,8 @@ export class TimelinesOnNode implements Timelines {
   }
 
   /** Rejects as `resolve` does. */
-  commits(name: string, wish: CommitsWish): Promise<Commits> {
-    return this.#histories.commits(name, wish);
+  commits(name: string, options: CommitsOptions): Promise<Commits> {
+    return this.#histories.commits(name, options);
   }
 
   setWindow(name: string, windowMs: number): Promise<HistoryWindow> {
@@ -154,12 +156,12 @@ export class TimelinesOnNode implements Timelines {
     this.#expiry.stop();
     this.#clockWatch.stop();
     await Promise.all([this.#drops.stop(), this.#backtracks.stop()]);
-    this.#pasts.close();
+    this.#pointsInTime.close();
   }
 
   /** Resolves a point for another compute node. The volume must be open here. */
-  resolveHeld(name: string, moment: Moment | null, agoFrom: AgoFrom): Promise<ToldMoment> {
-    return this.#resolver.resolveHeld(name, moment, agoFrom);
+  resolveHeld(name: string, pointInTime: PointInTime | null, agoFrom: AgoFrom): Promise<PointInTimeJson> {
+    return this.#resolver.resolveHeld(name, pointInTime, agoFrom);
   }
 
   async #backedUp<T>(name: string, changing: Promise<T>): Promise<T> {
@@ -168,9 +170,9 @@ export class TimelinesOnNode implements Timelines {
     return changed;
   }
 
-  async #resolveAndNote(name: string, moment: Moment): Promise<ResolvedPoint> {
-    const resolved = await this.#resolver.resolve(name, moment, 'second');
-    this.#recent.note(moment, resolved);
+  async #resolveAndNote(name: string, pointInTime: PointInTime): Promise<ResolvedPoint> {
+    const resolved = await this.#resolver.resolve(name, pointInTime, 'second');
+    this.#recent.note(pointInTime, resolved);
     return resolved;
   }
 }

@@ -1,22 +1,22 @@
 /** The Cluster screen: the health of the data, and the nodes that store it. */
 import { stopDraining } from '../../actions/node-work.ts';
-import { admin, type ClusterReport, type NodeSummary, type PulseNode } from '../../api/admin.ts';
+import { admin, type ClusterReport, type NodeSummary, type LiveStatusNode } from '../../api/admin.ts';
 import { Line } from '../../charts/line.tsx';
 import { Popover } from '../../design/popover.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { bytesText } from '../../grid/cell.ts';
 import { type NodeQuestion, openAction } from '../../state/actions.ts';
-import { useAnswer, useRepeated } from '../../state/use-request.ts';
+import { useRequest, useRepeated } from '../../state/use-request.ts';
 import { heartbeat } from '../../state/cluster.ts';
 import { healthOf, zonesOf } from '../../state/health.ts';
-import { sentence, tellFailure } from '../../state/notices.ts';
+import { sentence, notifyFailure } from '../../state/notices.ts';
 import type { Place } from '../../state/place.ts';
 import { revision } from '../../state/revision.ts';
 import { CLUSTER, useRights } from '../../state/rights.ts';
 import { useStore } from '../../state/store.ts';
 import { ComputeNodes } from './compute-nodes.tsx';
 import { Operations } from './operations.tsx';
-import { PACE_MS, usePace } from './commit-rate.ts';
+import { COMMIT_RATE_MS, useCommitRate } from './commit-rate.ts';
 import '../../charts/charts.css';
 import './cluster.css';
 
@@ -30,15 +30,15 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
   const isAdmin = rights.has('admin', CLUSTER);
   const version = useStore(revision);
   const nodes = useRepeated(
-    useAnswer(async () => (seesCluster ? admin.nodes() : []), [], version),
+    useRequest(async () => (seesCluster ? admin.nodes() : []), [], version),
     NODES_MS,
   );
-  const pulse = beat?.volume === here.volume ? beat.pulse : null;
-  const known = mergeNodes(nodes.value ?? [], pulse?.nodes ?? []);
+  const liveStatus = beat?.volume === here.volume ? beat.liveStatus : null;
+  const known = mergeNodes(nodes.value ?? [], liveStatus?.nodes ?? []);
   // The status request inspects every volume, so it is sent only to learn why a node does not respond.
-  const wantsErrors = seesCluster && !known.every(answers);
+  const wantsErrors = seesCluster && !known.every(responds);
   const status = useRepeated(
-    useAnswer(async () => (wantsErrors ? admin.status() : null), [wantsErrors]),
+    useRequest(async () => (wantsErrors ? admin.status() : null), [wantsErrors]),
     NODES_MS,
   );
   return (
@@ -57,7 +57,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
         )}
       </header>
       {seesCluster && <Operations />}
-      {nodes.error !== null && known.length === 0 && <Trouble error={nodes.error} again={nodes.again} />}
+      {nodes.error !== null && known.length === 0 && <ErrorNotice error={nodes.error} again={nodes.again} />}
       <div class="zones">
         {zonesOf(known).map((az) => (
           <section key={az} aria-label={`Zone ${az}`}>
@@ -69,7 +69,7 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
                   <NodeLine
                     key={node.nodeId}
                     node={node}
-                    isLagKnown={pulse?.role === 'holder'}
+                    isLagKnown={liveStatus?.role === 'holder'}
                     error={errorOf(status.value, node.nodeId)}
                     onQuestion={isAdmin ? openAction : null}
                   />
@@ -94,12 +94,12 @@ export function ClusterScreen({ here }: { readonly here: Place }) {
 
 function Sentence({ volume }: { readonly volume: string }) {
   const beat = useStore(heartbeat);
-  const pace = usePace(volume);
+  const commitRate = useCommitRate(volume);
   if (beat === null || beat.volume !== volume) return <div class="sentence" />;
-  const { pulse } = beat;
-  if (pulse === null) return <Trouble error={beat.error} />;
-  const { kind, text } = healthOf(pulse);
-  if (pulse.role === null) {
+  const { liveStatus } = beat;
+  if (liveStatus === null) return <ErrorNotice error={beat.error} />;
+  const { kind, text } = healthOf(liveStatus);
+  if (liveStatus.role === null) {
     return (
       <div class="sentence">
         <h1 class={`state ${kind}`}>{text}</h1>
@@ -107,32 +107,33 @@ function Sentence({ volume }: { readonly volume: string }) {
       </div>
     );
   }
-  const now = Math.round(pace.at(-1)?.value ?? 0);
+  const now = Math.round(commitRate.at(-1)?.value ?? 0);
   return (
     <div class="sentence">
       <h1 class={`state ${kind}`}>{text}</h1>
       <p class="soft number">
-        {volume} is durable up to log position (LSN) {pulse.vdl.toLocaleString('en')}
-        {pulse.headLsn > pulse.vdl && `, ${(pulse.headLsn - pulse.vdl).toLocaleString('en')} more in flight`}{' '}
+        {volume} is durable up to log position (LSN) {liveStatus.vdl.toLocaleString('en')}
+        {liveStatus.headLsn > liveStatus.vdl &&
+          `, ${(liveStatus.headLsn - liveStatus.vdl).toLocaleString('en')} more in flight`}{' '}
         · {now.toLocaleString('en')} records per second
       </p>
-      {pulse.obstacle !== null && (
+      {liveStatus.obstacle !== null && (
         <p>
-          {sentence(pulse.obstacle.why)}{' '}
-          {pulse.obstacle.nextStep != null && sentence(pulse.obstacle.nextStep)}
+          {sentence(liveStatus.obstacle.why)}{' '}
+          {liveStatus.obstacle.nextStep != null && sentence(liveStatus.obstacle.nextStep)}
         </p>
       )}
       <figure class="pace">
         <figcaption>
           <span>Redo records written per second</span>
           <span class="number">
-            peak {Math.round(Math.max(0, ...pace.map(({ value }) => value))).toLocaleString('en')}
+            peak {Math.round(Math.max(0, ...commitRate.map(({ value }) => value))).toLocaleString('en')}
           </span>
         </figcaption>
         <Line
           label={`Records per second over the last minute, now ${now}`}
-          points={pace}
-          from={(pace.at(-1)?.at ?? 0) - PACE_MS}
+          points={commitRate}
+          from={(commitRate.at(-1)?.at ?? 0) - COMMIT_RATE_MS}
           height={36}
         />
         <div class="load-times">
@@ -148,28 +149,36 @@ interface ShownNode {
   readonly nodeId: string;
   readonly az: string;
   /** The node's live status, or null if it stores no segment of the volume. */
-  readonly pulse: PulseNode | null;
+  readonly liveStatus: LiveStatusNode | null;
   readonly summary: NodeSummary | null;
 }
 
-function mergeNodes(summaries: readonly NodeSummary[], pulses: readonly PulseNode[]): readonly ShownNode[] {
-  const ids = [...new Set([...summaries, ...pulses].map(({ nodeId }) => nodeId))].sort();
+function mergeNodes(
+  summaries: readonly NodeSummary[],
+  liveStatuses: readonly LiveStatusNode[],
+): readonly ShownNode[] {
+  const ids = [...new Set([...summaries, ...liveStatuses].map(({ nodeId }) => nodeId))].sort();
   return ids.map((nodeId) => {
-    const pulse = pulses.find((node) => node.nodeId === nodeId) ?? null;
+    const liveStatus = liveStatuses.find((node) => node.nodeId === nodeId) ?? null;
     const summary = summaries.find((node) => node.nodeId === nodeId) ?? null;
-    return { nodeId, az: (summary ?? pulse)!.az, pulse, summary };
+    return { nodeId, az: (summary ?? liveStatus)!.az, liveStatus, summary };
   });
 }
 
-function answers({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>): boolean {
-  return pulse?.connected ?? summary?.reachable ?? false;
+function responds({ liveStatus, summary }: Pick<ShownNode, 'liveStatus' | 'summary'>): boolean {
+  return liveStatus?.connected ?? summary?.reachable ?? false;
 }
 
-function stateText({ pulse, summary }: Pick<ShownNode, 'pulse' | 'summary'>, isLagKnown: boolean): string {
+function stateText(
+  { liveStatus, summary }: Pick<ShownNode, 'liveStatus' | 'summary'>,
+  isLagKnown: boolean,
+): string {
   if (summary?.draining) return summary.segments === 0 ? 'drained' : 'draining';
   if (!isLagKnown) return 'reachable';
-  if (pulse === null) return 'no segments of this volume';
-  return pulse.lagRecords > 0 ? `${pulse.lagRecords.toLocaleString('en')} records behind` : 'up to date';
+  if (liveStatus === null) return 'no segments of this volume';
+  return liveStatus.lagRecords > 0
+    ? `${liveStatus.lagRecords.toLocaleString('en')} records behind`
+    : 'up to date';
 }
 
 interface NodeLineProps {
@@ -180,11 +189,11 @@ interface NodeLineProps {
   readonly onQuestion: ((question: NodeQuestion) => void) | null;
 }
 
-function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
-  const isUp = answers({ pulse, summary });
-  const lag = pulse?.lagRecords ?? 0;
+function NodeLine({ node: { nodeId, liveStatus, summary }, isLagKnown, error, onQuestion }: NodeLineProps) {
+  const isUp = responds({ liveStatus, summary });
+  const lag = liveStatus?.lagRecords ?? 0;
   const state = !isUp ? 'gone' : lag > 0 ? 'worn' : 'good';
-  const word = isUp ? stateText({ pulse, summary }, isLagKnown) : 'unreachable';
+  const word = isUp ? stateText({ liveStatus, summary }, isLagKnown) : 'unreachable';
   return (
     <li class={`node ${isUp ? '' : 'gone'}`}>
       <div class="node-name">
@@ -192,10 +201,10 @@ function NodeLine({ node: { nodeId, pulse, summary }, isLagKnown, error, onQuest
         <span class="soft number">{word}</span>
       </div>
       <div class="node-facts soft number">
-        {pulse?.ackLatencyMs != null && isUp && (
+        {liveStatus?.ackLatencyMs != null && isUp && (
           <span class="figure" title="The time this node takes to make a commit durable">
             <small>Write latency</small>
-            {pulse.ackLatencyMs.toFixed(1)} ms
+            {liveStatus.ackLatencyMs.toFixed(1)} ms
           </span>
         )}
         {summary?.diskBytes != null && (
@@ -273,7 +282,7 @@ const SHOWN_FROM_MS = 500;
 
 function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
   const running = useRepeated(
-    useAnswer(() => admin.statements(), []),
+    useRequest(() => admin.statements(), []),
     STATEMENTS_MS,
   );
   const long = (running.value ?? []).filter(({ ageMs }) => ageMs >= SHOWN_FROM_MS);
@@ -293,7 +302,7 @@ function Statements({ mayEnd }: { readonly mayEnd: boolean }) {
                 type="button"
                 class="button"
                 title={`tidemark kill ${id}`}
-                onClick={() => admin.killStatement(id).then(running.again, tellFailure)}
+                onClick={() => admin.killStatement(id).then(running.again, notifyFailure)}
               >
                 Cancel
               </button>

@@ -4,13 +4,13 @@ import type { Point } from '../../charts/line.tsx';
 import { heartbeat } from '../../state/cluster.ts';
 
 /** The period that the chart shows. */
-export const PACE_MS = 60_000;
+export const COMMIT_RATE_MS = 60_000;
 
 /** A takeover or backtrack skips millions of LSNs, which must not count as records. */
 const NEW_RUN_LSNS = 5_000_000;
 
 /** Returns the redo records per second over the last minute. */
-export function usePace(volume: string): readonly Point[] {
+export function useCommitRate(volume: string): readonly Point[] {
   const [points, setPoints] = useState<readonly Point[]>([]);
   const last = useRef<{ at: number; vdl: number } | null>(null);
   useEffect(() => {
@@ -18,13 +18,16 @@ export function usePace(volume: string): readonly Point[] {
     setPoints([]);
     return heartbeat.subscribe(() => {
       const beat = heartbeat.value;
-      if (beat?.volume !== volume || beat.pulse?.role == null) return;
-      const now = { at: performance.now(), vdl: beat.pulse.vdl };
+      if (beat?.volume !== volume || beat.liveStatus?.role == null) return;
+      const now = { at: performance.now(), vdl: beat.liveStatus.vdl };
       const before = last.current;
       last.current = now;
       if (before === null || now.vdl - before.vdl >= NEW_RUN_LSNS) return;
       const value = Math.max(0, now.vdl - before.vdl) / Math.max(0.001, (now.at - before.at) / 1_000);
-      setPoints((known) => [...known.filter(({ at }) => at > now.at - PACE_MS), { at: now.at, value }]);
+      setPoints((known) => [
+        ...known.filter(({ at }) => at > now.at - COMMIT_RATE_MS),
+        { at: now.at, value },
+      ]);
     });
   }, [volume]);
   return points;

@@ -3,7 +3,7 @@
  */
 import { admin, type TopologyNode } from '../../api/admin.ts';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer, useRepeated } from '../../state/use-request.ts';
+import { useRequest, useRepeated } from '../../state/use-request.ts';
 import { hasQuorum } from '../../state/cluster.ts';
 import { revision } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
@@ -13,7 +13,7 @@ const AGAIN_MS = 2_000;
 const LISTED = 3;
 
 export function ComputeNodes({ volume }: { readonly volume: string }) {
-  const topology = useAnswer(() => admin.topology(), [], useStore(revision));
+  const topology = useRequest(() => admin.topology(), [], useStore(revision));
   useRepeated(topology, AGAIN_MS);
   const mayMove = useRights().can('admin', volume);
   const isWhole = useStore(hasQuorum);
@@ -50,13 +50,13 @@ export function ComputeNodes({ volume }: { readonly volume: string }) {
   );
 }
 
-function roleText({ reachable, volumes }: TopologyNode, volume: string, holderVdl: number | null): string {
+function roleText({ reachable, volumes }: TopologyNode, volume: string, primaryVdl: number | null): string {
   if (!reachable) return 'unreachable';
   const own = volumes.find(({ name }) => name === volume);
   if (own === undefined) return 'standby';
   if (own.role === 'holder') return `primary of ${volume}`;
-  if (holderVdl === null) return `read replica of ${volume}`;
-  const lag = holderVdl - own.vdl;
+  if (primaryVdl === null) return `read replica of ${volume}`;
+  const lag = primaryVdl - own.vdl;
   return `read replica of ${volume}, ${lag > 0 ? `${lag.toLocaleString('en')} records behind` : 'up to date'}`;
 }
 

@@ -1,6 +1,6 @@
 /** Shows the long-running operations of the whole cluster, including those started elsewhere. */
 import { admin, type OperationStatus } from '../../api/admin.ts';
-import { useAnswer, useRepeated } from '../../state/use-request.ts';
+import { useRequest, useRepeated } from '../../state/use-request.ts';
 
 const AGAIN_MS = 2_000;
 
@@ -13,7 +13,7 @@ const WORDS: Readonly<Record<OperationStatus['kind'], string>> = {
 };
 
 export function Operations() {
-  const operations = useAnswer(() => admin.operations(), []);
+  const operations = useRequest(() => admin.operations(), []);
   useRepeated(operations, AGAIN_MS);
   const shown = (operations.value ?? []).filter(
     ({ endedAtMicros, error }) => endedAtMicros === null || error !== null,

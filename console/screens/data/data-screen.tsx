@@ -1,8 +1,8 @@
 /** The Data screen: the list of tables, and the rows of the selected one. */
 import { useState } from 'preact/hooks';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer } from '../../state/use-request.ts';
+import { useRequest } from '../../state/use-request.ts';
 import { formatPlace, go, type Place, placeWith, source } from '../../state/place.ts';
 import { readAgain } from '../../state/revision.ts';
 import { useRights } from '../../state/rights.ts';
@@ -18,7 +18,7 @@ export function DataScreen({ here }: { readonly here: Place }) {
   if (known.error !== null) {
     return (
       <div class="empty">
-        <Trouble error={known.error} again={readAgain} />
+        <ErrorNotice error={known.error} again={readAgain} />
       </div>
     );
   }
@@ -33,7 +33,8 @@ export function DataScreen({ here }: { readonly here: Place }) {
         <div class="empty">
           <h2>No table {here.subject}</h2>
           <p>
-            {here.volume} has no table of that name{here.moment === null ? '' : ' at this point in time'}.
+            {here.volume} has no table of that name{here.pointInTime === null ? '' : ' at this point in time'}
+            .
           </p>
         </div>
       ) : (
@@ -52,8 +53,8 @@ function OneTable({
   readonly table: Table;
   readonly here: Place;
 }) {
-  const shape = useAnswer((signal) => readShape(from, table, signal), [from, table]);
-  if (shape.error !== null) return <Trouble error={shape.error} again={shape.again} />;
+  const shape = useRequest((signal) => readShape(from, table, signal), [from, table]);
+  if (shape.error !== null) return <ErrorNotice error={shape.error} again={shape.again} />;
   return shape.value === null ? (
     <p class="waiting">Reading…</p>
   ) : (
@@ -122,8 +123,8 @@ function NoTables({ here }: { readonly here: Place }) {
   const rights = useRights();
   return (
     <div class="empty">
-      <h2>{here.moment === null ? 'No tables yet' : 'No tables at this point in time'}</h2>
-      {here.moment === null && rights.can('schema', here.volume) && (
+      <h2>{here.pointInTime === null ? 'No tables yet' : 'No tables at this point in time'}</h2>
+      {here.pointInTime === null && rights.can('schema', here.volume) && (
         <>
           <p>Create a table in SQL, or import a CSV, JSON or SQLite file.</p>
           <a

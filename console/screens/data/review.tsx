@@ -4,7 +4,7 @@ import { ApiError } from '../../api/request.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { Dialog } from '../../design/dialog.tsx';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { type Edits, editSql } from './edits.ts';
 import type { Shape } from './shape.ts';
 import { RowsChanged } from './write.ts';
@@ -80,7 +80,7 @@ export function Review({ volume, shape, edits, onRemove, onWrite, onReadAgain, o
         ))}
       </ul>
       <Command text={`tidemark sql ${volume} -e ${quoted(script)}`} />
-      {error !== null && <Trouble error={error} />}
+      {error !== null && <ErrorNotice error={error} />}
     </Dialog>
   );
 }

@@ -2,8 +2,8 @@
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import { Dialog } from '../../design/dialog.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
-import { useAnswer } from '../../state/use-request.ts';
+import { ErrorNotice } from '../../design/error-notice.tsx';
+import { useRequest } from '../../state/use-request.ts';
 
 const DEFINITIONS = `
 SELECT sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql IS NOT NULL
@@ -16,10 +16,10 @@ interface SchemaDialogProps {
 }
 
 export function SchemaDialog({ from, table, onClose }: SchemaDialogProps) {
-  const read = useAnswer((signal) => execute(from, DEFINITIONS, [text(table)], signal), [from, table]);
+  const read = useRequest((signal) => execute(from, DEFINITIONS, [text(table)], signal), [from, table]);
   return (
     <Dialog title={`Schema of ${table}`} isWide onClose={onClose}>
-      {read.error !== null && <Trouble error={read.error} again={read.again} />}
+      {read.error !== null && <ErrorNotice error={read.error} again={read.again} />}
       <ul class="review">
         {read.value?.rows.map(
           ([sql]) =>

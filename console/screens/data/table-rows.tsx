@@ -1,10 +1,10 @@
 /** Shows, sorts, filters and edits the rows of one table. The sort and filters are kept in the URL. */
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { tellCommit } from '../../actions/committed.ts';
+import { notifyCommit } from '../../actions/committed.ts';
 import { markInternal } from '../../../src/base/internal-sql.ts';
 import type { Value } from '../../api/value.ts';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { type CellLink, Grid, type Selection, type Spot } from '../../grid/grid.tsx';
 import { openAction } from '../../state/actions.ts';
 import { formatPlace, go, type Place, placeWith } from '../../state/place.ts';
@@ -51,7 +51,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
   const view = useMemo(() => viewOf(here.query), [here.query.sort, here.query.filters]);
   const rows = useRows(from, shape, view, round);
   const count = useCount(from, shape, view, round);
-  const mayEdit = here.moment === null && rights.can('write', here.volume) && shape.keys.length > 0;
+  const mayEdit = here.pointInTime === null && rights.can('write', here.volume) && shape.keys.length > 0;
 
   const added = [...edits].filter(([, edit]) => edit.kind === 'insert');
   const editOf = (row: number): Edit | undefined =>
@@ -181,7 +181,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
     const { commitLsn } = await write(here.volume, shape, [...edits.values()]);
     const changed = edits.size === 1 ? '1 row' : `${edits.size} rows`;
     setEdits(NO_EDITS);
-    tellCommit(here.volume, `${changed} of ${table.name} written`, commitLsn);
+    notifyCommit(here.volume, `${changed} of ${table.name} written`, commitLsn);
   };
 
   return (
@@ -215,7 +215,7 @@ export function TableRows({ from, shape, here }: TableRowsProps) {
           source={exported}
           note={view.filters.length === 0 ? 'All rows of the table' : 'All rows that match the filters'}
         />
-        {here.moment === null && rights.can('write', here.volume) && (
+        {here.pointInTime === null && rights.can('write', here.volume) && (
           <button
             type="button"
             class="button"
@@ -361,7 +361,7 @@ function Foot({
   if (rows.error !== null) {
     return (
       <div class="grid-foot">
-        <Trouble error={rows.error} again={readAgain} />
+        <ErrorNotice error={rows.error} again={readAgain} />
       </div>
     );
   }

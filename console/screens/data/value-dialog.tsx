@@ -2,9 +2,9 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { text, type Value } from '../../api/value.ts';
 import { Dialog } from '../../design/dialog.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
-import { useAnswer } from '../../state/use-request.ts';
+import { useRequest } from '../../state/use-request.ts';
 import type { TableColumn } from '../../state/schema.ts';
 import { compactJson, indentJson, jsonError, looksLikeJson } from './json-text.ts';
 
@@ -19,7 +19,7 @@ interface ValueDialogProps {
 export function ValueDialog(props: ValueDialogProps) {
   const { column, read, onTake, onClose } = props;
   const [typed, setTyped] = useState<string | null>(null);
-  const stored = useAnswer(read, [column.name]);
+  const stored = useRequest(read, [column.name]);
   const value = stored.value;
   const isText = value?.type === 'text' || value?.type === 'null';
   const whole = value?.type === 'text' ? value.value : '';
@@ -63,7 +63,7 @@ export function ValueDialog(props: ValueDialogProps) {
         )
       }
     >
-      {stored.error !== null && <Trouble error={stored.error} />}
+      {stored.error !== null && <ErrorNotice error={stored.error} />}
       {value !== null && mayEdit && (
         <textarea
           ref={editor}

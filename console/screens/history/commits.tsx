@@ -6,7 +6,7 @@ import { around, undo } from '../../actions/committed.ts';
 import type { Commit } from '../../api/admin.ts';
 import { Command, quoted } from '../../design/command.tsx';
 import { agoText, timeText } from '../../state/point-in-time.ts';
-import { tellFailure } from '../../state/notices.ts';
+import { notifyFailure } from '../../state/notices.ts';
 import { readOlder } from './past.ts';
 
 interface CommitsProps {
@@ -30,7 +30,7 @@ export function Commits({ volume, newest, hasMore, chosenLsn, mayWrite, mayUndo,
       const { commits, more } = await readOlder(volume, known.at(-1)!);
       setPaged({ after: newest, commits: [...known, ...commits], hasOlder: more });
     } catch (error) {
-      tellFailure(error);
+      notifyFailure(error);
     }
   };
   if (known.length === 0) return <p class="soft">There are no commits in the history window.</p>;
@@ -81,7 +81,7 @@ function CommitRows({ volume, lsn, mayWrite, mayUndo }: CommitRowsProps) {
   const [from, to] = around(volume, lsn);
   const act = async (work: () => Promise<void>): Promise<void> => {
     setBusy(true);
-    await work().catch(tellFailure);
+    await work().catch(notifyFailure);
     setBusy(false);
   };
   return (

@@ -1,12 +1,12 @@
 /** The History screen, which selects a point in time and offers actions on it. */
 import { useState } from 'preact/hooks';
 import { Icon } from '../../design/icon.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { openAction } from '../../state/actions.ts';
-import { useAnswer } from '../../state/use-request.ts';
+import { useRequest } from '../../state/use-request.ts';
 import { volumes } from '../../state/cluster.ts';
 import { agoText, look, stamps, timeText } from '../../state/point-in-time.ts';
-import { tellFailure } from '../../state/notices.ts';
+import { notifyFailure } from '../../state/notices.ts';
 import { go, type Place } from '../../state/place.ts';
 import { revision } from '../../state/revision.ts';
 import { CLUSTER, useRights } from '../../state/rights.ts';
@@ -20,19 +20,19 @@ import './history.css';
 
 export function HistoryScreen({ here }: { readonly here: Place }) {
   const { volume } = here;
-  const past = useAnswer(() => readPast(volume), [volume], useStore(revision));
+  const past = useRequest(() => readPast(volume), [volume], useStore(revision));
   if (past.value === null) {
     return (
       <div class="history">
         {past.error === null ? (
           <p class="waiting">Reading the history…</p>
         ) : (
-          <Trouble error={past.error} again={past.again} />
+          <ErrorNotice error={past.error} again={past.again} />
         )}
       </div>
     );
   }
-  return <VolumePast key={here.moment} here={here} past={past.value} again={past.again} />;
+  return <VolumePast key={here.pointInTime} here={here} past={past.value} again={past.again} />;
 }
 
 const MICROS = 1_000;
@@ -57,14 +57,16 @@ interface VolumePastProps {
 }
 
 function VolumePast({ here, past, again }: VolumePastProps) {
-  const { volume, moment } = here;
+  const { volume, pointInTime } = here;
   const rights = useRights();
   const mayBranch = rights.can('branch', volume);
   const [spanMs, setSpanMs] = useState<number | null>(null);
   const span = spanOf(past, spanMs);
-  const stamp = useStore(stamps).get(`${volume}@${moment}`) ?? past.oldestMicros;
+  const stamp = useStore(stamps).get(`${volume}@${pointInTime}`) ?? past.oldestMicros;
   const ofHead =
-    moment === null ? null : { micros: stamp, at: moment, lsn: Number(moment.slice('lsn:'.length)) };
+    pointInTime === null
+      ? null
+      : { micros: stamp, at: pointInTime, lsn: Number(pointInTime.slice('lsn:'.length)) };
   const [picked, setChosen] = useState<Chosen | null>(null);
   const chosen = picked ?? ofHead;
   const others = (useStore(volumes)?.all ?? []).filter(({ name }) => name !== volume);
@@ -100,7 +102,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
         span={span}
         chosenMicros={shown}
         onChoose={(micros) =>
-          setChosen(micros >= span.toMicros && moment === null ? null : chosenAt(past, micros))
+          setChosen(micros >= span.toMicros && pointInTime === null ? null : chosenAt(past, micros))
         }
       />
       <div class="row wraps">
@@ -109,7 +111,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
             type="button"
             class="button main"
             onClick={() => {
-              look(volume, chosen.at).then(() => go({ screen: 'data' }), tellFailure);
+              look(volume, chosen.at).then(() => go({ screen: 'data' }), notifyFailure);
             }}
           >
             View
@@ -189,7 +191,7 @@ function VolumePast({ here, past, again }: VolumePastProps) {
           newest={past.commits}
           hasMore={past.hasMore}
           chosenLsn={chosen?.lsn ?? null}
-          mayWrite={moment === null && rights.can('write', volume)}
+          mayWrite={pointInTime === null && rights.can('write', volume)}
           mayUndo={mayBranch}
           onChoose={({ lsn, committedAtMicros }) =>
             setChosen({ micros: committedAtMicros, at: `lsn:${lsn}`, lsn })

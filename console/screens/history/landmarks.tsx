@@ -14,7 +14,7 @@ export function Landmarks({ volume, past, mayBranch }: LandmarksProps) {
   const backtracks = backtracksIn(past.timeline).filter(({ leftLsn }) => leftLsn >= past.window.floorLsn);
   const count = past.snapshots.length + backtracks.length;
   if (count === 0) return null;
-  const linkTo = (moment: string): string => formatPlace(placeWith({ moment, screen: 'data' }));
+  const linkTo = (pointInTime: string): string => formatPlace(placeWith({ pointInTime, screen: 'data' }));
   return (
     <details class="landmarks">
       <summary>

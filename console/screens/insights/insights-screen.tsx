@@ -3,8 +3,8 @@ import { useState } from 'preact/hooks';
 import { admin, type InsightsReport, type StatementReport } from '../../api/admin.ts';
 import { LAYERS, type Layer, Load, POINT_MS, type Stretch } from '../../charts/load.tsx';
 import { Line } from '../../charts/line.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
-import { useAnswer, useRepeated } from '../../state/use-request.ts';
+import { ErrorNotice } from '../../design/error-notice.tsx';
+import { useRequest, useRepeated } from '../../state/use-request.ts';
 import { stamps, timeText } from '../../state/point-in-time.ts';
 import { type Place, source } from '../../state/place.ts';
 import { useStore } from '../../state/store.ts';
@@ -29,7 +29,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
   const [selected, setSelected] = useState<Stretch | null>(null);
   const [opened, setOpened] = useState<StatementReport | null>(null);
   const stamp = useStore(stamps).get(source(here)) ?? null;
-  const all = useAnswer(
+  const all = useRequest(
     async () => {
       const toMs = Math.ceil((stamp === null ? Date.now() : stamp / 1_000) / POINT_MS) * POINT_MS;
       const fromMs = toMs - minutes * MINUTE_MS;
@@ -38,7 +38,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
     [volume, stamp],
     minutes,
   );
-  const part = useAnswer(
+  const part = useRequest(
     async (signal) => {
       if (selected === null) return null;
       await new Promise((resolve) => setTimeout(resolve, DRAG_REST_MS));
@@ -55,7 +55,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
         {all.error === null ? (
           <p class="waiting">Reading…</p>
         ) : (
-          <Trouble error={all.error} again={all.again} />
+          <ErrorNotice error={all.error} again={all.again} />
         )}
       </div>
     );
@@ -105,7 +105,7 @@ export function InsightsScreen({ here }: { readonly here: Place }) {
         </li>
       </ul>
       <Metrics metrics={all.value.metrics} span={span} />
-      {shown.error !== null && <Trouble error={shown.error} again={shown.again} />}
+      {shown.error !== null && <ErrorNotice error={shown.error} again={shown.again} />}
       {shown.value !== null && <Statements statements={shown.value.statements} onOpen={setOpened} />}
       {opened !== null && (
         <StatementDialog from={source(here)} statement={opened} onClose={() => setOpened(null)} />

@@ -1,7 +1,7 @@
 /** Shows a statement's query plan, and highlights full scans. */
 import { describe, execute } from '../../api/sql.ts';
-import { Trouble } from '../../design/error-notice.tsx';
-import { useAnswer } from '../../state/use-request.ts';
+import { ErrorNotice } from '../../design/error-notice.tsx';
+import { useRequest } from '../../state/use-request.ts';
 
 interface Step {
   readonly id: string;
@@ -10,8 +10,8 @@ interface Step {
 }
 
 export function Plan({ from, sql }: { readonly from: string; readonly sql: string }) {
-  const plan = useAnswer((signal) => readPlan(from, sql, signal), [from, sql]);
-  if (plan.error !== null) return <Trouble error={plan.error} />;
+  const plan = useRequest((signal) => readPlan(from, sql, signal), [from, sql]);
+  if (plan.error !== null) return <ErrorNotice error={plan.error} />;
   if (plan.value === null) return <p class="waiting">Loading the plan…</p>;
   if (plan.value.length === 0) return <p class="soft">This statement has no query plan.</p>;
   return <Steps steps={plan.value} parent="0" />;

@@ -1,12 +1,12 @@
 /** The SQL screen: an editor, and the result of the statement at its cursor. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { tellCommit } from '../../actions/committed.ts';
+import { notifyCommit } from '../../actions/committed.ts';
 import { ApiError } from '../../api/request.ts';
 import type { Value } from '../../api/value.ts';
 import { ActionDialog, Dialog } from '../../design/dialog.tsx';
 import { Icon } from '../../design/icon.tsx';
 import { Popover } from '../../design/popover.tsx';
-import { Trouble } from '../../design/error-notice.tsx';
+import { ErrorNotice } from '../../design/error-notice.tsx';
 import { cellOf } from '../../grid/cell.ts';
 import { Grid, type Selection } from '../../grid/grid.tsx';
 import { WholeValue } from '../../grid/whole-value.tsx';
@@ -19,7 +19,7 @@ import { type CopySource, copySelection } from '../../transfer/copy.ts';
 import { type ExportSource, streamRows } from '../../transfer/export.ts';
 import { CopyMenu, ExportMenu } from '../../transfer/menus.tsx';
 import { Editor, type EditorHandle } from './editor.tsx';
-import { forgetAll, pastStatements, remember } from './statement-history.ts';
+import { forgetAll, statementHistory, remember } from './statement-history.ts';
 import { Plan } from './plan.tsx';
 import { MAX_ROWS, type Outcome, run } from './run.ts';
 import { type Choice, choose, type Piece, statementsIn } from './statements.ts';
@@ -89,7 +89,7 @@ export function SqlScreen({ here }: { readonly here: Place }) {
       if (!outcome.isWrite) return;
       const rows = outcome.changedRows === 1 ? '1 row' : `${outcome.changedRows} rows`;
       if (outcome.commitLsn !== null)
-        tellCommit(
+        notifyCommit(
           here.volume,
           outcome.changedRows === 0 ? 'Written' : `Written: ${rows}`,
           outcome.commitLsn,
@@ -198,7 +198,7 @@ function Shown({ from, ran }: { readonly from: string; readonly ran: Ran | null 
   if (ran.kind === 'failed') {
     return (
       <div class="padded">
-        <Trouble error={ran.error} />
+        <ErrorNotice error={ran.error} />
       </div>
     );
   }
@@ -279,7 +279,7 @@ function countText(count: number, thing: string): string {
 }
 
 function Past({ onChoose }: { readonly onChoose: (sql: string) => void }) {
-  const past = useStore(pastStatements);
+  const past = useStore(statementHistory);
   return (
     <Popover label="Recent" hint="Statements that were run in this browser">
       {(close) => (

@@ -5,11 +5,11 @@ const KEY = 'tidemark statements';
 const MAX_KEPT = 200;
 const MAX_CHARACTERS = 20_000;
 
-export const pastStatements = new Store<readonly string[]>(load());
+export const statementHistory = new Store<readonly string[]>(load());
 
 export function remember(sql: string): void {
   if (sql.length > MAX_CHARACTERS) return;
-  keep([sql, ...pastStatements.value.filter((one) => one !== sql)].slice(0, MAX_KEPT));
+  keep([sql, ...statementHistory.value.filter((one) => one !== sql)].slice(0, MAX_KEPT));
 }
 
 export function forgetAll(): void {
@@ -17,7 +17,7 @@ export function forgetAll(): void {
 }
 
 function keep(statements: readonly string[]): void {
-  pastStatements.set(statements);
+  statementHistory.set(statements);
   try {
     localStorage.setItem(KEY, JSON.stringify(statements));
   } catch {

@@ -78,10 +78,10 @@ async function outputOf(command: string): Promise<string> {
     // Do not attach the error as the cause: it contains the command's output, which may be a key.
     const { code, killed, stderr } = error as { code?: unknown; killed?: boolean; stderr?: string };
     const how = killed === true ? `timed out after ${COMMAND_TIMEOUT_MS / 1_000} s` : `exited with ${code}`;
-    const said = stderr?.trim().split('\n').at(-1) ?? '';
+    const output = stderr?.trim().split('\n').at(-1) ?? '';
     throw new TidemarkError(
       'IO_ERROR',
-      `the encryption key command ${how}${said === '' ? '' : `: ${said}`}`,
+      `the encryption key command ${how}${output === '' ? '' : `: ${output}`}`,
       { nextStep: 'Run it in a shell: it must print the master key and exit with status 0.' },
     );
   }

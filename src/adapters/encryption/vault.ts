@@ -2,7 +2,7 @@
  * A vault encrypts values with a random data key, which is stored wrapped by a master key.
  *
  * No nonce is ever reused. Each instance derives a subkey from the data key and a random 12-byte salt (its
- * `life`), and uses a counter as the nonce. Every encrypted value includes the salt, so nothing must be
+ * `salt`), and uses a counter as the nonce. Every encrypted value includes the salt, so nothing must be
  * persisted before first use, and rolling a disk back to an old image repeats no nonce.
  *
  *     encrypted value                           wrapped key
@@ -24,22 +24,22 @@ import { TidemarkError } from '../../base/errors.ts';
 import { KEY_BYTES, type MasterKey, type MasterKeys } from './master-keys.ts';
 
 /** The part of a vault that code needs to encrypt the bytes that it stores or sends. */
-export interface Sealer {
+export interface Encryptor {
   /** Encrypts `bytes`. `place` is authenticated as associated data, so decryption needs the same value. */
   seal(bytes: Uint8Array, place?: Uint8Array): Uint8Array;
   /** Decrypts a value. Returns null if it is corrupt or belongs to another place or vault. */
-  open(sealed: Uint8Array, place?: Uint8Array): Uint8Array | null;
+  open(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null;
 }
 
 const CIPHER = 'aes-256-gcm';
 const VERSION = 1;
-const LIFE_BYTES = 12;
+const SALT_BYTES = 12;
 const COUNT_BYTES = 6;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
-const HEAD_BYTES = 1 + LIFE_BYTES + COUNT_BYTES;
+const HEAD_BYTES = 1 + SALT_BYTES + COUNT_BYTES;
 /** The number of bytes that encryption adds to a value. */
-export const SEAL_BYTES: number = HEAD_BYTES + TAG_BYTES;
+export const ENCRYPTION_OVERHEAD_BYTES: number = HEAD_BYTES + TAG_BYTES;
 
 const ID_AT = 1;
 const WRAP_NONCE_AT = ID_AT + 8;
@@ -47,19 +47,19 @@ const WRAPPED_AT = WRAP_NONCE_AT + NONCE_BYTES;
 export const WRAPPED_KEY_BYTES: number = WRAPPED_AT + KEY_BYTES + TAG_BYTES;
 
 /** The number of cached subkeys. Values are read in page order, so reads alternate between many salts. */
-const MAX_KNOWN_LIVES = 1_024;
+const MAX_KNOWN_SALTS = 1_024;
 
-export class Vault implements Sealer {
+export class Vault implements Encryptor {
   readonly #key: Uint8Array;
-  readonly #life: Buffer = randomBytes(LIFE_BYTES);
-  readonly #lifeKey: KeyObject;
+  readonly #incarnation: Buffer = randomBytes(SALT_BYTES);
+  readonly #saltKey: KeyObject;
   readonly #nonce: Buffer = Buffer.alloc(NONCE_BYTES);
   readonly #known = new Map<string, KeyObject>();
   #count = 0;
 
   private constructor(key: Uint8Array) {
     this.#key = key;
-    this.#lifeKey = this.#keyOf(this.#life);
+    this.#saltKey = this.#keyOf(this.#incarnation);
   }
 
   /** Creates a vault with a new random data key. */
@@ -97,43 +97,43 @@ export class Vault implements Sealer {
   }
 
   seal(bytes: Uint8Array, place?: Uint8Array): Uint8Array {
-    const sealed = Buffer.allocUnsafeSlow(bytes.length + SEAL_BYTES);
+    const encrypted = Buffer.allocUnsafeSlow(bytes.length + ENCRYPTION_OVERHEAD_BYTES);
     this.#count += 1;
-    sealed[0] = VERSION;
-    sealed.set(this.#life, 1);
-    sealed.writeUIntBE(this.#count, 1 + LIFE_BYTES, COUNT_BYTES);
+    encrypted[0] = VERSION;
+    encrypted.set(this.#incarnation, 1);
+    encrypted.writeUIntBE(this.#count, 1 + SALT_BYTES, COUNT_BYTES);
     this.#nonce.writeUIntBE(this.#count, NONCE_BYTES - COUNT_BYTES, COUNT_BYTES);
-    const cipher = createCipheriv(CIPHER, this.#lifeKey, this.#nonce);
+    const cipher = createCipheriv(CIPHER, this.#saltKey, this.#nonce);
     if (place !== undefined) cipher.setAAD(place);
-    sealed.set(cipher.update(bytes), HEAD_BYTES);
+    encrypted.set(cipher.update(bytes), HEAD_BYTES);
     cipher.final();
-    sealed.set(cipher.getAuthTag(), HEAD_BYTES + bytes.length);
-    return sealed;
+    encrypted.set(cipher.getAuthTag(), HEAD_BYTES + bytes.length);
+    return encrypted;
   }
 
-  open(sealed: Uint8Array, place?: Uint8Array): Uint8Array | null {
-    if (sealed.length < SEAL_BYTES || sealed[0] !== VERSION) return null;
+  open(encrypted: Uint8Array, place?: Uint8Array): Uint8Array | null {
+    if (encrypted.length < ENCRYPTION_OVERHEAD_BYTES || encrypted[0] !== VERSION) return null;
     const nonce = Buffer.alloc(NONCE_BYTES);
-    nonce.set(sealed.subarray(1 + LIFE_BYTES, HEAD_BYTES), NONCE_BYTES - COUNT_BYTES);
-    const key = this.#knownKeyOf(sealed.subarray(1, 1 + LIFE_BYTES));
-    return decrypt(key, nonce, sealed.subarray(HEAD_BYTES), place);
+    nonce.set(encrypted.subarray(1 + SALT_BYTES, HEAD_BYTES), NONCE_BYTES - COUNT_BYTES);
+    const key = this.#knownKeyOf(encrypted.subarray(1, 1 + SALT_BYTES));
+    return decrypt(key, nonce, encrypted.subarray(HEAD_BYTES), place);
   }
 
-  #knownKeyOf(life: Uint8Array): KeyObject {
-    if (this.#life.equals(life)) return this.#lifeKey;
-    const name = Buffer.from(life.buffer, life.byteOffset, life.length).toString('latin1');
+  #knownKeyOf(salt: Uint8Array): KeyObject {
+    if (this.#incarnation.equals(salt)) return this.#saltKey;
+    const name = Buffer.from(salt.buffer, salt.byteOffset, salt.length).toString('latin1');
     let key = this.#known.get(name);
     if (key === undefined) {
-      key = this.#keyOf(life);
+      key = this.#keyOf(salt);
       // Bound the cache, because corrupt values bring arbitrary salts.
-      if (this.#known.size >= MAX_KNOWN_LIVES) this.#known.clear();
+      if (this.#known.size >= MAX_KNOWN_SALTS) this.#known.clear();
       this.#known.set(name, key);
     }
     return key;
   }
 
-  #keyOf(life: Uint8Array): KeyObject {
-    return createSecretKey(Buffer.from(hkdfSync('sha256', this.#key, life, 'tidemark values', KEY_BYTES)));
+  #keyOf(salt: Uint8Array): KeyObject {
+    return createSecretKey(Buffer.from(hkdfSync('sha256', this.#key, salt, 'tidemark values', KEY_BYTES)));
   }
 }
 

@@ -21,12 +21,12 @@ import {
 } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
 import { FIRST_LEVEL } from '../../level/levels.ts';
-import type { ProcessLevel, Speaker } from '../../level/process-level.ts';
+import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
 import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { UnaryMethod } from '../../messages/methods.ts';
 import { CONNECT_TIMEOUT_MS, MAX_BODY_BYTES } from './channel-options.ts';
-import { headOf, speakerOf } from './handshake.ts';
+import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus, statusOfError } from './statuses.ts';
 import {
   type CallReply,
@@ -43,7 +43,7 @@ interface CallStream {
   readonly call: ClientDuplexStream<object, Decoded>;
   readonly teller: LevelTeller;
   /** The node at the other end, or null until the stream is up. */
-  node: Speaker | null;
+  node: StreamPeer | null;
   /** The requests that wait for the stream to come up. */
   readonly unsent: CallRequest[];
 }
@@ -135,7 +135,7 @@ export class GrpcClientCalls {
   #onUp(stream: CallStream, metadata: Metadata): void {
     if (this.#stream !== stream) return;
     clearTimeout(this.#watchdog);
-    stream.node = speakerOf(metadata, `storage node ${this.#nodeId}`);
+    stream.node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
     if (this.#leaveIfOlder(stream)) return;
     for (const request of stream.unsent.splice(0)) stream.call.write(stream.teller.levelled(request));
   }

@@ -12,13 +12,13 @@
  */
 import type { Client, ClientDuplexStream, Metadata, ServiceError } from '@grpc/grpc-js';
 import { TidemarkError } from '../../base/errors.ts';
-import type { ProcessLevel, Speaker } from '../../level/process-level.ts';
+import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
 import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
 import type { ClientStream, StreamHandlers } from '../../messages/transport.ts';
 import type { NodeId } from '../../log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod } from '../../messages/methods.ts';
 import { CONNECT_TIMEOUT_MS } from './channel-options.ts';
-import { headOf, speakerOf } from './handshake.ts';
+import { headOf, streamPeerOf } from './handshake.ts';
 import { errorOfStatus } from './statuses.ts';
 import { type Decoded, methodDefinition } from './wire.ts';
 
@@ -32,7 +32,7 @@ const MAX_PAUSE_MS = 1_000;
 type Call = ClientDuplexStream<object, Decoded>;
 type State =
   | { readonly kind: 'connecting'; readonly call: Call; readonly watchdog: NodeJS.Timeout }
-  | { readonly kind: 'up'; readonly call: Call; readonly node: Speaker; readonly teller: LevelTeller }
+  | { readonly kind: 'up'; readonly call: Call; readonly node: StreamPeer; readonly teller: LevelTeller }
   | { readonly kind: 'pausing'; readonly timer: NodeJS.Timeout }
   | { readonly kind: 'closed' };
 
@@ -129,7 +129,7 @@ export class GrpcClientStream<M extends StreamMethod> implements ClientStream<M>
 
   #onUp(call: Call, metadata: Metadata): void {
     if (this.#state.kind !== 'connecting' || this.#state.call !== call) return;
-    const node = speakerOf(metadata, `storage node ${this.#nodeId}`);
+    const node = streamPeerOf(metadata, `storage node ${this.#nodeId}`);
     const why = this.#level.whyNotWith(node);
     if (why !== null) {
       this.#leave(call, why);

@@ -18,7 +18,7 @@ import type {
   UnaryMethod,
 } from '../../messages/methods.ts';
 import type { ClusterNode } from '../../register/values.ts';
-import { noteUpkeep } from '../guest.ts';
+import { noteMaintenance } from '../guest.ts';
 import { CLIENT_OPTIONS } from './channel-options.ts';
 import { GrpcClientCalls } from './client-calls.ts';
 import { GrpcClientStream } from './client-stream.ts';
@@ -46,7 +46,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   #bulk: Connection | null = null;
   readonly #streams = new Set<{ close(): void; onLevelRisen(): void }>();
   readonly #level: ProcessLevel;
-  readonly #hearNoMore: () => void;
+  readonly #stopListening: () => void;
   #isClosed = false;
 
   /**
@@ -62,8 +62,8 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
     this.#address = node.address;
     this.#level = level;
     this.#tls = tls;
-    noteUpkeep(node.address);
-    this.#hearNoMore = level.onRisen(() => this.#onLevelRisen());
+    noteMaintenance(node.address);
+    this.#stopListening = level.onRisen(() => this.#onLevelRisen());
     this.#prompt = this.#connect();
   }
 
@@ -94,7 +94,7 @@ export class GrpcStorageNodeClient implements StorageNodeClient {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#hearNoMore();
+    this.#stopListening();
     for (const stream of this.#streams) stream.close();
     for (const connection of [this.#prompt, this.#bulk]) {
       connection?.calls.close();

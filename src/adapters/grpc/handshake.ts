@@ -4,12 +4,12 @@
  */
 import { Metadata } from '@grpc/grpc-js';
 import { FIRST_LEVEL } from '../../level/levels.ts';
-import type { Speaker } from '../../level/process-level.ts';
+import type { StreamPeer } from '../../level/process-level.ts';
 
 const WHO_KEY = 'tidemark-process';
 const LEVEL_KEY = 'tidemark-level';
 
-export function headOf({ who, highest }: Speaker): Metadata {
+export function headOf({ who, highest }: StreamPeer): Metadata {
   const metadata = new Metadata();
   // Names may have characters that metadata cannot carry.
   metadata.set(WHO_KEY, encodeURIComponent(who));
@@ -18,7 +18,7 @@ export function headOf({ who, highest }: Speaker): Metadata {
 }
 
 /** Reads the peer's name and level. `unnamed` is the name to use if the peer sent none. */
-export function speakerOf(metadata: Metadata, unnamed: string): Speaker {
+export function streamPeerOf(metadata: Metadata, unnamed: string): StreamPeer {
   const who = decoded(textOf(metadata, WHO_KEY));
   const highest = Number(textOf(metadata, LEVEL_KEY));
   return {

@@ -25,7 +25,7 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { type ErrorCode, TidemarkError } from '../../base/errors.ts';
-import type { ProcessLevel, Speaker } from '../../level/process-level.ts';
+import type { ProcessLevel, StreamPeer } from '../../level/process-level.ts';
 import { LevelGate, LevelTeller } from '../../level/stream-level.ts';
 import { formatHostPort, parseHostPort } from '../../register/node-list.ts';
 import type { StorageNodeMethod, StorageNodeMethods } from '../../messages/methods.ts';
@@ -33,7 +33,7 @@ import type { OlderProcess } from '../../messages/status.ts';
 import { bind } from './bind.ts';
 import { FLOW_CONTROL_WINDOW_BYTES, MAX_BODY_BYTES, SERVER_OPTIONS } from './channel-options.ts';
 import { offerWindow } from './http2-server.ts';
-import { headOf, speakerOf } from './handshake.ts';
+import { headOf, streamPeerOf } from './handshake.ts';
 import { statusOfError } from './statuses.ts';
 import {
   CALLS_NAME,
@@ -63,7 +63,7 @@ export interface ServerHandlers {
   readonly onAbandoned: (id: RequestId) => void;
 }
 
-interface Client extends Speaker {
+interface Client extends StreamPeer {
   readonly host: string;
 }
 
@@ -76,7 +76,7 @@ export class StorageNodeServer {
   readonly #appendStreams = new Set<StreamExchange>();
   readonly #streams = new Map<StreamExchange, Client>();
   readonly #level: ProcessLevel;
-  readonly #hearNoMore: () => void;
+  readonly #stopListening: () => void;
   #appendsPaused = false;
   #nextId = 1;
   #address = '';
@@ -84,7 +84,7 @@ export class StorageNodeServer {
   private constructor(handlers: ServerHandlers, level: ProcessLevel) {
     this.#handlers = handlers;
     this.#level = level;
-    this.#hearNoMore = level.onRisen(() => this.#leaveOlder());
+    this.#stopListening = level.onRisen(() => this.#leaveOlder());
   }
 
   /** Listens on `host:port`, where port 0 picks a free port. Rejects with IN_USE or IO_ERROR. */
@@ -138,7 +138,7 @@ export class StorageNodeServer {
 
   /** Closes all streams and drops pending requests without calling `onAbandoned`. */
   async close(): Promise<void> {
-    this.#hearNoMore();
+    this.#stopListening();
     this.#waysBack.clear();
     this.#server.forceShutdown();
   }
@@ -245,7 +245,7 @@ export class StorageNodeServer {
     exchange: StreamExchange,
     onMessage: (message: object) => void,
   ): void {
-    const client = { ...speakerOf(call.metadata, ''), host: hostOf(call.getPeer()) };
+    const client = { ...streamPeerOf(call.metadata, ''), host: hostOf(call.getPeer()) };
     const why = this.#level.whyNotWith(client);
     if (why !== null) {
       exchange.fail(why);

@@ -55,8 +55,8 @@ export async function listenWhileStarting(
 /** Returns the startup progress that a starting node's error carries, or null for any other error. */
 export function startProgressOf(error: unknown): StartProgress | null {
   const { metadata } = ((error as Error | null)?.cause ?? {}) as Partial<ServiceError>;
-  const said = /^(\d+)\/(\d+)$/.exec(String(metadata?.get(PROGRESS_KEY)[0] ?? ''));
-  return said === null ? null : { doneBytes: Number(said[1]), totalBytes: Number(said[2]) };
+  const output = /^(\d+)\/(\d+)$/.exec(String(metadata?.get(PROGRESS_KEY)[0] ?? ''));
+  return output === null ? null : { doneBytes: Number(output[1]), totalBytes: Number(output[2]) };
 }
 
 function refusalOf({ doneBytes, totalBytes }: StartProgress): Partial<ServiceError> {

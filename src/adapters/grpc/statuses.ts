@@ -34,8 +34,8 @@ const NO_CONNECTION = /^No connection established\. Last error: (.*?)\.? Resolut
 export function errorOfStatus(peer: string, error: Partial<ServiceError>): TidemarkError {
   const code = CODE_OF_STATUS[error.code ?? status.UNKNOWN] ?? 'INTERNAL';
   const nextStep = NEXT_STEP[code];
-  const said = error.details || error.message || 'no reason given';
-  const what = said.replace(NO_CONNECTION, 'no connection: $1').replace(/: null$/, '');
+  const output = error.details || error.message || 'no reason given';
+  const what = output.replace(NO_CONNECTION, 'no connection: $1').replace(/: null$/, '');
   return new TidemarkError(code, `storage node ${peer}: ${what}`, {
     cause: error,
     ...(nextStep === undefined ? {} : { nextStep }),

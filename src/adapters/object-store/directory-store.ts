@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { TidemarkError } from '../../base/errors.ts';
 import type { FolderListing, ObjectStore } from '../../env/object-store.ts';
 import { makeDirectory, replaceFile } from '../durable-files.ts';
-import { freeSpaceOf, type ReadFreeSpace, requireSpareRoom } from '../free-space.ts';
+import { freeSpaceOf, type ReadFreeSpace, requireFreeSpace } from '../free-space.ts';
 
 /** Calls need a timeout because a hung network share never responds. */
 const TIMEOUT_MS = 60_000;
@@ -28,7 +28,7 @@ export class DirectoryStore implements ObjectStore {
     // Two compute nodes may write the same object at once.
     const temporary = join(dirname(path), `.${basename(path)}.${randomBytes(4).toString('hex')}`);
     const write = async (): Promise<void> => {
-      requireSpareRoom(await this.#freeSpace(), bytes.length, this.url);
+      requireFreeSpace(await this.#freeSpace(), bytes.length, this.url);
       await replaceFile(path, bytes, temporary);
       this.#device ??= await deviceOf(this.url);
     };

@@ -61,10 +61,10 @@ export async function checkCertificates(paths: TlsFiles, pem: TlsFiles): Promise
   }
   if (paths.clusterCa !== null && pem.clusterCa !== null) {
     const authorities = parseCertificates(paths.clusterCa, pem.clusterCa);
-    const trouble = await tryHandshake(pem.own, pem.clusterCa);
-    if (trouble !== null) {
+    const problem = await tryHandshake(pem.own, pem.clusterCa);
+    if (problem !== null) {
       throw bad(
-        `${paths.own.cert} is not trusted by the CA in ${paths.clusterCa} (${trouble})`,
+        `${paths.own.cert} is not trusted by the CA in ${paths.clusterCa} (${problem})`,
         'It must chain to a root CA in that file and allow both serverAuth and clientAuth, as certificates from `tidemark certs create` do.',
       );
     }

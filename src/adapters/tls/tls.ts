@@ -33,7 +33,7 @@ export class Tls {
   readonly #logger: Logger;
   #certificates: Certificates;
   #timer: NodeJS.Timeout | null = null;
-  #loggedTrouble: string | null = null;
+  #loggedProblem: string | null = null;
   #loggedExpiryMs = Number.NEGATIVE_INFINITY;
   #loggedRefusalMs = Number.NEGATIVE_INFINITY;
   #plainAdmitted = 0;
@@ -96,11 +96,11 @@ export class Tls {
         this.#certificates = await checkCertificates(this.#paths, pem);
         this.#logger.log('info', 'loaded new certificates', { expires: this.#expiryText });
       }
-      this.#loggedTrouble = null;
+      this.#loggedProblem = null;
     } catch (error) {
       const { message } = error as Error;
-      if (message === this.#loggedTrouble) return;
-      this.#loggedTrouble = message;
+      if (message === this.#loggedProblem) return;
+      this.#loggedProblem = message;
       this.#logger.log('warn', 'the new certificates cannot be used: the old ones remain in use', { error });
     }
   }

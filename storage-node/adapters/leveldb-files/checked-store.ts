@@ -3,8 +3,8 @@ import type { Logger } from '../../../src/adapters/logger.ts';
 import { MIB } from '../../../src/base/limits.ts';
 import type { Clock } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
-import { StoreDoubts } from './suspect-ranges.ts';
-import { mendStore } from './store-repair.ts';
+import { SuspectRanges } from './suspect-ranges.ts';
+import { repairStore } from './store-repair.ts';
 
 /** Progress is logged each time this much more has been checked. */
 const REPORT_EVERY_BYTES = 256 * MIB;
@@ -32,7 +32,7 @@ export async function checkedStore(
   const mibPerSecond = (bytes: number): number =>
     Math.round(bytes / MIB / Math.max(0.001, (clock.now().monotonicMs - startedMs) / 1_000));
   let loggedBytes = 0;
-  const mended = await mendStore(directory, {
+  const repaired = await repairStore(directory, {
     isExpected,
     onProgress: (checkedBytes, totalBytes) => {
       onProgress(checkedBytes, totalBytes);
@@ -45,7 +45,7 @@ export async function checkedStore(
       });
     },
   });
-  const { findings, doubts, checkedBytes, isSalvaged } = mended;
+  const { findings, doubts, checkedBytes, isSalvaged } = repaired;
   logger.log(findings.length === 0 ? 'info' : 'warn', 'finished checking the store', {
     mib: Math.round(checkedBytes / MIB),
     mibPerSecond: mibPerSecond(checkedBytes),
@@ -58,7 +58,7 @@ export async function checkedStore(
     doubts,
     settle: () => {
       // If this fails, the next start merely finds the suspect ranges again.
-      StoreDoubts.beside(directory)
+      SuspectRanges.beside(directory)
         .clear()
         .catch((error: Error) =>
           logger.log('warn', 'could not clear the record of repaired suspect ranges', { error }),

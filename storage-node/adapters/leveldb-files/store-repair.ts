@@ -20,13 +20,13 @@ import type { KvOp } from '../../../src/env/env.ts';
 import type { KeyRange } from '../../core/api/effects.ts';
 import { cutFile, replaceFile, sync } from '../../../src/adapters/durable-files.ts';
 import { LevelStore } from '../level-store.ts';
-import { StoreDoubts } from './suspect-ranges.ts';
+import { SuspectRanges } from './suspect-ranges.ts';
 import { newestEntries } from './store-merge.ts';
 import { type Progress, type StoreSurvey, EVERYTHING, surveyStore } from './store-survey.ts';
 
 const BATCH_BYTES = MIB;
 
-export interface MendedStore {
+export interface RepairedStore {
   readonly findings: readonly string[];
   /** The suspect key ranges from this start and earlier ones that are not yet repaired. */
   readonly doubts: readonly KeyRange[];
@@ -34,17 +34,17 @@ export interface MendedStore {
   readonly isSalvaged: boolean;
 }
 
-export interface MendOptions {
+export interface RepairOptions {
   /** True if a store existed before, so that an empty directory means that it was lost. */
   readonly isExpected: boolean;
   readonly onProgress?: Progress;
 }
 
 /** Checks and repairs a store. No process may have `directory` open in LevelDB (store-lock.ts). */
-export async function mendStore(directory: string, options: MendOptions): Promise<MendedStore> {
+export async function repairStore(directory: string, options: RepairOptions): Promise<RepairedStore> {
   await finishSwap(directory);
   const survey = await surveyStore(directory, options.onProgress);
-  const doubts = StoreDoubts.beside(directory);
+  const doubts = SuspectRanges.beside(directory);
   const known = await doubts.read();
   const { findings, checkedBytes } = survey;
   if (survey.isEmpty) {

@@ -63,7 +63,7 @@ export async function surveyStore(
   for (const { path, ref, verdict } of tables) {
     if (verdict.kind === 'intact') continue;
     findings.push(`table ${path}: ${verdict.why} damaged`);
-    if (ref !== null) doubts.push(...doubtsOf(ref, verdict));
+    if (ref !== null) doubts.push(...suspectRangesOf(ref, verdict));
   }
   return {
     isEmpty: false,
@@ -133,7 +133,10 @@ function judge(bytes: Uint8Array | null, ref: TableRef | null): TableVerdict {
   return inspectTable(bytes);
 }
 
-function doubtsOf(ref: TableRef, verdict: Exclude<TableVerdict, { kind: 'intact' }>): readonly KeyRange[] {
+function suspectRangesOf(
+  ref: TableRef,
+  verdict: Exclude<TableVerdict, { kind: 'intact' }>,
+): readonly KeyRange[] {
   if (verdict.kind === 'unreadable') return [{ gte: ref.smallest, lt: after(ref.largest) }];
   return verdict.lost.map(({ fromKey, throughKey }) => ({
     gte: fromKey ?? ref.smallest,

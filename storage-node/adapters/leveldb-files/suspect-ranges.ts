@@ -14,15 +14,15 @@ import { EVERYTHING } from './store-survey.ts';
 
 const FORMAT = 1;
 
-export class StoreDoubts {
+export class SuspectRanges {
   readonly #path: string;
 
   private constructor(path: string) {
     this.#path = path;
   }
 
-  static beside(storeDirectory: string): StoreDoubts {
-    return new StoreDoubts(`${storeDirectory}.doubts`);
+  static beside(storeDirectory: string): SuspectRanges {
+    return new SuspectRanges(`${storeDirectory}.doubts`);
   }
 
   async read(): Promise<readonly KeyRange[]> {

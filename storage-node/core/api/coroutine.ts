@@ -1,5 +1,5 @@
 /**
- * Coroutines (`Program`): multi-step work that waits for the store or a peer, written as pure generators. A
+ * Coroutines (`Coroutine`): multi-step work that waits for the store or a peer, written as pure generators. A
  * coroutine yields what it waits for and is resumed with the result. The runner turns each wait into an
  * effect with a token, and each event with that token into a result. The core therefore has no Promise, and a
  * simulator can interleave anything between two steps.
@@ -25,14 +25,14 @@ export type Wait =
       readonly request: PeerRequest;
       readonly isBehindDisk: boolean;
     };
-export type Answer =
+export type Reply =
   | { readonly kind: 'results'; readonly results: readonly StoreResult[] }
   | { readonly kind: 'written' }
   | { readonly kind: 'resumed' }
   | { readonly kind: 'reply'; readonly reply: PeerReply }
   | { readonly kind: 'failed'; readonly message: string };
 
-export type Program<Result> = Generator<Wait, Result, Answer>;
+export type Coroutine<Result> = Generator<Wait, Result, Reply>;
 
 export type Entries = readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
 
@@ -45,46 +45,46 @@ export interface ReadOptions {
 export function* readRanges(
   ranges: readonly KvRange[],
   { isOfWritten = false }: ReadOptions = {},
-): Program<readonly Entries[]> {
+): Coroutine<readonly Entries[]> {
   if (ranges.length === 0) return [];
   const queries = ranges.map((range): StoreQuery => ({ kind: 'range', ...range }));
-  const answer = yield { kind: 'query', queries, isOfWritten };
+  const reply = yield { kind: 'query', queries, isOfWritten };
   assert(
-    answer.kind === 'results' && answer.results.length === ranges.length,
+    reply.kind === 'results' && reply.results.length === ranges.length,
     'every query must have a result',
   );
-  return answer.results.map((result) => {
+  return reply.results.map((result) => {
     assert(result.kind === 'range', 'a range query must return entries');
     return result.entries;
   });
 }
 
-export function* readRange(range: KvRange, options?: ReadOptions): Program<Entries> {
+export function* readRange(range: KvRange, options?: ReadOptions): Coroutine<Entries> {
   const [entries] = yield* readRanges([range], options);
   return entries ?? [];
 }
 
 /** Runs read-only coroutines in lockstep, combining their next reads into one store query. */
-export function* together(programs: readonly Program<void>[]): Program<void> {
-  let running = programs.map((program) => ({ program, step: program.next() }));
+export function* together(coroutines: readonly Coroutine<void>[]): Coroutine<void> {
+  let running = coroutines.map((coroutine) => ({ coroutine, step: coroutine.next() }));
   for (;;) {
-    const waiting = running.flatMap(({ program, step }) => {
+    const waiting = running.flatMap(({ coroutine, step }) => {
       if (step.done) return [];
       assert(step.value.kind === 'query', 'coroutines that run together may only yield queries');
-      return [{ program, queries: step.value.queries, isOfWritten: step.value.isOfWritten }];
+      return [{ coroutine, queries: step.value.queries, isOfWritten: step.value.isOfWritten }];
     });
     if (waiting.length === 0) return;
-    const answer = yield {
+    const reply = yield {
       kind: 'query',
       queries: waiting.flatMap(({ queries }) => queries),
       isOfWritten: waiting.every(({ isOfWritten }) => isOfWritten),
     };
-    assert(answer.kind === 'results', 'a query must resume with results');
+    assert(reply.kind === 'results', 'a query must resume with results');
     let from = 0;
-    running = waiting.map(({ program, queries }) => {
-      const results = answer.results.slice(from, from + queries.length);
+    running = waiting.map(({ coroutine, queries }) => {
+      const results = reply.results.slice(from, from + queries.length);
       from += queries.length;
-      return { program, step: program.next({ kind: 'results', results }) };
+      return { coroutine, step: coroutine.next({ kind: 'results', results }) };
     });
   }
 }
@@ -105,7 +105,7 @@ export function* readPortion(
   range: KvRange,
   limit: number,
   enoughBytes = Number.POSITIVE_INFINITY,
-): Program<Portion> {
+): Coroutine<Portion> {
   const entries = yield* readRange({ ...range, limit, enoughBytes });
   const last = entries[entries.length - 1];
   const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
@@ -114,26 +114,26 @@ export function* readPortion(
 }
 
 /** Writes an atomic, unjournaled background batch. It is in the store when the coroutine resumes. */
-export function* writeStore(ops: readonly KvOp[]): Program<void> {
+export function* writeStore(ops: readonly KvOp[]): Coroutine<void> {
   if (ops.length === 0) return;
-  const answer = yield { kind: 'write', ops, isLasting: false };
-  assert(answer.kind === 'written', 'a write must resume with its completion');
+  const reply = yield { kind: 'write', ops, isLasting: false };
+  assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Like `writeStore`, but also flushes: on return, this write and all earlier ones survive a crash. */
-export function* writeStoreDurably(ops: readonly KvOp[]): Program<void> {
-  const answer = yield { kind: 'write', ops, isLasting: true };
-  assert(answer.kind === 'written', 'a write must resume with its completion');
+export function* writeStoreDurably(ops: readonly KvOp[]): Coroutine<void> {
+  const reply = yield { kind: 'write', ops, isLasting: true };
+  assert(reply.kind === 'written', 'a write must resume with its completion');
 }
 
 /** Yields so that pending events are handled first. */
-export function* pause({ isBehindDisk = false } = {}): Program<void> {
-  const answer = yield { kind: 'pause', isBehindDisk };
-  assert(answer.kind === 'resumed', 'a pause must resume with its completion');
+export function* pause({ isBehindDisk = false } = {}): Coroutine<void> {
+  const reply = yield { kind: 'pause', isBehindDisk };
+  assert(reply.kind === 'resumed', 'a pause must resume with its completion');
 }
 
 /** Waits until everything persisted so far is synced to the journal. */
-export function journaled(): Program<void> {
+export function journaled(): Coroutine<void> {
   return pause({ isBehindDisk: true });
 }
 
@@ -142,22 +142,22 @@ export function* callPeer(
   peer: NodeId,
   request: PeerRequest,
   { isBehindDisk = false } = {},
-): Program<PeerReply> {
-  const answer = yield { kind: 'call', peer, request, isBehindDisk };
-  if (answer.kind === 'failed') throw new TidemarkError('UNAVAILABLE', answer.message);
-  assert(answer.kind === 'reply', 'a call must resume with a reply');
-  return answer.reply;
+): Coroutine<PeerReply> {
+  const reply = yield { kind: 'call', peer, request, isBehindDisk };
+  if (reply.kind === 'failed') throw new TidemarkError('UNAVAILABLE', reply.message);
+  assert(reply.kind === 'reply', 'a call must resume with a reply');
+  return reply.reply;
 }
 
 interface Running {
-  readonly program: Program<void>;
+  readonly coroutine: Coroutine<void>;
 }
 
 /**
  * Runs a node's coroutines. Each coroutine handles its own errors; an error that escapes is a bug or stops
  * the node.
  */
-export class ProgramRunner {
+export class CoroutineRunner {
   readonly #emit: (effect: CoreEffect) => void;
   readonly #waiting = new Map<Token, Running>();
   #nextToken: Token = 1;
@@ -170,16 +170,16 @@ export class ProgramRunner {
     return this.#waiting.size;
   }
 
-  run(program: Program<void>): void {
-    this.#advance({ program }, program.next());
+  run(coroutine: Coroutine<void>): void {
+    this.#advance({ coroutine }, coroutine.next());
   }
 
   /** Resumes the coroutine that waits for `token`. Ignores unknown tokens, as a driver may report twice. */
-  resume(token: Token, answer: Answer): void {
+  resume(token: Token, reply: Reply): void {
     const running = this.#waiting.get(token);
     if (running === undefined) return;
     this.#waiting.delete(token);
-    this.#advance(running, running.program.next(answer));
+    this.#advance(running, running.coroutine.next(reply));
   }
 
   #advance(running: Running, step: IteratorResult<Wait, void>): void {

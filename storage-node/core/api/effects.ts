@@ -100,12 +100,12 @@ export type CoreEffect =
  * The state of free disk space. At `short`, the node accepts no new data from writers or peers. At `gone`, it
  * also stops coalescing; the remaining space is for garbage collection, promises and registers.
  */
-export type DiskRoom = 'enough' | 'short' | 'gone';
+export type DiskFreeSpace = 'enough' | 'short' | 'gone';
 
 /** What the journal found at start. */
 export interface JournalRecovery {
   /** The newest hard-state value of each key. */
-  readonly guard: ReadonlyMap<string, Uint8Array>;
+  readonly hardState: ReadonlyMap<string, Uint8Array>;
   /** The entries still in the ring, oldest first. Their `home` operations may be missing from the store. */
   readonly entries: readonly (readonly Extract<DurableOp, { kind: 'home' }>[])[];
   /**
@@ -120,7 +120,7 @@ export interface JournalRecovery {
 /** The state of the journal and the store at startup. */
 export interface NodeRecovery extends JournalRecovery {
   /** Key ranges of the store in which a newest value may be lost or a deleted key may have reappeared. */
-  readonly storeDoubts: readonly KeyRange[];
+  readonly suspectRanges: readonly KeyRange[];
 }
 
 export type CoreEvent =
@@ -134,7 +134,7 @@ export type CoreEvent =
   /** The client or stream behind this request is gone; no reply is needed. */
   | { readonly kind: 'abandoned'; readonly replyTo: ReplyTo }
   /** Reports each change in the state of free disk space. The initial state is `enough`. */
-  | { readonly kind: 'disk'; readonly room: DiskRoom }
+  | { readonly kind: 'disk'; readonly room: DiskFreeSpace }
   /** Reports each change in whether writers are notified that the disk is too full for new transactions. */
   | { readonly kind: 'shortage'; readonly isShort: boolean }
   /**

@@ -1,5 +1,5 @@
 /**
- * Keys of the store and of the journal's hard state (`GUARD`). Store keys sort bytewise. Each has one letter
+ * Keys of the store and of the journal's hard state (`HARD_STATE`). Store keys sort bytewise. Each has one letter
  * for the kind, the volume id, a zero byte, the PG (4 bytes, big-endian), and a suffix that depends on the
  * kind. LSNs are 8 bytes, big-endian, so key order is LSN order.
  *
@@ -258,7 +258,7 @@ export function compareKeys(a: Uint8Array, b: Uint8Array): number {
   return a.length - b.length;
 }
 
-export const GUARD = {
+export const HARD_STATE = {
   clusterId: 'node/cluster-id',
   incarnation: 'node/incarnation',
   registerPrefix: 'register/',
@@ -268,7 +268,7 @@ export const GUARD = {
   /** Holds what this node remembers about other nodes: `peer/NODE`, `peer/NODE/ITEM`. */
   peerPrefix: 'peer/',
   /** Records why this node may have lost a promise or acknowledgement. It is deleted after recovery. */
-  doubt: 'node/doubt',
+  markSuspect: 'node/doubt',
 } as const;
 
 /**
@@ -277,17 +277,24 @@ export const GUARD = {
  * `left` names the configuration that removed it from this node. `doubts` lists the suspect pages, which must
  * be copied from peers (suspect-pages.ts).
  */
-export type SegmentGuard = 'promise' | 'installed' | 'marks' | 'distrust' | 'hydration' | 'left' | 'doubts';
+export type SegmentHardState =
+  | 'promise'
+  | 'installed'
+  | 'marks'
+  | 'distrust'
+  | 'hydration'
+  | 'left'
+  | 'doubts';
 
-export function segmentGuardKey(volume: VolumeId, pg: PgIndex, what: SegmentGuard): string {
-  return `${GUARD.segmentPrefix}${volume}/${pg}/${what}`;
+export function segmentHardStateKey(volume: VolumeId, pg: PgIndex, what: SegmentHardState): string {
+  return `${HARD_STATE.segmentPrefix}${volume}/${pg}/${what}`;
 }
 
-export function parseSegmentGuardKey(
+export function parseSegmentHardStateKey(
   key: string,
 ): { readonly volume: VolumeId; readonly pg: PgIndex; readonly what: string } | null {
-  if (!key.startsWith(GUARD.segmentPrefix)) return null;
-  const [volume, pg, what, ...rest] = key.slice(GUARD.segmentPrefix.length).split('/');
+  if (!key.startsWith(HARD_STATE.segmentPrefix)) return null;
+  const [volume, pg, what, ...rest] = key.slice(HARD_STATE.segmentPrefix.length).split('/');
   if (volume === undefined || pg === undefined || what === undefined || rest.length > 0) return null;
   return { volume: volume as VolumeId, pg: Number(pg) as PgIndex, what };
 }

@@ -24,7 +24,7 @@ export interface Holder {
 export class Leases {
   readonly #termMs: number;
   readonly #leases = new Map<VolumeId, Lease>();
-  readonly #holders = new Map<VolumeId, Holder>();
+  readonly #primaries = new Map<VolumeId, Holder>();
   readonly #forgottenUntilMs: number;
 
   constructor(termMs: number, startedAtMs: number, isFirstStart: boolean) {
@@ -57,15 +57,15 @@ export class Leases {
   }
 
   heard(volume: VolumeId, holder: Holder): void {
-    this.#holders.set(volume, holder);
+    this.#primaries.set(volume, holder);
   }
 
   /** Forgets a primary that has left for good, so that the next status reports none. */
   forgetHolder(volume: VolumeId, computeId: string): void {
-    if (this.#holders.get(volume)?.computeId === computeId) this.#holders.delete(volume);
+    if (this.#primaries.get(volume)?.computeId === computeId) this.#primaries.delete(volume);
   }
 
   holderOf(volume: VolumeId): Holder | null {
-    return this.#holders.get(volume) ?? null;
+    return this.#primaries.get(volume) ?? null;
   }
 }

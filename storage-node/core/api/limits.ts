@@ -37,7 +37,7 @@ export interface CoreLimits {
   /** Within the retention window, one image is kept per this many bytes of deltas. */
   readonly keptImageDeltaBytes: number;
   /** How many pages with long chains a segment brings up to date in the cache per tick. */
-  readonly freshenPagesPerTick: number;
+  readonly hotPagesPerTick: number;
   /** The size of the node's page cache. */
   readonly pageCacheBytes: number;
   /** A page is cached if a read had to apply this many deltas to it. */
@@ -83,12 +83,12 @@ export interface CoreLimits {
    * The store remembers recent coalescing rounds so that a lost one can be detected and redone: this many, or
    * fewer if they cover this many log bytes. That is more log than LevelDB's two 4 MiB write buffers hold.
    */
-  readonly roundsRemembered: number;
-  readonly rememberedLogBytes: number;
+  readonly cachedRounds: number;
+  readonly cachedLogBytes: number;
   /** The store is flushed after this many closed runs with local records, so that they can be sealed. */
-  readonly lastingAfterRuns: number;
+  readonly flushAfterRuns: number;
   /** The store is also flushed when this much of a segment's log needs only a flush to be collected. */
-  readonly lastingAfterLogBytes: number;
+  readonly flushAfterLogBytes: number;
   /** While a manifest is no larger than this, its runs are not sealed until absent peers have them too. */
   readonly patientManifestBytes: number;
 }
@@ -107,7 +107,7 @@ export const DEFAULT_CORE_LIMITS: CoreLimits = {
   chainRecords: 16,
   storedChainRecords: 256,
   keptImageDeltaBytes: 16 * KIB,
-  freshenPagesPerTick: 64,
+  hotPagesPerTick: 64,
   pageCacheBytes: 8 * MIB,
   cacheFromRecords: 8,
   pageHeads: 32_768,
@@ -128,9 +128,9 @@ export const DEFAULT_CORE_LIMITS: CoreLimits = {
   copyRetryMs: 200,
   scrubIntervalMs: 24 * 3_600_000,
   scrubStepMs: 50,
-  roundsRemembered: 256,
-  rememberedLogBytes: 8 * MIB,
-  lastingAfterRuns: 8,
-  lastingAfterLogBytes: 16 * MIB,
+  cachedRounds: 256,
+  cachedLogBytes: 8 * MIB,
+  flushAfterRuns: 8,
+  flushAfterLogBytes: 16 * MIB,
   patientManifestBytes: 256 * KIB,
 };

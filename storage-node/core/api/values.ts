@@ -4,7 +4,7 @@
  * page, LSN or volume. Chunks, manifests and retention values have their own codecs (src/log, src/register).
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
-import { type Format, openEnvelope, sealEnvelope, sealInPlace } from '../../../src/base/envelope.ts';
+import { type Format, openEnvelope, encodeEnvelope, checksumInPlace } from '../../../src/base/envelope.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import type { Crc32 } from '../../../src/base/crc32.ts';
@@ -117,7 +117,7 @@ export class ValueCodec {
       fields.push(lsn - before, body);
       before = lsn;
     }
-    return sealEnvelope(BUNDLE_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(BUNDLE_FORMAT, fields, this.#boundTo(key));
   }
 
   decodeBundle(key: Uint8Array, value: Uint8Array): Bundle {
@@ -137,12 +137,12 @@ export class ValueCodec {
   encodeImage(key: Uint8Array, image: PageImage): Uint8Array {
     const flags = (image.isRecord ? IS_RECORD : 0) | (image.isKept ? IS_KEPT : 0);
     const fields = [flags, image.prevLsn, image.sinceKeptBytes, image.data];
-    return sealEnvelope(IMAGE_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(IMAGE_FORMAT, fields, this.#boundTo(key));
   }
 
   /** Encodes an image record of an all-zero page. */
   encodeZeroImage(key: Uint8Array, prevLsn: Lsn): Uint8Array {
-    return sealEnvelope(ZERO_IMAGE_FORMAT, [prevLsn], this.#boundTo(key));
+    return encodeEnvelope(ZERO_IMAGE_FORMAT, [prevLsn], this.#boundTo(key));
   }
 
   /**
@@ -165,7 +165,7 @@ export class ValueCodec {
       const value = all.subarray(i * sizeBytes, (i + 1) * sizeBytes);
       value.set(head);
       value.set(data.subarray(i * PAGE_SIZE_BYTES, (i + 1) * PAGE_SIZE_BYTES), headBytes);
-      sealInPlace(IMAGE_FORMAT, value, this.#boundTo(key));
+      checksumInPlace(IMAGE_FORMAT, value, this.#boundTo(key));
       return value;
     });
   }
@@ -198,7 +198,7 @@ export class ValueCodec {
   encodeProgress(key: Uint8Array, progress: Progress): Uint8Array {
     const { vdl, tail, collected, storedBytes, highestPage, roundsFrom, pageBytes, roundsThrough } = progress;
     const fields = [vdl, tail, collected, storedBytes, highestPage, roundsFrom, pageBytes, roundsThrough];
-    return sealEnvelope(PROGRESS_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(PROGRESS_FORMAT, fields, this.#boundTo(key));
   }
 
   decodeProgress(key: Uint8Array, value: Uint8Array): Progress {
@@ -217,7 +217,7 @@ export class ValueCodec {
   }
 
   encodeRound(key: Uint8Array, { fromLsn, logBytes }: RoundMark): Uint8Array {
-    return sealEnvelope(ROUND_FORMAT, [fromLsn, logBytes], this.#boundTo(key));
+    return encodeEnvelope(ROUND_FORMAT, [fromLsn, logBytes], this.#boundTo(key));
   }
 
   decodeRound(key: Uint8Array, value: Uint8Array): RoundMark {
@@ -236,7 +236,7 @@ export class ValueCodec {
       fields.push(commit.lsn - before.lsn, commit.commitTimeMicros - before.commitTimeMicros);
       before = commit;
     }
-    return sealEnvelope(COMMITS_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(COMMITS_FORMAT, fields, this.#boundTo(key));
   }
 
   decodeCommits(key: Uint8Array, value: Uint8Array): readonly Commit[] {
@@ -261,7 +261,7 @@ export class ValueCodec {
       fields.push(page - before, firstLsn - fromLsn, lastLsn - firstLsn);
       before = page;
     }
-    return sealEnvelope(CHANGES_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(CHANGES_FORMAT, fields, this.#boundTo(key));
   }
 
   decodeChanges(key: Uint8Array, value: Uint8Array): RoundChanges {
@@ -283,7 +283,7 @@ export class ValueCodec {
     const { id, throughLsn, cursor, highestPage, copiedBytes, isCopied } = progress;
     const at = cursor === null ? [] : [cursor.page, cursor.lsn, cursor.image];
     const fields = [encodeText(id), throughLsn, highestPage, copiedBytes, isCopied, ...at];
-    return sealEnvelope(HYDRATION_FORMAT, fields, this.#boundTo(key));
+    return encodeEnvelope(HYDRATION_FORMAT, fields, this.#boundTo(key));
   }
 
   decodeHydration(key: Uint8Array, value: Uint8Array): HydrationProgress {
@@ -314,8 +314,8 @@ export function encodeEpoch(epoch: Epoch): Uint8Array {
 }
 
 export function decodeEpoch(bytes: Uint8Array): Epoch {
-  const [number, writerId] = guardArray(bytes);
-  if (typeof number !== 'number' || typeof writerId !== 'string') throw malformedGuard();
+  const [number, writerId] = hardStateArray(bytes);
+  if (typeof number !== 'number' || typeof writerId !== 'string') throw malformedHardState();
   return { number, writerId };
 }
 
@@ -324,8 +324,8 @@ export function encodeLsns(...lsns: readonly Lsn[]): Uint8Array {
 }
 
 export function decodeLsns(bytes: Uint8Array): readonly Lsn[] {
-  const lsns = guardArray(bytes);
-  if (!lsns.every((lsn) => Number.isSafeInteger(lsn))) throw malformedGuard();
+  const lsns = hardStateArray(bytes);
+  if (!lsns.every((lsn) => Number.isSafeInteger(lsn))) throw malformedHardState();
   return lsns as Lsn[];
 }
 
@@ -340,9 +340,9 @@ export function decodeText(bytes: Uint8Array): string {
   return textDecoder.decode(bytes);
 }
 
-function guardArray(bytes: Uint8Array): readonly unknown[] {
+function hardStateArray(bytes: Uint8Array): readonly unknown[] {
   const value = unpackStrict(bytes);
-  if (!Array.isArray(value)) throw malformedGuard();
+  if (!Array.isArray(value)) throw malformedHardState();
   return value;
 }
 
@@ -365,6 +365,6 @@ function malformed(format: Format): TidemarkError {
   return new TidemarkError('CORRUPT', `malformed ${format.what}`);
 }
 
-function malformedGuard(): TidemarkError {
+function malformedHardState(): TidemarkError {
   return new TidemarkError('CORRUPT', 'malformed hard state value');
 }

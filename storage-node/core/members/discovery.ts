@@ -9,7 +9,7 @@ import { NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { letGo } from './drops.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { type Program, callPeer } from '../api/coroutine.ts';
+import { type Coroutine, callPeer } from '../api/coroutine.ts';
 import { configOf, hostsOf } from '../segment/manifests.ts';
 import { adoptManifest, keepBases, leaveIfNoHost, openSegment, readManifest, whyLeft } from './membership.ts';
 
@@ -32,21 +32,21 @@ export class Discovery {
     const peers = ctx.options.peers.filter(({ nodeId }) => nodeId !== ctx.options.nodeId);
     const peer = peers[this.#cursor % Math.max(1, peers.length)];
     this.#cursor += 1;
-    if (peer !== undefined) ctx.run(this.#ask(ctx, peer.nodeId));
+    if (peer !== undefined) ctx.run(this.#request(ctx, peer.nodeId));
   }
 
-  *#ask(ctx: NodeContext, peer: NodeId): Program<void> {
+  *#request(ctx: NodeContext, peer: NodeId): Coroutine<void> {
     yield* discoverFrom(ctx, peer);
   }
 }
 
 /** Adopts missing segments that `peer` knows of. Returns whether the peer reported all that it knows. */
-export function* discoverFrom(ctx: NodeContext, peer: NodeId): Program<boolean> {
+export function* discoverFrom(ctx: NodeContext, peer: NodeId): Coroutine<boolean> {
   if (ctx.clusterId === '') return false;
   try {
-    const answer = yield* callPeer(peer, { method: 'status', body: { clusterId: ctx.clusterId } });
-    if (answer.method !== 'status' || answer.body.refusal !== null) return false;
-    for (const { volume, pg, configVersion, isBase } of answer.body.segments) {
+    const reply = yield* callPeer(peer, { method: 'status', body: { clusterId: ctx.clusterId } });
+    if (reply.method !== 'status' || reply.body.refusal !== null) return false;
+    for (const { volume, pg, configVersion, isBase } of reply.body.segments) {
       const left = ctx.segments.known(volume, pg)?.left ?? null;
       if (isBase || left?.isDropped === true || (left !== null && left.configVersion >= configVersion))
         continue;
@@ -73,7 +73,7 @@ function* adoptFrom(
   peer: NodeId,
   volume: SegmentKey[0],
   pg: SegmentKey[1],
-): Program<boolean> {
+): Coroutine<boolean> {
   const nothing = {
     afterLsn: NO_LSN,
     throughLsn: NO_LSN,
@@ -84,17 +84,17 @@ function* adoptFrom(
     configVersion: 0,
   };
   const body = { clusterId: ctx.clusterId, volume, pg, ...nothing };
-  const answer = yield* callPeer(peer, { method: 'pullRecords', body });
-  if (answer.method !== 'pullRecords') return false;
-  if (answer.body.refusal?.code === 'VOLUME_DROPPED') {
+  const reply = yield* callPeer(peer, { method: 'pullRecords', body });
+  if (reply.method !== 'pullRecords') return false;
+  if (reply.body.refusal?.code === 'VOLUME_DROPPED') {
     const remains = ctx.segments.get(volume, pg);
     if (remains !== null) letGo(ctx, remains);
     return true;
   }
-  if (answer.body.refusal !== null && answer.body.refusal.code !== 'QUARANTINED') return false;
+  if (reply.body.refusal !== null && reply.body.refusal.code !== 'QUARANTINED') return false;
   // A segment that was fenced but never installed has no manifest, so nothing can have been lost.
-  if (answer.body.manifest.length === 0) return true;
-  const manifest = readManifest(answer.body.manifest);
+  if (reply.body.manifest.length === 0) return true;
+  const manifest = readManifest(reply.body.manifest);
   if (manifest === null || manifest.volume !== volume) return false;
   const known = ctx.segments.known(volume, pg);
   if (known !== null && compareEpochs(manifest.epoch, known.promised) < 0) return true;
@@ -106,7 +106,7 @@ function* adoptFrom(
   }
   const ops: DurableOp[] = [];
   const segment = openSegment(ctx, volume, pg, config.configVersion, ops);
-  ctx.persist([...ops, ...adoptManifest(ctx, segment, peer, answer.body.manifest)], []);
+  ctx.persist([...ops, ...adoptManifest(ctx, segment, peer, reply.body.manifest)], []);
   ctx.log('info', 'discovered a segment that is missing on this node', { segment: segment.name, peer });
   return true;
 }

@@ -30,7 +30,7 @@ import { letGo } from './drops.ts';
 import { beginHydration } from './hydration.ts';
 import { compareManifests, peersOf } from '../segment/manifests.ts';
 import { adoptManifest, readManifest } from './membership.ts';
-import { type Portion, type Program, callPeer, readPortion } from '../api/coroutine.ts';
+import { type Portion, type Coroutine, callPeer, readPortion } from '../api/coroutine.ts';
 import { droppedRefusal, refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
@@ -54,7 +54,7 @@ export function gossipIfDue(ctx: NodeContext, segment: Segment): void {
   if (peer === null) return;
   const isGapOld = gossip.isGapOld(nowMs, ctx.limits);
   // When the disk is short of space, the segment takes no records but still learns the VDL.
-  const mayTake = ctx.diskRoom === 'enough' && !wantsPages(segment);
+  const mayTake = ctx.freeSpace === 'enough' && !wantsPages(segment);
   ctx.run(exchange(ctx, segment, peer, mayTake && (isGapOld || segment.isQuarantined)));
 }
 
@@ -68,20 +68,20 @@ function wantsPages(segment: Segment): boolean {
   return segment.quarantine?.kind === 'hydrating';
 }
 
-function* exchange(ctx: NodeContext, segment: Segment, peer: NodeId, wantsRecords: boolean): Program<void> {
+function* exchange(ctx: NodeContext, segment: Segment, peer: NodeId, wantsRecords: boolean): Coroutine<void> {
   const vdlBefore = segment.vdl;
   try {
     for (let pulls = 0; pulls < MAX_PULLS_IN_A_ROW; pulls += 1) {
       const request = pullFor(ctx, segment, wantsRecords);
-      const answer = yield* callPeer(peer, { method: 'pullRecords', body: request });
+      const reply = yield* callPeer(peer, { method: 'pullRecords', body: request });
       // The segment may have left this node during the call.
-      if (answer.method !== 'pullRecords' || !segment.isInForce) break;
+      if (reply.method !== 'pullRecords' || !segment.isInForce) break;
       const sclBefore = segment.scl;
-      adopt(ctx, segment, peer, answer.body);
+      adopt(ctx, segment, peer, reply.body);
       if (!segment.isInForce) break;
-      if (wantsRecords) noteReach(ctx, segment, peer, request, answer.body);
+      if (wantsRecords) noteReach(ctx, segment, peer, request, reply.body);
       const isBacklogged = segment.held.bytes > ctx.limits.maxUncoalescedBytes / 2;
-      if (segment.scl === sclBefore || segment.scl >= answer.body.scl || !wantsRecords || isBacklogged) break;
+      if (segment.scl === sclBefore || segment.scl >= reply.body.scl || !wantsRecords || isBacklogged) break;
     }
   } catch (error) {
     if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
@@ -107,7 +107,7 @@ function noteReach(
     gossip.noteFruit();
     return;
   }
-  if (reply.refusal !== null || reply.scl <= scl || !segment.isInTerm) return;
+  if (reply.refusal !== null || reply.scl <= scl || !segment.isInEpoch) return;
   const [first] = reply.boxcars;
   if (first !== undefined && firstPrevLsn(ctx, first) <= scl) return;
   const peers =
@@ -140,7 +140,7 @@ function pullFor(ctx: NodeContext, segment: Segment, wantsRecords: boolean): Pul
     tail,
     // A damaged store may have brought back an older manifest beneath pages of a later run. From our VDL,
     // peers would then wrongly conclude that we have their manifest (mayLackManifest).
-    configVersion: segment.isQuarantined && !segment.isInTerm ? 0 : segment.configVersion,
+    configVersion: segment.isQuarantined && !segment.isInEpoch ? 0 : segment.configVersion,
   };
 }
 
@@ -152,17 +152,17 @@ function adopt(ctx: NodeContext, segment: Segment, peer: NodeId, reply: PullReco
   // A quarantined peer still supplies valid records; only its SCL proves nothing.
   const isIntact = reply.refusal === null;
   if (!isIntact && reply.refusal?.code !== 'QUARANTINED') return;
-  segment.peers.hear(peer, reply.lastingLsn, ctx.now.monotonicMs);
+  segment.peers.receive(peer, reply.lastingLsn, ctx.now.monotonicMs);
   const ops: DurableOp[] = [];
   if (reply.manifest.length > 0) ops.push(...adoptManifest(ctx, segment, peer, reply.manifest));
   if (!segment.isInForce) return;
-  if (segment.isInTerm) {
+  if (segment.isInEpoch) {
     if (knowsRunsOf(segment, reply)) segment.learnVdl(reply.vdl, reply.tail);
     for (const bytes of reply.boxcars) ops.push(...takeBoxcar(ctx, segment, peer, bytes));
   }
   const { isHydrated: wasHydrated, hydration } = segment;
   hydration?.noteComplete(ctx.rememberedOf(segment) >= WITNESSED_PEERS && areBasesWhole(ctx, segment));
-  ops.push(...segment.hearPeer(peer, reply.scl, isIntact, reply.promisedEpoch));
+  ops.push(...segment.notePeer(peer, reply.scl, isIntact, reply.promisedEpoch));
   if (!wasHydrated && segment.isHydrated)
     ctx.log('info', 'finished hydrating a segment', { segment: segment.name, scl: segment.scl });
   if (ops.length > 0) ctx.persist(ops, []);
@@ -208,14 +208,14 @@ export function onPullRecords(ctx: NodeContext, { to, body }: Request<'pullRecor
     ctx.reply(to, refuse({ method: 'pullRecords', body }, because, ctx));
     return;
   }
-  ctx.run(answerPull(ctx, segment, { to, body }));
+  ctx.run(servePull(ctx, segment, { to, body }));
 }
 
-function* answerPull(
+function* servePull(
   ctx: NodeContext,
   segment: Segment,
   { to, body }: Request<'pullRecords'>,
-): Program<void> {
+): Coroutine<void> {
   try {
     // Records that arrive during the read go into the next reply. Report the earlier SCL, which the returned
     // records reach if the log does.
@@ -225,7 +225,7 @@ function* answerPull(
     const scl = Math.min(sclBefore, segment.scl) as Lsn;
     const manifest = mayLackManifest(segment, body) ? (segment.manifest?.bytes ?? EMPTY) : EMPTY;
     const isIntact = !segment.isQuarantined && ctx.whyUnsure(segment) === null;
-    const lastingLsn = isIntact ? segment.lasting : NO_LSN;
+    const lastingLsn = isIntact ? segment.flushedLsn : NO_LSN;
     const quarantined = isIntact
       ? null
       : refusal('QUARANTINED', `${segment.name} is in quarantine and may be missing data`);
@@ -250,7 +250,7 @@ function* answerPull(
  * Returns the stored chunks with records in (afterLsn, throughLsn], unchanged. They may extend beyond that
  * range; the requester discards records that it already has.
  */
-function* chunksFor(segment: Segment, body: PullRecordsRequest): Program<readonly Uint8Array[]> {
+function* chunksFor(segment: Segment, body: PullRecordsRequest): Coroutine<readonly Uint8Array[]> {
   const boxcars: Uint8Array[] = [];
   if (body.throughLsn <= body.afterLsn) return boxcars;
   const maxBytes = Math.min(body.maxBytes, MAX_REPLY_BYTES);

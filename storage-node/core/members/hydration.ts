@@ -31,7 +31,7 @@ import { COMMIT_INDEX } from '../api/keys.ts';
 import { adoptManifest, freshHydrationId, keepBases } from './membership.ts';
 import { peersOf } from '../segment/manifests.ts';
 import { PageBatch } from '../pages/page-batch.ts';
-import { type Program, callPeer, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import { type Coroutine, callPeer, readRange, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Starts hydrating a segment whose local data is insufficient. */
@@ -43,16 +43,16 @@ export function beginHydration(ctx: NodeContext, segment: Segment, why: string):
 
 export function isCopyDue(ctx: NodeContext, segment: Segment): boolean {
   const { hydration } = segment;
-  if (ctx.diskRoom !== 'enough') return false;
+  if (ctx.freeSpace !== 'enough') return false;
   if (hydration === null || segment.quarantine?.kind !== 'hydrating') return false;
   // Wait for earlier rounds, collections and repairs, including those of the segment that this one replaced:
   // they would write data based on the old state.
-  if (segment.isAtWork || segment.isBeingFilled) return false;
+  if (segment.isAtWork || segment.isBeingBulkLoaded) return false;
   return ctx.copies.in < ctx.limits.copiesIn && hydration.sources.isDue(ctx.now.monotonicMs);
 }
 
 /** Copies pages until the copy ends, fails or hits the rate limit. It is called again to continue. */
-export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydration): Program<void> {
+export function* copyPages(ctx: NodeContext, segment: Segment, hydration: Hydration): Coroutine<void> {
   const { sources } = hydration;
   hydration.begin(ctx.now.monotonicMs);
   ctx.copies.in += 1;
@@ -101,7 +101,7 @@ function* copyNext(
   segment: Segment,
   hydration: Hydration,
   source: NodeId,
-): Program<number> {
+): Coroutine<number> {
   const { volume, pg } = segment;
   // The first source fixes the LSN of the copy; later sources must serve the same LSN.
   const isFirst = hydration.cursor === null;
@@ -117,9 +117,9 @@ function* copyNext(
     cursor: hydration.cursor,
     maxBytes: ctx.limits.copyReplyBytes,
   };
-  const answer = yield* callPeer(source, { method: 'pullPages', body: request });
-  if (answer.method !== 'pullPages' || segment.hydration !== hydration) return 0;
-  const { body: reply } = answer;
+  const response = yield* callPeer(source, { method: 'pullPages', body: request });
+  if (response.method !== 'pullPages' || segment.hydration !== hydration) return 0;
+  const { body: reply } = response;
   if (reply.refusal !== null)
     throw new TidemarkError(reply.refusal.code, `${source}: ${reply.refusal.message}`);
   learnFromSource(ctx, segment, source, reply);
@@ -197,7 +197,7 @@ function* finish(
   hydration: Hydration,
   ops: KvOp[],
   highestPage: number,
-): Program<void> {
+): Coroutine<void> {
   const { keys } = segment;
   const throughLsn = hydration.throughLsn ?? NO_LSN;
   for (const { key } of yield* readRange(keys.rounds())) ops.push({ type: 'del', key });

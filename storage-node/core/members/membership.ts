@@ -28,9 +28,9 @@ import { isBaseEnough, isNeededAsBase, neededBases } from './bases.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
-import type { Left } from '../segment/non-member.ts';
+import type { NonMember } from '../segment/non-member.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
-import { type Portion, type Program, readPortion, writeStore } from '../api/coroutine.ts';
+import { type Portion, type Coroutine, readPortion, writeStore } from '../api/coroutine.ts';
 import { droppedRefusal, refusal } from '../api/refusals.ts';
 import { Segment } from '../segment/segment.ts';
 
@@ -69,7 +69,7 @@ export function openSegment(
  * configuration. The segment then missed its own removal, or the rollback of the change that added it. It was
  * not sent the writes in between, so its missing records prove nothing, as for any newcomer.
  */
-export function comeAnew(ctx: NodeContext, segment: Segment, configVersion: number): DurableOp[] {
+export function rejoin(ctx: NodeContext, segment: Segment, configVersion: number): DurableOp[] {
   if (segment.manifest === null || segment.configVersion >= configVersion) return [];
   return segment.hydrate(freshHydrationId(ctx));
 }
@@ -98,7 +98,7 @@ export function whyLeft(
 /** Creates a segment. It starts in quarantine if the node may have lost an earlier copy of it. */
 export function addSegment(ctx: NodeContext, volume: Segment['volume'], pg: Segment['pg']): Segment {
   const segment = new Segment(volume, pg, ctx.crc32, ctx.limits);
-  if (ctx.isInDoubt) segment.doubt();
+  if (ctx.isSuspect) segment.markSuspect();
   ctx.segments.put(segment);
   return segment;
 }
@@ -119,7 +119,7 @@ export function installManifest(
   const before = { scl: segment.scl, quarantined: segment.isQuarantined };
   const config = configOf(value, segment.pg);
   const isNewcomer = config?.members.includes(ctx.options.nodeId) === false && segment.isInForce;
-  const ops = isNewcomer ? comeAnew(ctx, segment, config.configVersion) : [];
+  const ops = isNewcomer ? rejoin(ctx, segment, config.configVersion) : [];
   ops.push(...segment.install(new InstalledManifest(value, new Uint8Array(bytes), segment.pg)));
   if (lacksSealed(segment)) ops.push(...segment.hydrate(freshHydrationId(ctx)));
   ctx.cache.dropSegment(segment.name);
@@ -207,7 +207,7 @@ export function leaveIfNoHost(ctx: NodeContext, segment: Segment, manifest: Mani
 }
 
 /** Replaces a segment that is no longer needed with a tombstone. Its data is deleted later. */
-export function bury(ctx: NodeContext, segment: Segment, left: Left): void {
+export function bury(ctx: NodeContext, segment: Segment, left: NonMember): void {
   const { configVersion } = left;
   ctx.log('info', 'a segment was moved off this node; deleting it', { segment: segment.name, configVersion });
   const { tombstone, ops } = segment.bury(left);
@@ -217,7 +217,7 @@ export function bury(ctx: NodeContext, segment: Segment, left: Left): void {
 }
 
 /** Deletes the data behind a tombstone. */
-export function* removeData(ctx: NodeContext, tombstone: Segment): Program<void> {
+export function* removeData(ctx: NodeContext, tombstone: Segment): Coroutine<void> {
   tombstone.beginRemoval();
   let bytes = 0;
   for (const range of tombstone.keys.all()) {

@@ -24,7 +24,7 @@ import type { PageStretch } from '../segment/page-stretch.ts';
 import {
   type Entries,
   type Portion,
-  type Program,
+  type Coroutine,
   readPortion,
   readRange,
   writeStore,
@@ -64,7 +64,7 @@ function byPage(a: PageSpan, b: PageSpan): number {
 }
 
 /** Deletes the entries that lie below both the GC horizon and every pin. */
-export function* collectChanges(segment: Segment, floor: Lsn, batch: number): Program<void> {
+export function* collectChanges(segment: Segment, floor: Lsn, batch: number): Coroutine<void> {
   const pins = segment.retention?.pins ?? [];
   const oldest = Math.min(
     floor,
@@ -87,10 +87,14 @@ export function onChangedPages(ctx: NodeContext, { to, body }: Request<'changedP
     ctx.reply(to, refuse({ method: 'changedPages', body }, because, ctx));
     return;
   }
-  ctx.run(answer(ctx, segment, { to, body }));
+  ctx.run(respond(ctx, segment, { to, body }));
 }
 
-function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'changedPages'>): Program<void> {
+function* respond(
+  ctx: NodeContext,
+  segment: Segment,
+  { to, body }: Request<'changedPages'>,
+): Coroutine<void> {
   try {
     checkWhole(segment, body);
     const all = yield* changedPages(ctx.values, segment, body);
@@ -100,7 +104,7 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'chan
     ctx.reply(to, { method: 'changedPages', body: reply });
   } catch (error) {
     const because = refusalOf(error);
-    if (error instanceof PageDamage) ctx.doubtPages(segment, error.page, error.page, because.message);
+    if (error instanceof PageDamage) ctx.markPagesSuspect(segment, error.page, error.page, because.message);
     ctx.reply(to, refuse({ method: 'changedPages', body }, because, ctx));
   }
 }
@@ -125,7 +129,7 @@ function* changedPages(
   values: ValueCodec,
   segment: Segment,
   { afterLsn, throughLsn, afterPage }: ChangedPagesRequest,
-): Program<ReadonlySet<PageNumber>> {
+): Coroutine<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
   const { coalesced } = segment;
   for (const piece of segment.held.piecesAbove(afterLsn)) {
@@ -146,7 +150,7 @@ function* fromIndex(
   values: ValueCodec,
   segment: Segment,
   { afterLsn, throughLsn }: LsnRange,
-): Program<ReadonlySet<PageNumber> | null> {
+): Coroutine<ReadonlySet<PageNumber> | null> {
   const pages = new Set<PageNumber>();
   let covered = afterLsn;
   let range = segment.keys.changesBetween((afterLsn + 1) as Lsn);
@@ -182,7 +186,7 @@ function* fromPages(
   segment: Segment,
   { afterLsn, throughLsn }: LsnRange,
   firstPage: PageNumber,
-): Program<ReadonlySet<PageNumber>> {
+): Coroutine<ReadonlySet<PageNumber>> {
   const pages = new Set<PageNumber>();
   const isWithin = (lsn: Lsn) => lsn > afterLsn && lsn <= throughLsn;
   let range: KvRange | null = segment.keys.pagesBetween(firstPage, LAST_PAGE);

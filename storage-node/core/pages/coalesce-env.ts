@@ -10,14 +10,14 @@ export interface CoalesceEnv extends PageReadEnv {
   /** The level at which the node operates (src/level/levels.ts). */
   readonly level: number;
   readonly segments: Pick<SegmentTable, 'kept'>;
-  doubtPages(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
+  markPagesSuspect(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
 }
 
 /** Schedules a repair if the error reports page damage. Rethrows anything that is not a TidemarkError. */
 export function noteDamage(env: CoalesceEnv, error: unknown): void {
   if (!isTidemarkError(error)) throw error;
   if (!(error instanceof PageDamage)) return;
-  for (const segment of error.segments) env.doubtPages(segment, error.page, error.page, error.message);
+  for (const segment of error.segments) env.markPagesSuspect(segment, error.page, error.page, error.message);
 }
 
 export function levels(env: CoalesceEnv, segment: Segment, run: Run, lsn: Lsn): readonly Level[] {

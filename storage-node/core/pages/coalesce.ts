@@ -32,9 +32,9 @@ import { RoundPages } from './round-pages.ts';
 import { findHeads } from './stored-heads.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { PageStretch } from '../segment/page-stretch.ts';
-import { type Program, journaled, readRange, writeStore } from '../api/coroutine.ts';
+import { type Coroutine, journaled, readRange, writeStore } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { RememberedRound } from '../segment/stored-log.ts';
+import type { CachedRound } from '../segment/stored-log.ts';
 
 /**
  * A clone with this many ancestors stores an image of each page that it changes. With only one, reading the
@@ -62,7 +62,7 @@ export function isBacklogFull(segment: Segment, limits: CoreLimits): boolean {
 }
 
 /** Runs one round. Returns false if there was nothing to coalesce. */
-export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number): Program<boolean> {
+export function* coalesceRound(env: CoalesceEnv, segment: Segment, nowMs: number): Coroutine<boolean> {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) return false;
   const { limits } = env;
@@ -133,7 +133,7 @@ function takeLeftMemory({ limits, cache }: CoalesceEnv, segment: Segment): PageN
 }
 
 /** Returns deletions for the entries above `fromLsn` that were written by rounds after a lost one. */
-function* leftovers(segment: Segment, pages: readonly PageNumber[], fromLsn: Lsn): Program<KvOp[]> {
+function* leftovers(segment: Segment, pages: readonly PageNumber[], fromLsn: Lsn): Coroutine<KvOp[]> {
   const { lostThrough } = segment.log;
   if (fromLsn >= lostThrough) return [];
   const aboveLsn = (fromLsn + 1) as Lsn;
@@ -148,7 +148,7 @@ function* leftovers(segment: Segment, pages: readonly PageNumber[], fromLsn: Lsn
 function roundOps(
   env: CoalesceEnv,
   segment: Segment,
-  round: RememberedRound & { readonly fromLsn: Lsn; readonly roundsFrom: Lsn; readonly highestPage: number },
+  round: CachedRound & { readonly fromLsn: Lsn; readonly roundsFrom: Lsn; readonly highestPage: number },
 ): KvOp[] {
   const { keys, vdl, tail, collected, log, storedPages } = segment;
   const { endLsn, roundsFrom, highestPage } = round;
@@ -177,14 +177,10 @@ function addedBytes(ops: readonly KvOp[]): number {
 }
 
 /** Returns the oldest rounds that can be forgotten because newer ones suffice. The newest is always kept. */
-function forgottenRounds(limits: CoreLimits, rounds: readonly RememberedRound[]): readonly RememberedRound[] {
+function forgottenRounds(limits: CoreLimits, rounds: readonly CachedRound[]): readonly CachedRound[] {
   let first = rounds.length - 1;
   let logBytes = rounds[first]?.logBytes ?? 0;
-  while (
-    first > 0 &&
-    rounds.length - first < limits.roundsRemembered &&
-    logBytes < limits.rememberedLogBytes
-  ) {
+  while (first > 0 && rounds.length - first < limits.cachedRounds && logBytes < limits.cachedLogBytes) {
     first -= 1;
     logBytes += rounds[first]?.logBytes ?? 0;
   }

@@ -33,7 +33,7 @@ import type { KvOp, KvRange } from '../../../src/env/env.ts';
 import { type Lsn, NO_LSN, type NodeId, type PageNumber } from '../../../src/log/lsn.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import { type VisibleStretch, runById, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { collectChanges } from './change-index.ts';
 import { collectCommits } from './commit-index.ts';
@@ -43,7 +43,7 @@ import { peersOf } from '../segment/manifests.ts';
 import {
   type Entries,
   type Portion,
-  type Program,
+  type Coroutine,
   journaled,
   readPortion,
   readRange,
@@ -59,7 +59,7 @@ export interface CollectEnv {
   readonly limits: CoreLimits;
   readonly nowMs: number;
   readonly startedAtMs: number;
-  doubtPages(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
+  markPagesSuspect(segment: Segment, first: PageNumber, last: PageNumber, why: string): void;
   /** Asks the store to return the space of the deleted entries in these ranges to the disk. */
   reclaim(ranges: readonly KvRange[]): void;
 }
@@ -109,13 +109,13 @@ export function isWaitedFor(
   segment: Segment,
   peer: NodeId,
 ): boolean {
-  const silentMs = nowMs - (segment.peers.heardAtMs(peer) ?? startedAtMs);
+  const silentMs = nowMs - (segment.peers.reportedAtMs(peer) ?? startedAtMs);
   if (silentMs <= limits.absentAfterMs) return true;
   return silentMs <= limits.absentLogMs && segment.log.bytes <= limits.absentLogBytes;
 }
 
 /** Runs one pass over the history below the current GC horizon and the log that is no longer needed. */
-export function* collect(env: CollectEnv, segment: Segment): Program<void> {
+export function* collect(env: CollectEnv, segment: Segment): Coroutine<void> {
   const floor = collectableFloor(segment);
   if (segment.retention !== null && isHistoryDue(segment))
     yield* collectHistory(env, segment, segment.retention, floor);
@@ -128,7 +128,7 @@ function* collectHistory(
   segment: Segment,
   retention: RetentionValue,
   floor: Lsn,
-): Program<void> {
+): Coroutine<void> {
   const { collection, runs, volume } = segment;
   const pins = retention.pins.map(({ point }) => point).filter((point) => point.volume === volume);
   // A segment that lacks a pin's run or records cannot yet determine what that pin needs.
@@ -190,7 +190,7 @@ function oldestReadPoints(segment: Segment, runs: readonly Run[], floor: Lsn): N
     .filter(
       (run) =>
         run.lastLsn === null ||
-        isKept(runs, { floor, pins: [] }, { volume: segment.volume, run: run.id, lsn: run.lastLsn }),
+        isRetained(runs, { floor, pins: [] }, { volume: segment.volume, run: run.id, lsn: run.lastLsn }),
     )
     .map((run) => {
       const lowest = Math.max(floor, run.firstLsn - 1);
@@ -207,7 +207,7 @@ function abandonedThrough(runs: readonly Run[], floor: Lsn): Lsn {
 }
 
 /** Continues the sweep. It reads keys, and values only of pages that may have something to delete. */
-function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Program<void> {
+function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Coroutine<void> {
   const { collection, keys, volume } = segment;
   const limit = env.limits.collectBatch;
   const headPath = needs.oldestOfRuns.at(-1)?.path ?? [];
@@ -227,7 +227,7 @@ function* sweep(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Pr
   }
 }
 
-function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Program<void> {
+function* collectMarked(env: CollectEnv, segment: Segment, needs: Needs, floor: Lsn): Coroutine<void> {
   for (;;) {
     const marks = yield* readRange({ ...segment.keys.garbageBelow(floor), limit: env.limits.collectBatch });
     if (marks.length === 0) return;
@@ -256,7 +256,7 @@ function* collectPage(
   page: PageNumber,
   needs: Needs,
   floor: Lsn,
-): Program<KvOp[]> {
+): Coroutine<KvOp[]> {
   // A page has a mark for each of its images, but one visit per pass covers them all.
   if (needs.visited.has(page)) return [];
   needs.visited.add(page);
@@ -270,7 +270,7 @@ function* collectPage(
       entries.push(...portion.entries.map((entry) => extentOf(env, entry)));
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
-      env.doubtPages(segment, page, page, error.message);
+      env.markPagesSuspect(segment, page, page, error.message);
       return [];
     }
     range = portion.rest;
@@ -324,7 +324,7 @@ function unneeded(
   });
 }
 
-function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Program<void> {
+function* collectChunks(env: CollectEnv, segment: Segment, throughLsn: Lsn): Coroutine<void> {
   const { log, held } = segment;
   if (throughLsn <= log.collected) return;
   log.beginCollecting(throughLsn);

@@ -22,7 +22,7 @@ import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Piece } from '../segment/held-log.ts';
 import { COMMIT_INDEX } from '../api/keys.ts';
-import { type Program, readRange, writeStore } from '../api/coroutine.ts';
+import { type Coroutine, readRange, writeStore } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { Commit, ValueCodec } from '../api/values.ts';
@@ -42,7 +42,7 @@ export function commitOps(
 }
 
 /** Deletes the entries below the GC horizon, except for the newest. */
-export function* collectCommits(segment: Segment, floor: Lsn, batch: number): Program<void> {
+export function* collectCommits(segment: Segment, floor: Lsn, batch: number): Coroutine<void> {
   const below = segment.keys.commitsBetween(NO_LSN, (floor - 1) as Lsn);
   const [newest] = yield* readRange({ ...below, reverse: true, limit: 1 });
   if (newest === undefined) return;
@@ -60,10 +60,10 @@ export function onFindCommit(ctx: NodeContext, { to, body }: Request<'findCommit
     ctx.reply(to, refuse({ method: 'findCommit', body }, because, ctx));
     return;
   }
-  ctx.run(answer(ctx, segment, { to, body }));
+  ctx.run(respond(ctx, segment, { to, body }));
 }
 
-function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'findCommit'>): Program<void> {
+function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'findCommit'>): Coroutine<void> {
   try {
     const { firstLsn, lastLsn } = checkedRun(segment, body);
     const bounds = {
@@ -77,7 +77,8 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'find
     ctx.reply(to, { method: 'findCommit', body: { lsn, commitTimeMicros, refusal: null } });
   } catch (error) {
     const because = refusalOf(error);
-    if (because.code === 'CORRUPT') ctx.doubtPages(segment, COMMIT_INDEX, COMMIT_INDEX, because.message);
+    if (because.code === 'CORRUPT')
+      ctx.markPagesSuspect(segment, COMMIT_INDEX, COMMIT_INDEX, because.message);
     ctx.reply(to, refuse({ method: 'findCommit', body }, because, ctx));
   }
 }
@@ -126,7 +127,7 @@ function* newestInStore(
   { values }: { readonly values: ValueCodec },
   segment: Segment,
   bounds: Bounds,
-): Program<Commit | null> {
+): Coroutine<Commit | null> {
   const newestOf = (commits: readonly Commit[]): Commit | null =>
     commits.findLast((commit) => isWithin(bounds, commit)) ?? null;
   let low: number = bounds.fromLsn;

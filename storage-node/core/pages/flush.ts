@@ -1,7 +1,7 @@
 /**
  * Flushes the store and determines which part of the log is no longer needed. That part may be deleted
  * (collect.ts) and its runs sealed (src/timeline/sealed-runs.ts). Until a flush, the store can lose its
- * newest rounds, which must then be redone from the log. Each segment tracks its own flushed LSN (`lasting`)
+ * newest rounds, which must then be redone from the log. Each segment tracks its own flushed LSN (`flushedLsn`)
  * and learns its peers' through gossip.
  *
  * Invariants
@@ -15,50 +15,47 @@ import { closingTail } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { peersOf } from '../segment/manifests.ts';
 import type { CoreLimits } from '../api/limits.ts';
-import { type Program, writeStoreDurably } from '../api/coroutine.ts';
+import { type Coroutine, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import { isWaitedFor } from './collect.ts';
 
 /** Returns whether a flush would release enough runs or log, or is needed for runs already sealed. */
-export function isFlushDue(
-  segment: Segment,
-  { lastingAfterRuns, lastingAfterLogBytes }: CoreLimits,
-): boolean {
-  const { manifest, hydration, coalesced, lasting, sealedTail, pg, log } = segment;
-  if (manifest === null || hydration !== null || coalesced === lasting) return false;
-  if (sealedTail > lasting || log.unsparedBytes >= lastingAfterLogBytes) return true;
+export function isFlushDue(segment: Segment, { flushAfterRuns, flushAfterLogBytes }: CoreLimits): boolean {
+  const { manifest, hydration, coalesced, flushedLsn, sealedTail, pg, log } = segment;
+  if (manifest === null || hydration !== null || coalesced === flushedLsn) return false;
+  if (sealedTail > flushedLsn || log.unsparedBytes >= flushAfterLogBytes) return true;
   const { runs } = manifest.value;
   let count = 0;
-  for (let index = runs.length - 1; index >= 0 && count < lastingAfterRuns; index -= 1) {
+  for (let index = runs.length - 1; index >= 0 && count < flushAfterRuns; index -= 1) {
     const run = runs[index];
     if (run === undefined || isSealed(run)) break;
     const tail = closingTail(run, pg);
     if (tail === null) continue;
-    if (tail <= lasting) break;
+    if (tail <= flushedLsn) break;
     if (tail <= coalesced) count += 1;
   }
-  return count >= lastingAfterRuns;
+  return count >= flushAfterRuns;
 }
 
 /** Flushes the store once for all of the node's segments. */
-export function* makeLasting(segments: readonly Segment[]): Program<void> {
+export function* flush(segments: readonly Segment[]): Coroutine<void> {
   const before = segments.map((segment) => {
     const { coalesced, log } = segment;
     return { segment, coalesced, neededFrom: log.neededFrom };
   });
   yield* writeStoreDurably([]);
-  for (const { segment, coalesced, neededFrom } of before) segment.noteLasting(coalesced, neededFrom);
+  for (const { segment, coalesced, neededFrom } of before) segment.noteFlushed(coalesced, neededFrom);
 }
 
 /** Returns the LSN up to which runs may be sealed, as far as this segment knows. */
 export function sealableLsn(ctx: NodeContext, segment: Segment): Lsn {
-  const { manifest, pg, lasting, isQuarantined, doubts } = segment;
+  const { manifest, pg, flushedLsn, isQuarantined, doubts } = segment;
   if (manifest === null || isQuarantined || !doubts.isEmpty) return NO_LSN;
-  if (manifest.bytes.length > ctx.limits.patientManifestBytes) return lasting;
+  if (manifest.bytes.length > ctx.limits.patientManifestBytes) return flushedLsn;
   const { limits, startedAtMs, now } = ctx;
   const env = { limits, startedAtMs, nowMs: now.monotonicMs };
   const peers = peersOf(manifest.value, pg, ctx.options.nodeId).filter((peer) =>
     isWaitedFor(env, segment, peer),
   );
-  return Math.min(lasting, ...peers.map((peer) => segment.peers.lastingOf(peer))) as Lsn;
+  return Math.min(flushedLsn, ...peers.map((peer) => segment.peers.flushedOf(peer))) as Lsn;
 }

@@ -7,11 +7,11 @@ import type { Run } from '../../../src/log/run.ts';
 import { headRun } from '../../../src/timeline/visibility.ts';
 import { type CoalesceEnv, levels, noteDamage } from './coalesce-env.ts';
 import { readPages } from './page-read.ts';
-import type { Program } from '../api/coroutine.ts';
+import type { Coroutine } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** Updates the cached versions of pages whose record chains are long. */
-export function* freshenPages(env: CoalesceEnv, segment: Segment): Program<void> {
+export function* refreshHotPages(env: CoalesceEnv, segment: Segment): Coroutine<void> {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) return;
   const head = headRun(manifest.runs);
@@ -21,7 +21,7 @@ export function* freshenPages(env: CoalesceEnv, segment: Segment): Program<void>
     if (segment.doubts.covers(page) || isShort(env, segment, page)) continue;
     freshened += 1;
     if (!renewFromHeld(env, segment, head, page)) toRead.push(page);
-    if (freshened >= env.limits.freshenPagesPerTick) break;
+    if (freshened >= env.limits.hotPagesPerTick) break;
   }
   if (toRead.length === 0) return;
   const point = { volume: segment.volume, run: head.id, lsn: segment.settledLsn };

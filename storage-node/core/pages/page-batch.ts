@@ -14,7 +14,7 @@ import type { PageCursor, PageEntry } from '../../../src/messages/pages.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { runOf } from '../../../src/timeline/visibility.ts';
 import { COMMIT_INDEX, after, compareKeys } from '../api/keys.ts';
-import { type Program, readRange } from '../api/coroutine.ts';
+import { type Coroutine, readRange } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { ValueCodec } from '../api/values.ts';
 
@@ -104,7 +104,7 @@ export class PageBatch {
   }
 
   /** Returns deletions for the local entries that lie in the reply's range but are not in the reply. */
-  *replaced(): Program<KvOp[]> {
+  *replaced(): Coroutine<KvOp[]> {
     const { keys } = this.#segment;
     const cursor = this.#cursor;
     const next = this.#next;
@@ -125,7 +125,7 @@ export class PageBatch {
     return ops;
   }
 
-  *#others(range: KvRange, ops: KvOp[]): Program<void> {
+  *#others(range: KvRange, ops: KvOp[]): Coroutine<void> {
     let rest = range;
     while (compareKeys(rest.gte, rest.lt) < 0) {
       const some = yield* readRange({ ...rest, limit: ENTRIES_PER_QUERY });

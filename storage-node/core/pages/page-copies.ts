@@ -23,7 +23,7 @@ import type { PageCursor, PageEntry, PullPagesRequest } from '../../../src/messa
 import type { NodeContext, Request } from '../segment/context.ts';
 import { BUNDLE, COMMIT_INDEX, IMAGE, type SegmentKeys, after, parsePageKey } from '../api/keys.ts';
 import { PageDamage, decodedFor } from './page-read.ts';
-import { type Entries, type Program, readRange } from '../api/coroutine.ts';
+import { type Entries, type Coroutine, readRange } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { Bundle, ValueCodec } from '../api/values.ts';
@@ -53,10 +53,10 @@ export function onPullPages(ctx: NodeContext, { to, body }: Request<'pullPages'>
     refuseWith(refusal('OVERLOADED', 'this node has reached its limit of concurrent page copies'));
     return;
   }
-  ctx.run(answer(ctx, segment, { to, body }));
+  ctx.run(respond(ctx, segment, { to, body }));
 }
 
-function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'pullPages'>): Program<void> {
+function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'pullPages'>): Coroutine<void> {
   ctx.copies.out += 1;
   try {
     const range = rangeOf(segment, body);
@@ -79,7 +79,7 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'pull
     });
   } catch (error) {
     const because = refusalOf(error);
-    if (error instanceof PageDamage) ctx.doubtPages(segment, error.page, error.page, because.message);
+    if (error instanceof PageDamage) ctx.markPagesSuspect(segment, error.page, error.page, because.message);
     ctx.reply(to, refuse({ method: 'pullPages', body }, because, ctx));
   } finally {
     ctx.copies.out -= 1;
@@ -143,7 +143,7 @@ class Copy {
   }
 
   /** Fills the reply. Returns the cursor for the next reply, or null at the end. */
-  *read(range: PageRange, cursor: PageCursor | null): Program<PageCursor | null> {
+  *read(range: PageRange, cursor: PageCursor | null): Coroutine<PageCursor | null> {
     if (this.#throughLsn === NO_LSN) return null;
     const isBehindPages = range.first > range.last || cursor?.page === COMMIT_INDEX;
     const next = isBehindPages ? cursor : yield* this.#readPages(range, cursor);
@@ -151,7 +151,7 @@ class Copy {
     return range.withCommits ? yield* this.#readCommits(next?.lsn ?? NO_LSN) : null;
   }
 
-  *#readPages(range: PageRange, cursor: PageCursor | null): Program<PageCursor | null> {
+  *#readPages(range: PageRange, cursor: PageCursor | null): Coroutine<PageCursor | null> {
     const { gte: from, lt } = this.#keys.pagesBetween(range.first, range.last);
     let position = cursor;
     if (cursor !== null) {
@@ -174,7 +174,7 @@ class Copy {
     return position;
   }
 
-  *#readCommits(afterLsn: Lsn): Program<PageCursor | null> {
+  *#readCommits(afterLsn: Lsn): Coroutine<PageCursor | null> {
     let position = afterLsn;
     for (;;) {
       const range = this.#keys.commitsBetween((position + 1) as Lsn);
@@ -196,7 +196,7 @@ class Copy {
   }
 
   /** Adds the rest of the bundle that contains the cursor. Returns false if not all of it fits. */
-  *#rest(cursor: PageCursor): Program<boolean> {
+  *#rest(cursor: PageCursor): Coroutine<boolean> {
     if (cursor.lsn === MAX_LSN) return true;
     const { page } = cursor;
     const [entry] = yield* readRange({

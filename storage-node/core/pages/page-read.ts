@@ -30,7 +30,7 @@ import {
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
 import type { CoreLimits } from '../api/limits.ts';
 import { type CachedPage, type PageCache, pageOf } from '../segment/page-memory.ts';
-import { type Entries, type Program, readRange, readRanges, together } from '../api/coroutine.ts';
+import { type Entries, type Coroutine, readRange, readRanges, together } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { StoredPages } from '../segment/stored-pages.ts';
 import type { ValueCodec } from '../api/values.ts';
@@ -168,7 +168,7 @@ export function* readPages(
   point: ReadPoint,
   levels: readonly Level[],
   pages: readonly PageNumber[],
-): Program<readonly PageRead[]> {
+): Coroutine<readonly PageRead[]> {
   const searches = pages.map(
     (page): Search => ({
       page,
@@ -185,14 +185,16 @@ export function* readPages(
     for (const search of open) {
       const level = descend(env, point, levels, search);
       if (level === null) continue;
-      const asking = atStore.get(level);
-      if (asking === undefined) atStore.set(level, [search]);
-      else asking.push(search);
+      const requesting = atStore.get(level);
+      if (requesting === undefined) atStore.set(level, [search]);
+      else requesting.push(search);
     }
-    yield* together([...atStore].map(([level, asking]) => searchStore(env, level, asking, inStore(level))));
-    for (const [level, asking] of atStore) {
-      for (const search of asking) {
-        checkDoubts(level.segment, search.page);
+    yield* together(
+      [...atStore].map(([level, requesting]) => searchStore(env, level, requesting, inStore(level))),
+    );
+    for (const [level, requesting] of atStore) {
+      for (const search of requesting) {
+        checkSuspectPages(level.segment, search.page);
         finishLevel(level, search);
       }
     }
@@ -210,7 +212,7 @@ function descend(env: PageReadEnv, point: ReadPoint, levels: readonly Level[], s
   for (let level = levels[search.level]; level !== undefined; level = levels[search.level]) {
     const { segment } = level;
     const isOwn = segment.volume === point.volume;
-    checkDoubts(segment, search.page);
+    checkSuspectPages(segment, search.page);
     searchMemory(env, point, level, search, isOwn);
     if (isOwn && point.lsn >= segment.coalesced) search.isOfHead = true;
     const mayBeStored =
@@ -227,7 +229,7 @@ function inStore({ segment, upToLsn }: Level): Lsn {
   return Math.min(upToLsn, segment.coalesced) as Lsn;
 }
 
-function checkDoubts(segment: Segment, page: PageNumber): void {
+function checkSuspectPages(segment: Segment, page: PageNumber): void {
   if (!segment.doubts.covers(page)) return;
   throw new TidemarkError('QUARANTINED', `page ${page} of ${segment.name} is being repaired from its peers`);
 }
@@ -261,7 +263,7 @@ function searchMemory(
  * Reads the store backwards from `fromLsn` for all searches together, until each has found its image or run
  * out of entries.
  */
-function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Program<void> {
+function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Coroutine<void> {
   const { keys, storedPages } = level.segment;
   for (const search of searches) search.rest = keys.pageEntries(search.page, NO_LSN, fromLsn);
   let open = searches;
@@ -271,9 +273,9 @@ function* searchStore(env: PageReadEnv, level: Level, searches: Search[], fromLs
   }
   for (let limit = FIRST_ENTRIES; open.length > 0; limit = MORE_ENTRIES) {
     const ranges = open.flatMap(({ rest }) => (rest === null ? [] : [{ ...rest, reverse: true, limit }]));
-    const answers = yield* readRanges(ranges, { isOfWritten: true });
+    const replies = yield* readRanges(ranges, { isOfWritten: true });
     for (const [index, search] of open.entries()) {
-      takeEntries(env, level, search, answers[index] ?? [], fromLsn, limit);
+      takeEntries(env, level, search, replies[index] ?? [], fromLsn, limit);
     }
     open = open.filter((search) => search.base === null && search.rest !== null);
   }
@@ -291,7 +293,12 @@ function areNeighbours(stored: StoredPages, searches: readonly Search[]): boolea
 }
 
 /** Serves scans: reads one range over all pages and resolves those whose whole history was returned. */
-function* searchNeighbours(env: PageReadEnv, level: Level, searches: Search[], fromLsn: Lsn): Program<void> {
+function* searchNeighbours(
+  env: PageReadEnv,
+  level: Level,
+  searches: Search[],
+  fromLsn: Lsn,
+): Coroutine<void> {
   const [first, last] = [searches[0] as Search, searches[searches.length - 1] as Search];
   const limit = Math.ceil(searches.length * MAX_BETWEEN) * ENTRIES_PER_NEIGHBOUR;
   const range = { ...level.segment.keys.pagesBetween(first.page, last.page), limit };
@@ -395,7 +402,7 @@ function finish(
   const { page, base, deltas } = search;
   const lsn = deltas[0]?.lsn ?? base?.lsn ?? NO_LSN;
   // The page may have become suspect while the read waited for another page.
-  for (const { segment } of levels.slice(0, search.level)) checkDoubts(segment, page);
+  for (const { segment } of levels.slice(0, search.level)) checkSuspectPages(segment, page);
   if (own !== undefined) checkHead(point, own, page, lsn);
   if (base === null && deltas.length > 0) {
     throw new PageDamage(

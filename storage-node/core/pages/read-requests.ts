@@ -8,12 +8,12 @@ import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { ReadPagesRequest } from '../../../src/messages/pages.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import { isSealed } from '../../../src/log/run.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import { runById } from '../../../src/timeline/visibility.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { configOf } from '../segment/manifests.ts';
 import { PageDamage, type PageRead, levelsOf, readPages } from './page-read.ts';
-import type { Program } from '../api/coroutine.ts';
+import type { Coroutine } from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse } from '../api/refusals.ts';
 import type { Segment } from '../segment/segment.ts';
 
@@ -21,7 +21,7 @@ import type { Segment } from '../segment/segment.ts';
 export const COUNTED_CHAIN_RECORDS = 64;
 
 /** The read point of a request, and what a segment must hold to serve it. */
-export type AskedPoint = Pick<ReadPagesRequest, 'volume' | 'run' | 'lsn' | 'requiredScl'>;
+export type RequestedPoint = Pick<ReadPagesRequest, 'volume' | 'run' | 'lsn' | 'requiredScl'>;
 
 export function onReadPages(ctx: NodeContext, request: Request<'readPages'>): void {
   const { to, body } = request;
@@ -31,10 +31,10 @@ export function onReadPages(ctx: NodeContext, request: Request<'readPages'>): vo
     ctx.reply(to, refuse({ method: 'readPages', body }, because, ctx));
     return;
   }
-  ctx.run(answer(ctx, segment, request));
+  ctx.run(respond(ctx, segment, request));
 }
 
-function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'readPages'>): Program<void> {
+function* respond(ctx: NodeContext, segment: Segment, { to, body }: Request<'readPages'>): Coroutine<void> {
   try {
     checkSize(ctx, segment, body);
     checkPoint(segment, body);
@@ -59,18 +59,18 @@ function* answer(ctx: NodeContext, segment: Segment, { to, body }: Request<'read
  * Converts a read error into a refusal and marks damaged pages as suspect. If the GC horizon has passed the
  * read point, the missing data was collected and nothing is damaged.
  */
-export function whyNot(ctx: NodeContext, segment: Segment, body: AskedPoint, error: unknown): Refusal {
+export function whyNot(ctx: NodeContext, segment: Segment, body: RequestedPoint, error: unknown): Refusal {
   if (!(error instanceof PageDamage)) return refusalOf(error);
   try {
     checkFloor(segment, body);
   } catch (gone) {
     return refusalOf(gone);
   }
-  for (const damaged of error.segments) ctx.doubtPages(damaged, error.page, error.page, error.message);
+  for (const damaged of error.segments) ctx.markPagesSuspect(damaged, error.page, error.page, error.message);
   return refusalOf(error);
 }
 
-function* read(ctx: NodeContext, segment: Segment, body: ReadPagesRequest): Program<readonly PageRead[]> {
+function* read(ctx: NodeContext, segment: Segment, body: ReadPagesRequest): Coroutine<readonly PageRead[]> {
   const point = { volume: body.volume, run: body.run, lsn: body.lsn };
   const segmentOf = (volume: Segment['volume']) => ctx.segments.kept(volume, body.pg);
   const levels = levelsOf(point, segmentOf);
@@ -99,7 +99,7 @@ function checkSize(ctx: NodeContext, segment: Segment, { pages, pg }: ReadPagesR
     throw new TidemarkError('BAD_REQUEST', `page ${stray} is not in protection group ${pg}`);
 }
 
-export function checkPoint(segment: Segment, body: AskedPoint): void {
+export function checkPoint(segment: Segment, body: RequestedPoint): void {
   const manifest = segment.manifest?.value;
   if (manifest === undefined) throw new TidemarkError('BEHIND', `${segment.name} has no manifest yet`);
   const run = runById(manifest.runs, body.run);
@@ -122,8 +122,8 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
   if (!segment.isHydrated) throw new TidemarkError('QUARANTINED', `${segment.name} is being hydrated`);
   // A reader other than the writer can only send its LSN as the tail. The segment may know the real tail.
   const isHeld = body.requiredScl <= body.lsn && segment.holdsThrough(body.lsn);
-  const asked = isHeld ? NO_LSN : body.requiredScl;
-  const requiredScl = Math.max(asked, body.lsn >= segment.vdl ? segment.tail : 0);
+  const requested = isHeld ? NO_LSN : body.requiredScl;
+  const requiredScl = Math.max(requested, body.lsn >= segment.vdl ? segment.tail : 0);
   if (segment.scl < requiredScl) {
     const code = segment.isQuarantined ? 'QUARANTINED' : 'BEHIND';
     throw new TidemarkError(
@@ -133,10 +133,10 @@ export function checkPoint(segment: Segment, body: AskedPoint): void {
   }
 }
 
-function checkFloor(segment: Segment, { volume, run, lsn }: AskedPoint): void {
+function checkFloor(segment: Segment, { volume, run, lsn }: RequestedPoint): void {
   const { retention, manifest } = segment;
   if (retention === null || manifest === null) return;
-  if (isKept(manifest.value.runs, retention, { volume, run, lsn })) return;
+  if (isRetained(manifest.value.runs, retention, { volume, run, lsn })) return;
   throw new TidemarkError('GONE', `history below ${retention.floor} is no longer retained`);
 }
 

@@ -8,7 +8,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { isAllZeros } from '../../../src/log/page-diff.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { headRun, isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
-import { pause, type Program } from '../api/coroutine.ts';
+import { pause, type Coroutine } from '../api/coroutine.ts';
 import type { PageRecord } from '../segment/held-log.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { PageStretch } from '../segment/page-stretch.ts';
@@ -59,7 +59,7 @@ export class RoundPages {
    * time, so that reads can skip the ancestors. A page that cannot be materialized keeps its records, and its
    * readers get the error.
    */
-  *makeImages(run: Run, endLsn: Lsn): Program<void> {
+  *makeImages(run: Run, endLsn: Lsn): Coroutine<void> {
     const all = this.#pagesDue(run);
     this.#due = new Set(all);
     // An image is stored at the page's newest record. If that record was rewound, no image can be written
@@ -105,7 +105,7 @@ export class RoundPages {
     return sinceKeptBytes < limits.keptImageDeltaBytes;
   }
 
-  *#make(run: Run, endLsn: Lsn, pages: readonly PageNumber[]): Program<boolean> {
+  *#make(run: Run, endLsn: Lsn, pages: readonly PageNumber[]): Coroutine<boolean> {
     const point = { volume: this.#segment.volume, run: run.id, lsn: endLsn };
     try {
       const own = levels(this.#env, this.#segment, run, endLsn);
@@ -119,7 +119,7 @@ export class RoundPages {
     }
   }
 
-  *addOps(ops: KvOp[]): Program<void> {
+  *addOps(ops: KvOp[]): Coroutine<void> {
     let records = 0;
     for (const [page, own] of this.#pages) {
       this.#segment.storedPages.add(page);

@@ -7,7 +7,7 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import type { Run } from '../../../src/log/run.ts';
 import { isVisible, visiblePath } from '../../../src/timeline/visibility.ts';
 import { BUNDLE, parsePageKey } from '../api/keys.ts';
-import { type Entries, type Program, readRange, readRanges } from '../api/coroutine.ts';
+import { type Entries, type Coroutine, readRange, readRanges } from '../api/coroutine.ts';
 import type { PageHead } from '../segment/page-memory.ts';
 import type { Segment } from '../segment/segment.ts';
 import type { CoalesceEnv } from './coalesce-env.ts';
@@ -33,7 +33,7 @@ export function* findHeads(
   run: Run,
   pages: readonly PageNumber[],
   upToLsn: Lsn,
-): Program<Map<PageNumber, PageHead>> {
+): Coroutine<Map<PageNumber, PageHead>> {
   const heads = new Map<PageNumber, PageHead>();
   const unknown: PageNumber[] = [];
   const isNew = (page: PageNumber): boolean =>
@@ -53,7 +53,7 @@ export function* findHeads(
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       // The repair copies the page's whole history and replaces whatever this round writes for it.
-      env.doubtPages(segment, page, page, error.message);
+      env.markPagesSuspect(segment, page, page, error.message);
       heads.set(page, NO_HEAD);
     }
   };
@@ -66,8 +66,8 @@ export function* findHeads(
   }));
   // Query in batches, because each range can return a full image.
   for (let at = 0; at < ranges.length; at += limit) {
-    const answers = yield* readRanges(ranges.slice(at, at + limit));
-    for (const [index, entries] of answers.entries()) {
+    const replies = yield* readRanges(ranges.slice(at, at + limit));
+    for (const [index, entries] of replies.entries()) {
       takeHead(alone[at + index] as PageNumber, entries, entries.length === limit);
     }
   }
@@ -84,7 +84,7 @@ function* findNeighbours(
   pages: readonly PageNumber[],
   upToLsn: Lsn,
   takeHead: (page: PageNumber, entries: Entries, isCutOff: boolean) => void,
-): Program<readonly PageNumber[]> {
+): Coroutine<readonly PageNumber[]> {
   const alone: PageNumber[] = [];
   for (const group of neighboursAmong(pages)) {
     const [first, last] = [group[0], group.at(-1)] as [PageNumber, PageNumber];

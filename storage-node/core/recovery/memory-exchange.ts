@@ -3,7 +3,7 @@
  * what peers report, and at startup asks them what they remember about it (rollback-detection.ts). It responds to that
  * question in any state.
  *
- * Each peer has at most one call in flight and one per TELL_INTERVAL_MS, and none if there is nothing to
+ * Each peer has at most one call in flight and one per REPORT_INTERVAL_MS, and none if there is nothing to
  * report. Including the delay before it is written, a peer's memory is at most a second old.
  *
  * A waiting node also includes its question in its replies, so any peer that reaches it can respond. Six
@@ -23,17 +23,17 @@ import type {
   Recollection,
 } from '../../../src/messages/memory.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
-import { type News, OwnState, rememberersOf } from './own-state.ts';
+import { type StateUpdate, OwnState, rememberersOf } from './own-state.ts';
 import { MAX_ITEMS_PER_MESSAGE, PeerMemory, itemsOf, splitItems } from './peer-memory.ts';
-import { type Program, callPeer } from '../api/coroutine.ts';
-import type { Recall } from './rollback-detection.ts';
+import { type Coroutine, callPeer } from '../api/coroutine.ts';
+import type { RollbackDetection } from './rollback-detection.ts';
 import { refusal, refuse } from '../api/refusals.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
 
-const TELL_INTERVAL_MS = 500;
+const REPORT_INTERVAL_MS = 500;
 /** The retry interval for a peer that has not responded to our question. */
-const ASK_INTERVAL_MS = 100;
+const REQUEST_INTERVAL_MS = 100;
 /** The minimum interval between writes of what peers reported. */
 const WRITE_INTERVAL_MS = 250;
 /** The most consecutive calls to one peer while each call makes progress. */
@@ -45,7 +45,7 @@ interface Link {
   /**
    * The peer's incarnation that received our reports, and the number of the last change reported (`told`).
    */
-  life: string | null;
+  incarnation: string | null;
   told: number;
   /** The cursor of our question to the peer, or null once it has responded in full. */
   asksAfter: string | null;
@@ -57,15 +57,15 @@ interface Link {
 
 export class MemoryExchange {
   readonly memory = new PeerMemory();
-  readonly #recall: Recall;
+  readonly #rollbackDetection: RollbackDetection;
   readonly #registers: Registers;
   readonly #own = new OwnState();
   readonly #links = new Map<NodeId, Link>();
   #refreshAtMs = 0;
   #writeAtMs = 0;
 
-  constructor(recall: Recall, registers: Registers) {
-    this.#recall = recall;
+  constructor(rollbackDetection: RollbackDetection, registers: Registers) {
+    this.#rollbackDetection = rollbackDetection;
     this.#registers = registers;
   }
 
@@ -93,9 +93,9 @@ export class MemoryExchange {
       ctx.persist(this.memory.takeChanges(), []);
     }
     if (nowMs >= this.#refreshAtMs) {
-      this.#refreshAtMs = nowMs + TELL_INTERVAL_MS;
+      this.#refreshAtMs = nowMs + REPORT_INTERVAL_MS;
       this.#link(ctx);
-      if (this.#recall.isSettled) this.#own.refresh(ctx, this.#registers);
+      if (this.#rollbackDetection.isSettled) this.#own.refresh(ctx, this.#registers);
     }
     this.#callAllDue(ctx);
   }
@@ -111,7 +111,7 @@ export class MemoryExchange {
       return;
     }
     const link = this.#links.get(nodeId);
-    if (link !== undefined) this.#hearFrom(ctx, link, body);
+    if (link !== undefined) this.#receiveFrom(ctx, link, body);
     const more = this.memory.take(nodeId, incarnation, itemsOf(body));
     const recalls = asks === null ? more : this.memory.recall(nodeId, asks.after);
     const ownQuestion = link === undefined ? null : questionOf(link);
@@ -122,21 +122,21 @@ export class MemoryExchange {
   }
 
   /** Handles a message from the peer: it is up, possibly as a new incarnation that lacks our reports. */
-  #hearFrom(ctx: NodeContext, link: Link, body: ExchangeMemoryRequest): void {
-    if (body.recalls !== null) this.#hear(ctx, link, body.recalls);
-    if (link.life !== incarnationSeed(body.incarnation)) {
-      link.life = null;
+  #receiveFrom(ctx: NodeContext, link: Link, body: ExchangeMemoryRequest): void {
+    if (body.recalls !== null) this.#receive(ctx, link, body.recalls);
+    if (link.incarnation !== incarnationSeed(body.incarnation)) {
+      link.incarnation = null;
       link.told = 0;
     } else if (link.asksAfter === null) return;
     link.nextAtMs = ctx.now.monotonicMs;
   }
 
-  #hear(ctx: NodeContext, link: Link, recollection: Recollection): boolean {
-    this.#recall.hear(ctx, recollection);
+  #receive(ctx: NodeContext, link: Link, recollection: Recollection): boolean {
+    this.#rollbackDetection.receive(ctx, recollection);
     const { after, through, done } = recollection;
     if (link.asksAfter === null || after !== link.asksAfter || (!done && through <= after)) return false;
     link.asksAfter = done ? null : through;
-    if (done) this.#recall.onAnswered(link.nodeId);
+    if (done) this.#rollbackDetection.onAnswered(link.nodeId);
     return true;
   }
 
@@ -149,10 +149,10 @@ export class MemoryExchange {
 
   #linkTo(ctx: NodeContext, nodeId: NodeId): void {
     if (nodeId === ctx.options.nodeId || this.#links.has(nodeId)) return;
-    this.#recall.ask(nodeId);
+    this.#rollbackDetection.ask(nodeId);
     this.#links.set(nodeId, {
       nodeId,
-      life: null,
+      incarnation: null,
       told: 0,
       asksAfter: '',
       askedAfter: null,
@@ -171,17 +171,17 @@ export class MemoryExchange {
 
   #hasReason(ctx: NodeContext, link: Link): boolean {
     if (link.asksAfter !== null || link.askedAfter !== null) return true;
-    return this.#recall.isSettled && (link.life === null || this.#hasNews(ctx, link));
+    return this.#rollbackDetection.isSettled && (link.incarnation === null || this.#hasUpdates(ctx, link));
   }
 
-  #hasNews(ctx: NodeContext, link: Link): boolean {
+  #hasUpdates(ctx: NodeContext, link: Link): boolean {
     if (link.told === this.#own.newest) return false;
-    if (this.#newsFor(ctx, link).items.length > 0) return true;
+    if (this.#updatesFor(ctx, link).items.length > 0) return true;
     link.told = this.#own.newest;
     return false;
   }
 
-  *#talk(ctx: NodeContext, link: Link): Program<void> {
+  *#talk(ctx: NodeContext, link: Link): Coroutine<void> {
     try {
       for (let calls = 0; calls < MAX_CALLS_IN_A_ROW; calls += 1) {
         if (!(yield* this.#call(ctx, link))) break;
@@ -190,42 +190,42 @@ export class MemoryExchange {
       if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
     } finally {
       link.isCalling = false;
-      const isWaitedFor = link.asksAfter !== null && !this.#recall.isSettled;
-      link.nextAtMs = ctx.now.monotonicMs + (isWaitedFor ? ASK_INTERVAL_MS : TELL_INTERVAL_MS);
+      const isWaitedFor = link.asksAfter !== null && !this.#rollbackDetection.isSettled;
+      link.nextAtMs = ctx.now.monotonicMs + (isWaitedFor ? REQUEST_INTERVAL_MS : REPORT_INTERVAL_MS);
     }
   }
 
   /** Makes one call. Returns whether another should follow immediately. */
-  *#call(ctx: NodeContext, link: Link): Program<boolean> {
-    const { isSettled } = this.#recall;
-    const base = { life: link.life, told: link.told };
-    const news = isSettled ? this.#newsFor(ctx, link) : { items: [], through: 0 };
+  *#call(ctx: NodeContext, link: Link): Coroutine<boolean> {
+    const { isSettled } = this.#rollbackDetection;
+    const base = { incarnation: link.incarnation, told: link.told };
+    const updates = isSettled ? this.#updatesFor(ctx, link) : { items: [], through: 0 };
     const answeredAfter = link.askedAfter;
     const body: ExchangeMemoryRequest = {
       clusterId: ctx.clusterId,
       nodeId: ctx.options.nodeId,
       incarnation: ctx.incarnation,
-      ...splitItems(news.items),
+      ...splitItems(updates.items),
       asks: questionOf(link),
       recalls: answeredAfter === null ? null : this.memory.recall(link.nodeId, answeredAfter),
     };
-    const answer = yield* callPeer(
+    const response = yield* callPeer(
       link.nodeId,
       { method: 'exchangeMemory', body },
       { isBehindDisk: isSettled },
     );
-    if (answer.method !== 'exchangeMemory' || answer.body.refusal !== null) {
+    if (response.method !== 'exchangeMemory' || response.body.refusal !== null) {
       throw new TidemarkError('UNAVAILABLE', `${link.nodeId} does not support the peer memory exchange`);
     }
-    const reply: ExchangeMemoryReply = answer.body;
-    const hasMore = isSettled && this.#noteTold(link, base, news, reply);
-    const isHeard = reply.recalls !== null && this.#hear(ctx, link, reply.recalls);
+    const reply: ExchangeMemoryReply = response.body;
+    const hasMore = isSettled && this.#noteReported(link, base, updates, reply);
+    const isReceived = reply.recalls !== null && this.#receive(ctx, link, reply.recalls);
     link.askedAfter = reply.asks?.after ?? null;
-    const isAskedMore = link.askedAfter !== null && link.askedAfter !== answeredAfter;
-    return isAskedMore || (isHeard && link.asksAfter !== null) || hasMore;
+    const isMoreRequested = link.askedAfter !== null && link.askedAfter !== answeredAfter;
+    return isMoreRequested || (isReceived && link.asksAfter !== null) || hasMore;
   }
 
-  #newsFor(ctx: NodeContext, link: Link): News {
+  #updatesFor(ctx: NodeContext, link: Link): StateUpdate {
     const isBootstrap = ctx.options.peers.some(({ nodeId }) => nodeId === link.nodeId);
     const isFor = (segment: Segment | null): boolean =>
       segment === null ? isBootstrap : rememberersOf(ctx, segment).includes(link.nodeId);
@@ -233,18 +233,18 @@ export class MemoryExchange {
   }
 
   /** Records what the peer has received. Returns whether there is more to report now. */
-  #noteTold(
+  #noteReported(
     link: Link,
-    base: { readonly life: string | null; readonly told: number },
-    news: News,
+    base: { readonly incarnation: string | null; readonly told: number },
+    updates: StateUpdate,
     reply: ExchangeMemoryReply,
   ): boolean {
     // A new incarnation of the peer contacted us during the call.
-    if (link.life !== base.life) return true;
-    const life = incarnationSeed(reply.incarnation);
+    if (link.incarnation !== base.incarnation) return true;
+    const incarnation = incarnationSeed(reply.incarnation);
     // A new incarnation that received everything from the beginning is also up to date.
-    link.told = base.life === life || base.told === 0 ? news.through : 0;
-    link.life = life;
+    link.told = base.incarnation === incarnation || base.told === 0 ? updates.through : 0;
+    link.incarnation = incarnation;
     return link.told < this.#own.newest;
   }
 }

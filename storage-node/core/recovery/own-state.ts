@@ -21,7 +21,7 @@ interface Entry {
   configVersion: number;
 }
 
-export interface News {
+export interface StateUpdate {
   readonly items: readonly MemoryItem[];
   /** The change number up to which the peer is current once it has these items. */
   readonly through: number;
@@ -53,14 +53,14 @@ export class OwnState {
   }
 
   /** Returns at most `maxItems` items that changed after `change`, oldest first. */
-  since(change: number, isFor: (segment: Segment | null) => boolean, maxItems: number): News {
+  since(change: number, isFor: (segment: Segment | null) => boolean, maxItems: number): StateUpdate {
     const later = [...this.#entries.values()].filter(
       (entry) => entry.change > change && isFor(entry.segment),
     );
     later.sort((a, b) => a.change - b.change);
-    const told = later.slice(0, maxItems);
-    const through = told.length < later.length ? (told.at(-1)?.change ?? change) : this.#changes;
-    return { items: told.map(({ item }) => item), through };
+    const reported = later.slice(0, maxItems);
+    const through = reported.length < later.length ? (reported.at(-1)?.change ?? change) : this.#changes;
+    return { items: reported.map(({ item }) => item), through };
   }
 
   #note(item: MemoryItem, segment: Segment | null): void {

@@ -13,7 +13,7 @@ import { incarnationCounter } from '../../../src/log/incarnation.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { Recollection } from '../../../src/messages/memory.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { GUARD, parseSegmentName } from '../api/keys.ts';
+import { HARD_STATE, parseSegmentName } from '../api/keys.ts';
 import {
   type MemoryItem,
   contradicts,
@@ -62,10 +62,10 @@ export class PeerMemory {
   /**
    * Loads the memory from the hard state. Unreadable values are skipped, as other peers remember them too.
    */
-  load(guard: ReadonlyMap<string, Uint8Array>): void {
-    for (const [key, value] of guard) {
-      if (!key.startsWith(GUARD.peerPrefix)) continue;
-      const [nodeId = '', ...name] = key.slice(GUARD.peerPrefix.length).split('/');
+  load(hardState: ReadonlyMap<string, Uint8Array>): void {
+    for (const [key, value] of hardState) {
+      if (!key.startsWith(HARD_STATE.peerPrefix)) continue;
+      const [nodeId = '', ...name] = key.slice(HARD_STATE.peerPrefix.length).split('/');
       const peer = this.#peerOf(nodeId as NodeId);
       if (peer === null) continue;
       if (name.length === 0) peer.incarnation = decodeText(value);
@@ -80,7 +80,7 @@ export class PeerMemory {
     const order = incarnationCounter(incarnation) - incarnationCounter(peer.incarnation);
     if (order > 0) {
       peer.incarnation = incarnation;
-      this.#changed.set(`${GUARD.peerPrefix}${node}`, encodeText(incarnation));
+      this.#changed.set(`${HARD_STATE.peerPrefix}${node}`, encodeText(incarnation));
     }
     const more: MemoryItem[] = [];
     for (const item of items) {
@@ -91,7 +91,7 @@ export class PeerMemory {
       const next = merged(known, item);
       if (known !== undefined && sameItem(known, next)) continue;
       peer.items.set(name, next);
-      this.#changed.set(`${GUARD.peerPrefix}${node}/${name}`, encodeItem(next));
+      this.#changed.set(`${HARD_STATE.peerPrefix}${node}/${name}`, encodeItem(next));
     }
     if (more.length === 0 && order >= 0) return null;
     return { ...splitItems(more), incarnation: peer.incarnation, after: '', through: '', done: false };

@@ -22,25 +22,25 @@ import { type Lsn, NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { decodeManifest, decodeRetention } from '../../../src/register/codec.ts';
 import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
-import type { Doubt } from './suspect-node.ts';
+import type { SuspectNode } from './suspect-node.ts';
 import type { DurableOp, JournalRecovery, KeyRange, NodeRecovery } from '../api/effects.ts';
 import {
   COMMIT_INDEX,
-  GUARD,
+  HARD_STATE,
   LAST_PAGE,
   after,
   allOfKind,
   parseKey,
-  parseSegmentGuardKey,
+  parseSegmentHardStateKey,
   trailingLsn,
 } from '../api/keys.ts';
 import { InstalledManifest } from '../segment/installed-manifest.ts';
-import { leftOf } from '../segment/non-member.ts';
+import { nonMemberOf } from '../segment/non-member.ts';
 import { Leases } from '../api/leases.ts';
-import { type Portion, type Program, readPortion, readRange, writeStore } from '../api/coroutine.ts';
+import { type Portion, type Coroutine, readPortion, readRange, writeStore } from '../api/coroutine.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import type { Segment } from '../segment/segment.ts';
-import type { RememberedRound } from '../segment/stored-log.ts';
+import type { CachedRound } from '../segment/stored-log.ts';
 import { addSegment } from '../members/membership.ts';
 import { type Progress, type RoundMark, decodeEpoch, decodeLsns, decodeText } from '../api/values.ts';
 
@@ -61,7 +61,7 @@ const LOST_PROGRESS: Progress = {
 const ALL_PAGES = { first: NO_PAGE, last: LAST_PAGE } as const;
 
 /** The hard-state values of one segment. */
-interface SegmentGuards {
+interface SegmentHardStates {
   promise?: Uint8Array;
   installed?: Uint8Array;
   marks?: Uint8Array;
@@ -74,23 +74,23 @@ interface SegmentGuards {
 export function* start(
   ctx: NodeContext,
   registers: Registers,
-  doubt: Doubt,
+  suspicion: SuspectNode,
   recovery: NodeRecovery,
-): Program<void> {
+): Coroutine<void> {
   for (const finding of recovery.findings) ctx.log('warn', 'startup recovery found a problem', { finding });
-  const isFirstStart = recovery.guard.size === 0 && !recovery.damaged && recovery.entries.length === 0;
+  const isFirstStart = recovery.hardState.size === 0 && !recovery.damaged && recovery.entries.length === 0;
   ctx.leases = new Leases(ctx.options.leaseTermMs, ctx.now.monotonicMs, isFirstStart);
   const areRegistersRead = loadRegisters(registers, recovery);
-  const why = whyInDoubt(recovery, areRegistersRead);
-  if (why !== null) ctx.persist(doubt.beginAtStart(ctx, why), []);
+  const why = whySuspect(recovery, areRegistersRead);
+  if (why !== null) ctx.persist(suspicion.beginAtStart(ctx, why), []);
 
-  const guards = loadSegmentGuards(ctx, recovery);
+  const hardStates = loadSegmentHardStates(ctx, recovery);
   const journal = journalBySegment(ctx, recovery);
   yield* loadManifests(ctx, journal);
   for (const segment of ctx.segments.all()) {
-    const own = guards.get(segment.name) ?? {};
+    const own = hardStates.get(segment.name) ?? {};
     segment.storedPages.forget();
-    const lost = loadGuards(segment, own);
+    const lost = loadHardStates(segment, own);
     if (isTombstone(segment)) continue;
     yield* loadHydration(ctx, segment, own.hydration);
     yield* loadProgress(ctx, segment, lost);
@@ -98,28 +98,33 @@ export function* start(
     const journaled = journal.get(segment.name)?.chunks ?? [];
     replayChunks(ctx, segment, journaled);
     yield* restoreLog(ctx, segment, journaled);
-    loadDoubts(ctx, segment, guards.get(segment.name)?.doubts, recovery.storeDoubts);
-    const isManifestInDoubt = recovery.storeDoubts.some((range) => segment.keys.touches('manifest', range));
-    judge(ctx, segment, why !== null || lost || isManifestInDoubt, guards.get(segment.name)?.distrust);
+    loadSuspectPages(ctx, segment, hardStates.get(segment.name)?.doubts, recovery.suspectRanges);
+    const isManifestSuspect = recovery.suspectRanges.some((range) => segment.keys.touches('manifest', range));
+    judge(ctx, segment, why !== null || lost || isManifestSuspect, hardStates.get(segment.name)?.distrust);
   }
 }
 
 /**
  * Returns why the node is suspect: new damage, or earlier damage not yet repaired. Otherwise returns null.
  */
-function whyInDoubt({ damaged, findings, guard }: JournalRecovery, areRegistersRead: boolean): string | null {
+function whySuspect(
+  { damaged, findings, hardState }: JournalRecovery,
+  areRegistersRead: boolean,
+): string | null {
   if (damaged) return `the journal was damaged: ${findings.join('; ').slice(0, 1_000)}`;
   if (!areRegistersRead) return 'the hard state has an unreadable register';
-  const remembered = guard.get(GUARD.doubt);
-  return remembered === undefined ? null : decodeText(remembered);
+  const cached = hardState.get(HARD_STATE.markSuspect);
+  return cached === undefined ? null : decodeText(cached);
 }
 
 function loadRegisters(registers: Registers, recovery: JournalRecovery): boolean {
   let areRead = true;
-  for (const [key, value] of recovery.guard) {
+  for (const [key, value] of recovery.hardState) {
     try {
-      if (key.startsWith(GUARD.registerPrefix)) registers.load(key.slice(GUARD.registerPrefix.length), value);
-      if (key.startsWith(GUARD.lostPrefix)) registers.loadLost(key.slice(GUARD.lostPrefix.length), value);
+      if (key.startsWith(HARD_STATE.registerPrefix))
+        registers.load(key.slice(HARD_STATE.registerPrefix.length), value);
+      if (key.startsWith(HARD_STATE.lostPrefix))
+        registers.loadLost(key.slice(HARD_STATE.lostPrefix.length), value);
     } catch (error) {
       if (!isTidemarkError(error)) throw error;
       areRead = false;
@@ -128,16 +133,16 @@ function loadRegisters(registers: Registers, recovery: JournalRecovery): boolean
   return areRead;
 }
 
-function loadSegmentGuards(ctx: NodeContext, recovery: JournalRecovery): Map<string, SegmentGuards> {
-  const guards = new Map<string, SegmentGuards>();
-  for (const [key, value] of recovery.guard) {
-    const parsed = parseSegmentGuardKey(key);
+function loadSegmentHardStates(ctx: NodeContext, recovery: JournalRecovery): Map<string, SegmentHardStates> {
+  const hardStates = new Map<string, SegmentHardStates>();
+  for (const [key, value] of recovery.hardState) {
+    const parsed = parseSegmentHardStateKey(key);
     if (parsed === null) continue;
     const segment = ctx.segments.known(parsed.volume, parsed.pg) ?? addSegment(ctx, parsed.volume, parsed.pg);
-    const known = guards.get(segment.name) ?? {};
-    guards.set(segment.name, { ...known, [parsed.what]: value });
+    const known = hardStates.get(segment.name) ?? {};
+    hardStates.set(segment.name, { ...known, [parsed.what]: value });
   }
-  return guards;
+  return hardStates;
 }
 
 interface JournaledSegment {
@@ -169,7 +174,7 @@ function journalBySegment(ctx: NodeContext, recovery: JournalRecovery): Map<stri
  * Loads each segment's newest manifest and retention value from the store or the journal, and stores them
  * again if the store lacks them.
  */
-function* loadManifests(ctx: NodeContext, journal: ReadonlyMap<string, JournaledSegment>): Program<void> {
+function* loadManifests(ctx: NodeContext, journal: ReadonlyMap<string, JournaledSegment>): Coroutine<void> {
   for (const kind of ['manifest', 'retention'] as const) {
     yield* forEachEntry(allOfKind(kind), (key, value) => {
       const parsed = parseKey(key);
@@ -211,7 +216,7 @@ function offerRetention(ctx: NodeContext, segment: Segment, bytes: Uint8Array): 
 }
 
 /** Loads a segment's hard state. Returns whether any of it, or the installed manifest, was lost. */
-function loadGuards(segment: Segment, guards: SegmentGuards): boolean {
+function loadHardStates(segment: Segment, hardStates: SegmentHardStates): boolean {
   let lost = false;
   const read = <T>(value: Uint8Array | undefined, decode: (bytes: Uint8Array) => T): T | null => {
     try {
@@ -222,15 +227,15 @@ function loadGuards(segment: Segment, guards: SegmentGuards): boolean {
       return null;
     }
   };
-  const promise = read(guards.promise, decodeEpoch) ?? NO_EPOCH;
-  const installed = read(guards.installed, decodeEpoch) ?? NO_EPOCH;
+  const promise = read(hardStates.promise, decodeEpoch) ?? NO_EPOCH;
+  const installed = read(hardStates.installed, decodeEpoch) ?? NO_EPOCH;
   const held = segment.installedEpoch ?? NO_EPOCH;
-  const [configVersion, flags] = read(guards.left, decodeLsns) ?? [];
-  const [watermark, vdl, tail] = read(guards.marks, decodeLsns) ?? [];
-  segment.loadGuard({
+  const [configVersion, flags] = read(hardStates.left, decodeLsns) ?? [];
+  const [watermark, vdl, tail] = read(hardStates.marks, decodeLsns) ?? [];
+  segment.loadHardState({
     promised: [promise, installed, held].reduce((a, b) => (compareEpochs(a, b) >= 0 ? a : b)),
     watermark: watermark ?? NO_LSN,
-    left: configVersion === undefined ? null : leftOf(configVersion, flags),
+    left: configVersion === undefined ? null : nonMemberOf(configVersion, flags),
   });
   // A VDL from runs that are unknown here would make ghosts of earlier runs look durable.
   if (compareEpochs(installed, held) > 0) lost = true;
@@ -244,7 +249,7 @@ function isTombstone(segment: Segment): boolean {
 }
 
 /** Resumes a hydration. The hard state records that it is needed, and the store records its progress. */
-function* loadHydration(ctx: NodeContext, segment: Segment, id: Uint8Array | undefined): Program<void> {
+function* loadHydration(ctx: NodeContext, segment: Segment, id: Uint8Array | undefined): Coroutine<void> {
   if (id === undefined) return;
   const { hydration: key } = segment.keys;
   const hydration = segment.loadHydration(decodeText(id));
@@ -262,7 +267,7 @@ function* loadHydration(ctx: NodeContext, segment: Segment, id: Uint8Array | und
  * them. Without the newest retention value it is unknown which history is complete, and without the newest
  * progress it is unknown which pages exist.
  */
-function loadDoubts(
+function loadSuspectPages(
   ctx: NodeContext,
   segment: Segment,
   known: Uint8Array | undefined,
@@ -293,13 +298,13 @@ function loadDoubts(
 }
 
 /** Loads the coalesced LSN, which is the end of the unbroken chain of rounds. */
-function* loadProgress(ctx: NodeContext, segment: Segment, isManifestLost: boolean): Program<void> {
+function* loadProgress(ctx: NodeContext, segment: Segment, isManifestLost: boolean): Coroutine<void> {
   const { keys } = segment;
   const [stored] = yield* readRange({ gte: keys.progress, lt: after(keys.progress), limit: 1 });
   const progress = stored === undefined ? null : readProgress(ctx, segment, stored.value);
   const roundsFrom = progress?.roundsFrom ?? NO_LSN;
 
-  const rounds: RememberedRound[] = [];
+  const rounds: CachedRound[] = [];
   const broken: KvOp[] = [];
   let baseLsn = roundsFrom;
   let lastLsn = NO_LSN;
@@ -355,7 +360,7 @@ function readRound(ctx: NodeContext, segment: Segment, key: Uint8Array, value: U
 }
 
 /** Loads the chunks above the coalesced LSN, and deletes any cut records whose deletion was lost. */
-function* loadChunks(ctx: NodeContext, segment: Segment): Program<void> {
+function* loadChunks(ctx: NodeContext, segment: Segment): Coroutine<void> {
   if (segment.manifest === null) return;
   const ops: DurableOp[] = [];
   // Records that the copied pages will contain are not needed in memory.
@@ -386,7 +391,11 @@ function replayChunks(ctx: NodeContext, segment: Segment, chunks: JournaledSegme
  * Restores coalesced chunks from the journal to the stored log. They are not needed in memory, but lagging
  * peers and redone rounds need them, and the log store may have lost more than the page store.
  */
-function* restoreLog(ctx: NodeContext, segment: Segment, chunks: JournaledSegment['chunks']): Program<void> {
+function* restoreLog(
+  ctx: NodeContext,
+  segment: Segment,
+  chunks: JournaledSegment['chunks'],
+): Coroutine<void> {
   const { manifest, coalesced, keys, log } = segment;
   const inPageForm = chunks.filter(({ key }) => trailingLsn(key) <= coalesced);
   if (manifest === null || inPageForm.length === 0) return;
@@ -472,7 +481,7 @@ function reportUnreadable(ctx: NodeContext, segment: Segment, what: string, erro
   ctx.log('error', `a stored ${what} cannot be read`, { segment: segment.name, why: error.message });
 }
 
-function* forEachEntry(range: KvRange, visit: (key: Uint8Array, value: Uint8Array) => void): Program<void> {
+function* forEachEntry(range: KvRange, visit: (key: Uint8Array, value: Uint8Array) => void): Coroutine<void> {
   let rest: KvRange | null = range;
   while (rest !== null) {
     const portion: Portion = yield* readPortion(rest, ENTRIES_PER_QUERY, QUERY_BYTES);

@@ -3,7 +3,7 @@
  * lost disk before the node votes or acknowledges anything.
  *
  * At startup the node asks every peer (memory-exchange.ts). The check is *settled* when all have responded,
- * or after ANSWERS_WITHIN_MS once three bootstrap nodes have; a segment then also needs three of its own
+ * or after REPLIES_WITHIN_MS once three bootstrap nodes have; a segment then also needs three of its own
  * peers. Only then does the node take its incarnation number, above any that it or a peer knows. Until then
  * it uses 0. Late responses are still checked.
  *
@@ -21,9 +21,9 @@ import { type NodeId, NO_LSN } from '../../../src/log/lsn.ts';
 import type { Recollection } from '../../../src/messages/memory.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
 import type { NodeContext } from '../segment/context.ts';
-import type { Doubt } from './suspect-node.ts';
+import type { SuspectNode } from './suspect-node.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { GUARD } from '../api/keys.ts';
+import { HARD_STATE } from '../api/keys.ts';
 import { clampToRuns } from '../segment/manifests.ts';
 import { addSegment } from '../members/membership.ts';
 import { type MemoryItem, exceeds, itemName, merged } from '../registers/memory-items.ts';
@@ -35,20 +35,20 @@ import type { Segment } from '../segment/segment.ts';
 import { encodeText } from '../api/values.ts';
 
 /** How long the node waits for all five peers. */
-const ANSWERS_WITHIN_MS = 2_000;
+const REPLIES_WITHIN_MS = 2_000;
 /**
  * After that, this many responses suffice: any three of five include a peer that was not restored from an old
  * image together with this node.
  */
-const ENOUGH_ANSWERS = 3;
+const ENOUGH_REPLIES = 3;
 
-export class Recall {
+export class RollbackDetection {
   isSettled = false;
   readonly #registers: Registers;
-  readonly #doubt: Doubt;
+  readonly #suspicion: SuspectNode;
   readonly #answered = new Set<NodeId>();
   /** The peers that have been asked. */
-  readonly #asked = new Set<NodeId>();
+  readonly #requested = new Set<NodeId>();
   /** What the peers remember, collected until the check is settled. */
   #claims = new Map<string, MemoryItem>();
   /** The items that this incarnation has found to be lost. */
@@ -58,9 +58,9 @@ export class Recall {
   #lastCounter = 0;
   #highestCounter = 0;
 
-  constructor(registers: Registers, doubt: Doubt) {
+  constructor(registers: Registers, suspicion: SuspectNode) {
     this.#registers = registers;
-    this.#doubt = doubt;
+    this.#suspicion = suspicion;
   }
 
   begin(ctx: NodeContext, lastCounter: number, seed: string): void {
@@ -74,7 +74,7 @@ export class Recall {
    * no earlier incarnation dealt with it.
    */
   ask(peer: NodeId): void {
-    this.#asked.add(peer);
+    this.#requested.add(peer);
     if (this.isSettled) this.#answered.add(peer);
   }
 
@@ -83,7 +83,7 @@ export class Recall {
   }
 
   /** Records what a peer remembers about us, sent as a response or because we reported less than that. */
-  hear(ctx: NodeContext, recollection: Recollection): void {
+  receive(ctx: NodeContext, recollection: Recollection): void {
     this.#highestCounter = Math.max(this.#highestCounter, incarnationCounter(recollection.incarnation));
     for (const item of itemsOf(recollection)) {
       const name = itemName(item);
@@ -103,14 +103,14 @@ export class Recall {
   /** Returns a refusal if the node may not yet promise or acknowledge anything (for this segment). */
   whyUnsure(ctx: NodeContext, segment: Segment | null): Refusal | null {
     if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);
-    if (segment === null || this.#answered.size === this.#asked.size) return null;
-    return this.#countAnswered(rememberersOf(ctx, segment)) >= ENOUGH_ANSWERS ? null : unsure(segment.name);
+    if (segment === null || this.#answered.size === this.#requested.size) return null;
+    return this.#countAnswered(rememberersOf(ctx, segment)) >= ENOUGH_REPLIES ? null : unsure(segment.name);
   }
 
   #isAnswered(ctx: NodeContext): boolean {
-    if (this.#answered.size === this.#asked.size) return true;
-    const isLate = ctx.now.monotonicMs - this.#startedAtMs >= ANSWERS_WITHIN_MS;
-    return isLate && this.#countAnswered(ctx.options.peers.map(({ nodeId }) => nodeId)) >= ENOUGH_ANSWERS;
+    if (this.#answered.size === this.#requested.size) return true;
+    const isLate = ctx.now.monotonicMs - this.#startedAtMs >= REPLIES_WITHIN_MS;
+    return isLate && this.#countAnswered(ctx.options.peers.map(({ nodeId }) => nodeId)) >= ENOUGH_REPLIES;
   }
 
   #countAnswered(peers: readonly NodeId[]): number {
@@ -120,15 +120,15 @@ export class Recall {
   #judge(ctx: NodeContext): void {
     const ops: DurableOp[] = [];
     const claims = [...this.#claims.values()].map((claim) => standing(ctx, claim));
-    const lapses = claims.filter((claim) => isLapse(ctx, this.#registers, claim) && this.#isNews(claim));
+    const lapses = claims.filter((claim) => isLapse(ctx, this.#registers, claim) && this.#isNew(claim));
     this.#claims.clear();
     const known = this.isSettled ? incarnationCounter(ctx.incarnation) : this.#lastCounter;
     const isOldImage = this.#highestCounter > known;
     if (lapses.length > 0 || isOldImage) {
       const what = lapses.slice(0, 3).map(itemName).join(', ');
       const why = `peers know of newer state of this node than it has${what === '' ? '' : `: ${what}`}`;
-      ops.push(...this.#doubt.begin(ctx, why));
-      for (const lapse of lapses) ops.push(...makeGood(ctx, this.#registers, lapse));
+      ops.push(...this.#suspicion.begin(ctx, why));
+      for (const lapse of lapses) ops.push(...repairLostState(ctx, this.#registers, lapse));
     }
     if (!this.isSettled || isOldImage) ops.push(this.#takeIncarnation(ctx));
     ctx.persist(ops, []);
@@ -138,7 +138,7 @@ export class Recall {
    * Returns whether this loss is new. Peers keep reporting a loss while it is being repaired, and that must
    * not restart the recovery.
    */
-  #isNews(claim: MemoryItem): boolean {
+  #isNew(claim: MemoryItem): boolean {
     const name = itemName(claim);
     const found = this.#found.get(name);
     if (found !== undefined && !exceeds(claim, found)) return false;
@@ -150,7 +150,7 @@ export class Recall {
     const counter = Math.max(this.#lastCounter, this.#highestCounter) + 1;
     this.#lastCounter = counter;
     ctx.incarnation = formatIncarnation(counter, incarnationSeed(ctx.incarnation));
-    return { kind: 'guard', key: GUARD.incarnation, value: encodeText(String(counter)) };
+    return { kind: 'guard', key: HARD_STATE.incarnation, value: encodeText(String(counter)) };
   }
 }
 
@@ -182,7 +182,7 @@ function isLapse(ctx: NodeContext, registers: Registers, claim: MemoryItem): boo
 }
 
 /** Raises local state to what is remembered. The later repair fetches the values and records from peers. */
-function makeGood(ctx: NodeContext, registers: Registers, lapse: MemoryItem): DurableOp[] {
+function repairLostState(ctx: NodeContext, registers: Registers, lapse: MemoryItem): DurableOp[] {
   if (lapse.kind === 'register') return registers.recall(lapse);
   const { volume, pg } = lapse;
   return (ctx.segments.known(volume, pg) ?? addSegment(ctx, volume, pg)).recall(lapse);

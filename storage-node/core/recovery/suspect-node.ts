@@ -9,9 +9,9 @@
  */
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { GUARD } from '../api/keys.ts';
+import { HARD_STATE } from '../api/keys.ts';
 import { Leases } from '../api/leases.ts';
-import type { Program } from '../api/coroutine.ts';
+import type { Coroutine } from '../api/coroutine.ts';
 import { repairRegisters } from '../registers/repair.ts';
 import type { Registers } from '../registers/acceptor.ts';
 import { encodeText } from '../api/values.ts';
@@ -19,7 +19,7 @@ import { encodeText } from '../api/values.ts';
 /** Pause between attempts to repair the registers. */
 const RETRY_PAUSE_MS = 1_000;
 
-export class Doubt {
+export class SuspectNode {
   readonly #registers: Registers;
   #isBegun = false;
   #isRepairing = false;
@@ -34,13 +34,13 @@ export class Doubt {
     this.#isBegun = true;
     this.#registers.isTrusted = false;
     ctx.log('warn', 'this node may have lost promised or acknowledged state', { why });
-    return [{ kind: 'guard', key: GUARD.doubt, value: encodeText(why) }];
+    return [{ kind: 'guard', key: HARD_STATE.markSuspect, value: encodeText(why) }];
   }
 
   /** Marks a running node and all its segments as suspect. */
   begin(ctx: NodeContext, why: string): DurableOp[] {
     const ops = this.beginAtStart(ctx, why);
-    for (const segment of ctx.segments.all()) segment.doubt();
+    for (const segment of ctx.segments.all()) segment.markSuspect();
     // Leases granted by the forgotten incarnation may still be valid.
     ctx.leases = new Leases(ctx.options.leaseTermMs, ctx.now.monotonicMs, false);
     return ops;
@@ -70,11 +70,11 @@ export class Doubt {
     }
     if (!this.#isBegun || this.isOpen(ctx)) return;
     this.#isBegun = false;
-    ctx.persist([{ kind: 'guard', key: GUARD.doubt, value: null }], []);
+    ctx.persist([{ kind: 'guard', key: HARD_STATE.markSuspect, value: null }], []);
     ctx.log('info', 'recovered lost state from peers');
   }
 
-  *#repairing(ctx: NodeContext): Program<void> {
+  *#repairing(ctx: NodeContext): Coroutine<void> {
     yield* repairRegisters(ctx, this.#registers);
     this.#isRepairing = false;
     this.#repairAtMs = ctx.now.monotonicMs + RETRY_PAUSE_MS;

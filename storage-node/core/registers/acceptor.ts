@@ -28,7 +28,7 @@ import type { AcceptedRegister } from '../../../src/messages/registers.ts';
 import type { ClusterValue } from '../../../src/register/values.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { GUARD } from '../api/keys.ts';
+import { HARD_STATE } from '../api/keys.ts';
 import type { MemoryItem } from './memory-items.ts';
 import { refusal, refuse } from '../api/refusals.ts';
 import { encodeText } from '../api/values.ts';
@@ -94,11 +94,11 @@ export class Registers {
     if (this.#states.get(key) === state || (state === EMPTY_ACCEPTOR && !this.#states.has(key))) return [];
     this.#states.set(key, state);
     const ops: DurableOp[] = [];
-    ops.push({ kind: 'guard', key: `${GUARD.registerPrefix}${key}`, value: encodeAcceptor(state) });
+    ops.push({ kind: 'guard', key: `${HARD_STATE.registerPrefix}${key}`, value: encodeAcceptor(state) });
     const lost = this.#lost.get(key);
     if (lost !== undefined && compareAccepted(state, lost) >= 0) {
       this.#lost.delete(key);
-      ops.push({ kind: 'guard', key: `${GUARD.lostPrefix}${key}`, value: null });
+      ops.push({ kind: 'guard', key: `${HARD_STATE.lostPrefix}${key}`, value: null });
     }
     return ops;
   }
@@ -110,7 +110,7 @@ export class Registers {
     if (acceptedBallot === null || compareAccepted({ acceptedBallot, acceptedVersion }, own) <= 0) return ops;
     const value = encodeAcceptor({ promised, acceptedBallot, acceptedVersion, value: new Uint8Array(0) });
     this.#lost.set(key, { acceptedBallot, acceptedVersion });
-    return [...ops, { kind: 'guard', key: `${GUARD.lostPrefix}${key}`, value }];
+    return [...ops, { kind: 'guard', key: `${HARD_STATE.lostPrefix}${key}`, value }];
   }
 
   /** Adopts a peer's promise and accepted value where they are newer. */
@@ -184,7 +184,7 @@ export function onRegisterAccept(
   }
   const { state, reply } = accept(registers.get(body.key), body);
   const ops = registers.put(body.key, state);
-  if (reply.accepted && clusterId !== null) tellNodes(ctx, registers);
+  if (reply.accepted && clusterId !== null) notifyNodes(ctx, registers);
   ctx.persist(ops, [{ to, reply: { method: 'registerAccept', body: reply } }]);
 }
 
@@ -230,7 +230,7 @@ export function onRegisterScan(
 }
 
 /** Gives the driver the node addresses in the cluster register. They are worth trying even if uncommitted. */
-export function tellNodes(ctx: NodeContext, registers: Registers): void {
+export function notifyNodes(ctx: NodeContext, registers: Registers): void {
   const { acceptedBallot, value } = registers.get(CLUSTER_KEY);
   const cluster = acceptedBallot === null ? null : clusterOf(value);
   if (cluster !== null) ctx.emit({ kind: 'nodes', nodes: cluster.nodes });
@@ -244,7 +244,7 @@ export function joinCluster(ctx: NodeContext, clusterId: string): DurableOp[] {
   if (clusterId === ctx.clusterId) return [];
   ctx.clusterId = clusterId;
   ctx.log('info', 'joined a cluster', { clusterId });
-  return [{ kind: 'guard', key: GUARD.clusterId, value: encodeText(clusterId) }];
+  return [{ kind: 'guard', key: HARD_STATE.clusterId, value: encodeText(clusterId) }];
 }
 
 export function isRegisterKey(key: string): boolean {

@@ -23,35 +23,35 @@ export function itemName(item: MemoryItem): string {
   return item.kind === 'segment' ? `segment/${item.volume}/${item.pg}` : `register/${item.key}`;
 }
 
-/** Returns whether `remembered` has something that `own` lacks, which means that the node has lost it. */
-export function exceeds(remembered: MemoryItem, own: MemoryItem): boolean {
-  if (compareEpochs(remembered.promised, own.promised) > 0) return true;
-  if (remembered.kind === 'segment' && own.kind === 'segment') {
-    return compareInstalled(remembered, own) > 0 || remembered.watermark > own.watermark;
+/** Returns whether `cached` has something that `own` lacks, which means that the node has lost it. */
+export function exceeds(cached: MemoryItem, own: MemoryItem): boolean {
+  if (compareEpochs(cached.promised, own.promised) > 0) return true;
+  if (cached.kind === 'segment' && own.kind === 'segment') {
+    return compareInstalled(cached, own) > 0 || cached.watermark > own.watermark;
   }
-  return remembered.kind === 'register' && own.kind === 'register' && compareAccepted(remembered, own) > 0;
+  return cached.kind === 'register' && own.kind === 'register' && compareAccepted(cached, own) > 0;
 }
 
 /** Like `exceeds`, for a caller that does not know the runs: a newer manifest may have cut the watermark. */
-export function contradicts(remembered: MemoryItem, told: MemoryItem): boolean {
+export function contradicts(cached: MemoryItem, reported: MemoryItem): boolean {
   const isCut =
-    remembered.kind === 'segment' && told.kind === 'segment' && compareInstalled(told, remembered) > 0;
-  return exceeds(isCut ? { ...remembered, watermark: 0 as Lsn } : remembered, told);
+    cached.kind === 'segment' && reported.kind === 'segment' && compareInstalled(reported, cached) > 0;
+  return exceeds(isCut ? { ...cached, watermark: 0 as Lsn } : cached, reported);
 }
 
 /** Merges a newly reported item into the remembered one. */
-export function merged(known: MemoryItem | undefined, told: MemoryItem): MemoryItem {
-  if (known === undefined) return told;
-  const promised = later(known.promised, told.promised);
-  if (known.kind === 'segment' && told.kind === 'segment') {
-    const order = compareInstalled(told, known);
-    const newer = order > 0 || (order === 0 && told.watermark > known.watermark) ? told : known;
+export function merged(known: MemoryItem | undefined, reported: MemoryItem): MemoryItem {
+  if (known === undefined) return reported;
+  const promised = later(known.promised, reported.promised);
+  if (known.kind === 'segment' && reported.kind === 'segment') {
+    const order = compareInstalled(reported, known);
+    const newer = order > 0 || (order === 0 && reported.watermark > known.watermark) ? reported : known;
     return { ...newer, promised };
   }
-  if (known.kind === 'register' && told.kind === 'register') {
-    return { ...(compareAccepted(told, known) > 0 ? told : known), promised };
+  if (known.kind === 'register' && reported.kind === 'register') {
+    return { ...(compareAccepted(reported, known) > 0 ? reported : known), promised };
   }
-  return told;
+  return reported;
 }
 
 export function sameItem(a: MemoryItem, b: MemoryItem): boolean {

@@ -23,14 +23,14 @@ import type { ClusterNode } from '../../../src/register/values.ts';
 import type { NodeContext } from '../segment/context.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { discoverFrom } from '../members/discovery.ts';
-import { type Program, callPeer } from '../api/coroutine.ts';
-import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, tellNodes } from './acceptor.ts';
+import { type Coroutine, callPeer } from '../api/coroutine.ts';
+import { CLUSTER_KEY, type Registers, clusterOf, joinCluster, notifyNodes } from './acceptor.ts';
 
 const NEEDED_PEERS = 3;
 const MISSED_PEERS = 2;
 
 /** Makes one attempt over all peers. Returns whether the registers can now be trusted. */
-export function* repairRegisters(ctx: NodeContext, registers: Registers): Program<boolean> {
+export function* repairRegisters(ctx: NodeContext, registers: Registers): Coroutine<boolean> {
   const ops: DurableOp[] = [];
   const peers = yield* findPeers(ctx, registers, ops);
   const keys = new Set<string>([CLUSTER_KEY, ...registers.keys('')]);
@@ -73,7 +73,7 @@ function* findPeers(
   ctx: NodeContext,
   registers: Registers,
   ops: DurableOp[],
-): Program<readonly ClusterNode[]> {
+): Coroutine<readonly ClusterNode[]> {
   const others = (nodes: readonly ClusterNode[]) =>
     nodes.filter(({ nodeId }) => nodeId !== ctx.options.nodeId);
   const bootstrap = others(ctx.options.peers);
@@ -83,17 +83,17 @@ function* findPeers(
   }
   const cluster = clusterOf(registers.get(CLUSTER_KEY).value);
   if (cluster === null) return bootstrap;
-  tellNodes(ctx, registers);
+  notifyNodes(ctx, registers);
   const known = new Set(bootstrap.map(({ nodeId }) => nodeId));
   return [...bootstrap, ...others(cluster.nodes).filter(({ nodeId }) => !known.has(nodeId))];
 }
 
 /** Joins the cluster that a peer belongs to. A merely accepted value may be from a failed bootstrap. */
-function* joinAs(ctx: NodeContext, peer: NodeId, ops: DurableOp[]): Program<void> {
+function* joinAs(ctx: NodeContext, peer: NodeId, ops: DurableOp[]): Coroutine<void> {
   try {
-    const answer = yield* callPeer(peer, { method: 'status', body: { clusterId: '' } });
-    if (answer.method === 'status' && answer.body.clusterId !== '')
-      ops.push(...joinCluster(ctx, answer.body.clusterId));
+    const reply = yield* callPeer(peer, { method: 'status', body: { clusterId: '' } });
+    if (reply.method === 'status' && reply.body.clusterId !== '')
+      ops.push(...joinCluster(ctx, reply.body.clusterId));
   } catch (error) {
     if (!isTidemarkError(error, 'UNAVAILABLE')) throw error;
   }
@@ -106,13 +106,13 @@ function missedOfOnePg(ctx: NodeContext, missing: readonly ClusterNode[]): numbe
   return [...byAz].reduce((sum, [az, count]) => sum + Math.min(count, az === ctx.options.az ? 1 : 2), 0);
 }
 
-function* listKeys(ctx: NodeContext, peer: NodeId): Program<readonly string[] | null> {
+function* listKeys(ctx: NodeContext, peer: NodeId): Coroutine<readonly string[] | null> {
   try {
-    const answer = yield* callPeer(peer, {
+    const reply = yield* callPeer(peer, {
       method: 'registerList',
       body: { clusterId: ctx.clusterId, prefix: '' },
     });
-    return answer.method === 'registerList' && answer.body.refusal === null ? answer.body.keys : null;
+    return reply.method === 'registerList' && reply.body.refusal === null ? reply.body.keys : null;
   } catch (error) {
     if (isTidemarkError(error, 'UNAVAILABLE')) return null;
     throw error;
@@ -125,19 +125,19 @@ function* adoptFrom(
   peer: NodeId,
   keys: ReadonlySet<string>,
   ops: DurableOp[],
-): Program<boolean> {
+): Coroutine<boolean> {
   try {
     for (const key of keys) {
       const body = { clusterId: ctx.clusterId, key, ballot: NO_EPOCH };
-      const answer = yield* callPeer(peer, { method: 'registerPrepare', body });
-      if (answer.method !== 'registerPrepare') return false;
-      const { refusal } = answer.body;
+      const reply = yield* callPeer(peer, { method: 'registerPrepare', body });
+      if (reply.method !== 'registerPrepare') return false;
+      const { refusal } = reply.body;
       if (refusal?.code === 'QUARANTINED' && refusal.promised !== null) {
         ops.push(...registers.recall({ ...registers.itemOf(key), promised: refusal.promised }));
         continue;
       }
       if (refusal !== null) return false;
-      const { promisedBallot, acceptedBallot, acceptedVersion, acceptedValue } = answer.body;
+      const { promisedBallot, acceptedBallot, acceptedVersion, acceptedValue } = reply.body;
       ops.push(
         ...registers.merge(key, {
           promised: promisedBallot ?? NO_EPOCH,

@@ -13,7 +13,7 @@ import { admits } from '../../../src/timeline/visibility.ts';
 import type { NodeContext } from '../segment/context.ts';
 import { trailingLsn } from '../api/keys.ts';
 import { peersOf } from '../segment/manifests.ts';
-import { callPeer, type Entries, type Program, readRange, writeStore } from '../api/coroutine.ts';
+import { callPeer, type Entries, type Coroutine, readRange, writeStore } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** A chunk is a boxcar: 1 MiB at most. */
@@ -35,7 +35,7 @@ export class LogWalk {
   }
 
   /** Checks and repairs the next few chunks. Returns the findings, or null at the end of the walk. */
-  *step(ctx: NodeContext): Program<readonly string[] | null> {
+  *step(ctx: NodeContext): Coroutine<readonly string[] | null> {
     const { segment, throughLsn } = this;
     this.nextLsn = Math.max(this.nextLsn, segment.sealedTail) as Lsn;
     if (this.nextLsn >= throughLsn) return null;
@@ -50,25 +50,25 @@ export class LogWalk {
     return findings;
   }
 
-  private *look(ctx: NodeContext, { key, value }: Entries[number]): Program<readonly string[]> {
+  private *look(ctx: NodeContext, { key, value }: Entries[number]): Coroutine<readonly string[]> {
     const endLsn = trailingLsn(key);
     const boxcar = decoded(ctx, value);
     // Chunks that were collected or sealed since the last step are not lost.
     const { log, sealedTail } = this.segment;
     const before = (this.before ?? NO_LSN) < Math.max(log.collected, sealedTail) ? null : this.before;
     if (boxcar === null) {
-      const isMended = yield* this.pull(ctx, before ?? ((endLsn - 1) as Lsn), endLsn);
-      if (isMended !== 'not') this.before = endLsn;
-      if (isMended === 'under other keys') yield* writeStore([{ type: 'del', key }]);
+      const isRepaired = yield* this.pull(ctx, before ?? ((endLsn - 1) as Lsn), endLsn);
+      if (isRepaired !== 'not') this.before = endLsn;
+      if (isRepaired === 'under other keys') yield* writeStore([{ type: 'del', key }]);
       return [
-        `the log of ${this.segment.name} cannot be read up to ${endLsn}${afterwards(isMended !== 'not')}`,
+        `the log of ${this.segment.name} cannot be read up to ${endLsn}${afterwards(isRepaired !== 'not')}`,
       ];
     }
     this.before = Math.max(endLsn, before ?? NO_LSN) as Lsn;
     const { prevLsn } = boxcar.records;
     if (before === null || prevLsn <= before) return [];
-    const isMended = (yield* this.pull(ctx, before, prevLsn)) !== 'not';
-    return [`the log of ${this.segment.name} is missing records up to ${prevLsn}${afterwards(isMended)}`];
+    const isRepaired = (yield* this.pull(ctx, before, prevLsn)) !== 'not';
+    return [`the log of ${this.segment.name} is missing records up to ${prevLsn}${afterwards(isRepaired)}`];
   }
 
   /** Pulls (afterLsn, throughLsn] from the first peer that has it. */
@@ -76,7 +76,7 @@ export class LogWalk {
     ctx: NodeContext,
     afterLsn: Lsn,
     throughLsn: Lsn,
-  ): Program<'not' | 'under its key' | 'under other keys'> {
+  ): Coroutine<'not' | 'under its key' | 'under other keys'> {
     const { manifest, pg } = this.segment;
     if (manifest === null) return 'not';
     for (const peer of peersOf(manifest.value, pg, ctx.options.nodeId)) {
@@ -107,7 +107,7 @@ export class LogWalk {
     peer: NodeId,
     afterLsn: Lsn,
     throughLsn: Lsn,
-  ): Program<readonly Uint8Array[]> {
+  ): Coroutine<readonly Uint8Array[]> {
     const { volume, pg, scl, vdl, tail, configVersion } = this.segment;
     const { clusterId, limits } = ctx;
     const body = {
@@ -123,8 +123,8 @@ export class LogWalk {
       configVersion,
     };
     try {
-      const answer = yield* callPeer(peer, { method: 'pullRecords', body });
-      return answer.method === 'pullRecords' ? answer.body.boxcars : [];
+      const reply = yield* callPeer(peer, { method: 'pullRecords', body });
+      return reply.method === 'pullRecords' ? reply.body.boxcars : [];
     } catch (error) {
       if (isTidemarkError(error, 'UNAVAILABLE')) return [];
       throw error;
@@ -151,6 +151,6 @@ function decoded(ctx: NodeContext, bytes: Uint8Array): PackedBoxcar | null {
   }
 }
 
-function afterwards(isMended: boolean): string {
-  return isMended ? ': fetched again from a peer' : ', and no peer has the missing records';
+function afterwards(isRepaired: boolean): string {
+  return isRepaired ? ': fetched again from a peer' : ', and no peer has the missing records';
 }

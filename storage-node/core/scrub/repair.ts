@@ -21,7 +21,7 @@ import type { NodeContext } from '../segment/context.ts';
 import { learnFromSource, sourcesOf } from '../members/hydration.ts';
 import { type CopyScope, PageBatch } from '../pages/page-batch.ts';
 import type { PageInterval } from '../segment/suspect-pages.ts';
-import { type Program, callPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import { type Coroutine, callPeer, writeStore, writeStoreDurably } from '../api/coroutine.ts';
 import type { Segment } from '../segment/segment.ts';
 
 /** A pass ends after this many replies, once it has completed at least one page. */
@@ -34,7 +34,7 @@ export function isRepairDue(segment: Segment, nowMs: number): boolean {
 }
 
 /** Runs one repair pass against the next peer. */
-export function* repairPages(ctx: NodeContext, segment: Segment): Program<void> {
+export function* repairPages(ctx: NodeContext, segment: Segment): Coroutine<void> {
   const interval = wantedOf(segment);
   const peer = segment.repairs.next(sourcesOf(ctx, segment));
   if (interval === null || peer === null) return;
@@ -73,7 +73,7 @@ function* copyFrom(
   segment: Segment,
   peer: NodeId,
   { first, last }: PageInterval,
-): Program<PageInterval> {
+): Coroutine<PageInterval> {
   const scope = { first, last, throughLsn: segment.coalesced };
   let cursor: PageCursor | null = null;
   for (let replies = 1; ; replies += 1) {
@@ -111,7 +111,7 @@ function* pull(
   peer: NodeId,
   { first, last, throughLsn }: CopyScope,
   cursor: PageCursor | null,
-): Program<PullPagesReply> {
+): Coroutine<PullPagesReply> {
   const body = {
     clusterId: ctx.clusterId,
     volume,
@@ -123,12 +123,12 @@ function* pull(
     cursor,
     maxBytes: ctx.limits.copyReplyBytes,
   };
-  const answer = yield* callPeer(peer, { method: 'pullPages', body });
-  if (answer.method !== 'pullPages')
+  const reply = yield* callPeer(peer, { method: 'pullPages', body });
+  if (reply.method !== 'pullPages')
     throw new TidemarkError('UNAVAILABLE', 'the peer sent a response of the wrong type');
-  if (answer.body.refusal !== null)
-    throw new TidemarkError(answer.body.refusal.code, answer.body.refusal.message);
-  if (answer.body.throughLsn !== throughLsn)
+  if (reply.body.refusal !== null)
+    throw new TidemarkError(reply.body.refusal.code, reply.body.refusal.message);
+  if (reply.body.throughLsn !== throughLsn)
     throw new TidemarkError('BEHIND', 'the copy ends at an unexpected LSN');
-  return answer.body;
+  return reply.body;
 }

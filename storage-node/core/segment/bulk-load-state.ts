@@ -4,7 +4,7 @@
  */
 import { type Epoch, sameEpoch } from '../../../src/log/epoch.ts';
 
-export class FillingState {
+export class BulkLoadState {
   #epoch: Epoch | null = null;
   #lastPage = 0;
   #bytes = 0;
@@ -57,7 +57,7 @@ export class FillingState {
     this.#isClosed = true;
   }
 
-  noteLasting(): void {
+  noteFlushed(): void {
     this.#isLasting = true;
   }
 

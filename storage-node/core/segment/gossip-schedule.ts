@@ -21,7 +21,7 @@ interface Known {
   readonly manifest: InstalledManifest | null;
 }
 
-export class GossipTurns {
+export class GossipSchedule {
   #nextAtMs = 0;
   #cursor = 0;
   #isRunning = false;

@@ -1,13 +1,13 @@
 /** Builds the operations on a segment's hard state, which become durable in order with all other persists. */
 import type { PgIndex, VolumeId } from '../../../src/log/lsn.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { type SegmentGuard, segmentGuardKey } from '../api/keys.ts';
+import { type SegmentHardState, segmentHardStateKey } from '../api/keys.ts';
 
-export class SegmentGuards {
-  readonly #keys: Readonly<Record<SegmentGuard, string>>;
+export class SegmentHardStates {
+  readonly #keys: Readonly<Record<SegmentHardState, string>>;
 
   constructor(volume: VolumeId, pg: PgIndex) {
-    const key = (what: SegmentGuard) => segmentGuardKey(volume, pg, what);
+    const key = (what: SegmentHardState) => segmentHardStateKey(volume, pg, what);
     this.#keys = {
       promise: key('promise'),
       installed: key('installed'),
@@ -19,11 +19,11 @@ export class SegmentGuards {
     };
   }
 
-  put(what: SegmentGuard, value: Uint8Array): DurableOp {
+  put(what: SegmentHardState, value: Uint8Array): DurableOp {
     return { kind: 'guard', key: this.#keys[what], value };
   }
 
-  drop(what: SegmentGuard): DurableOp {
+  drop(what: SegmentHardState): DurableOp {
     return { kind: 'guard', key: this.#keys[what], value: null };
   }
 }

@@ -6,7 +6,7 @@ import { type Epoch, NO_EPOCH, compareEpochs } from '../../../src/log/epoch.ts';
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { PageCursor } from '../../../src/messages/pages.ts';
 import type { HydrationProgress } from '../api/values.ts';
-import { PeerTurns } from './peer-rotation.ts';
+import { PeerRotation } from './peer-rotation.ts';
 
 /** The rate limiter accumulates at most this much unused time. */
 const BURST_MS = 100;
@@ -17,7 +17,7 @@ type Copied = Pick<HydrationProgress, 'cursor' | 'highestPage' | 'copiedBytes'>;
 export class Hydration {
   readonly id: string;
   /** Selects which peer to ask for pages, and when. */
-  readonly sources = new PeerTurns();
+  readonly sources = new PeerRotation();
   #throughLsn: Lsn | null = null;
   #provenLsn: Lsn = NO_LSN;
   #copied: Copied = { cursor: null, highestPage: 0, copiedBytes: 0 };
@@ -119,7 +119,7 @@ export class Hydration {
     this.#isComplete = isComplete;
   }
 
-  hearPromise(epoch: Epoch): void {
+  notePromise(epoch: Epoch): void {
     if (compareEpochs(epoch, this.#promised) > 0) this.#promised = epoch;
   }
 }

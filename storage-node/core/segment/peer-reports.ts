@@ -1,9 +1,9 @@
 /** What a segment's peers have reported since startup. It may lag their real state but is never ahead. */
 import { type Lsn, NO_LSN, type NodeId } from '../../../src/log/lsn.ts';
 
-export class HeardPeers {
+export class PeerReports {
   readonly #scls = new Map<NodeId, Lsn>();
-  readonly #lasting = new Map<NodeId, Lsn>();
+  readonly #flushedLsn = new Map<NodeId, Lsn>();
   readonly #atMs = new Map<NodeId, number>();
 
   /** Returns the peer's SCL, or NO_LSN if it has reported none. */
@@ -11,19 +11,19 @@ export class HeardPeers {
     return this.#scls.get(peer) ?? NO_LSN;
   }
   /** Returns the LSN up to which the peer has flushed its pages. */
-  lastingOf(peer: NodeId): Lsn {
-    return this.#lasting.get(peer) ?? NO_LSN;
+  flushedOf(peer: NodeId): Lsn {
+    return this.#flushedLsn.get(peer) ?? NO_LSN;
   }
-  heardAtMs(peer: NodeId): number | null {
+  reportedAtMs(peer: NodeId): number | null {
     return this.#atMs.get(peer) ?? null;
   }
 
-  hear(peer: NodeId, lastingLsn: Lsn, nowMs: number): void {
+  receive(peer: NodeId, flushedLsn: Lsn, nowMs: number): void {
     this.#atMs.set(peer, nowMs);
-    this.#lasting.set(peer, lastingLsn);
+    this.#flushedLsn.set(peer, flushedLsn);
   }
 
-  hearScl(peer: NodeId, scl: Lsn): void {
+  noteScl(peer: NodeId, scl: Lsn): void {
     this.#scls.set(peer, scl);
   }
 

@@ -1,7 +1,7 @@
 /** Rotates among equivalent peers and tracks when the next request is allowed. */
 import type { NodeId } from '../../../src/log/lsn.ts';
 
-export class PeerTurns {
+export class PeerRotation {
   #cursor = 0;
   #notBeforeMs = 0;
 

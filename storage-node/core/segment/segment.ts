@@ -38,7 +38,7 @@ import { type Lsn, NO_LSN, type NodeId, type PgIndex, type VolumeId } from '../.
 import type { Run } from '../../../src/log/run.ts';
 import { sameBytes } from '../../../src/register/bytes.ts';
 import type { RetentionValue } from '../../../src/register/values.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import { admits, headRun } from '../../../src/timeline/visibility.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { SegmentKeys } from '../api/keys.ts';
@@ -46,19 +46,19 @@ import { encodeEpoch, encodeLsns, encodeText } from '../api/values.ts';
 import { type Admission, sift } from './admission.ts';
 import { BackgroundWork } from './background-work.ts';
 import { CollectionState } from './collection-state.ts';
-import { FillingState } from './bulk-load-state.ts';
-import { GossipTurns } from './gossip-schedule.ts';
-import { SegmentGuards } from './hard-state-ops.ts';
-import { HeardPeers } from './peer-reports.ts';
+import { BulkLoadState } from './bulk-load-state.ts';
+import { GossipSchedule } from './gossip-schedule.ts';
+import { SegmentHardStates } from './hard-state-ops.ts';
+import { PeerReports } from './peer-reports.ts';
 import { HeldLog, type HeldRecords, type Piece } from './held-log.ts';
 import type { Hydration } from './hydration-state.ts';
 import type { InstalledManifest } from './installed-manifest.ts';
-import { type Left, encodeLeft } from './non-member.ts';
+import { type NonMember, encodeNonMember } from './non-member.ts';
 import { compareManifests, provenBy } from './manifests.ts';
 import { type ChainLimits, PageChains } from './page-chains.ts';
-import { PageDoubts } from './suspect-pages.ts';
-import { PeerTurns } from './peer-rotation.ts';
-import { type RememberedRound, StoredLog } from './stored-log.ts';
+import { SuspectPages } from './suspect-pages.ts';
+import { PeerRotation } from './peer-rotation.ts';
+import { type CachedRound, StoredLog } from './stored-log.ts';
 import { StoredPages } from './stored-pages.ts';
 import { type Quarantine, Trust } from './trust.ts';
 
@@ -76,16 +76,16 @@ export class Segment {
   readonly storedPages = new StoredPages();
   readonly collection = new CollectionState();
   readonly chains: PageChains;
-  readonly doubts: PageDoubts;
-  readonly filling = new FillingState();
-  readonly peers = new HeardPeers();
-  readonly gossip = new GossipTurns();
-  readonly repairs = new PeerTurns();
+  readonly doubts: SuspectPages;
+  readonly bulkLoad = new BulkLoadState();
+  readonly peers = new PeerReports();
+  readonly gossip = new GossipSchedule();
+  readonly repairs = new PeerRotation();
   readonly work = new BackgroundWork();
 
   readonly #crc32: Crc32;
   readonly #limits: ChainLimits;
-  readonly #guards: SegmentGuards;
+  readonly #hardStates: SegmentHardStates;
   readonly #held = new HeldLog(NO_LSN);
   readonly #trust = new Trust();
 
@@ -97,9 +97,9 @@ export class Segment {
   #retention: RetentionValue | null = null;
   #retentionBytes: Uint8Array = NOTHING;
   #collected: Lsn = NO_LSN;
-  #lasting: Lsn = NO_LSN;
+  #flushedLsn: Lsn = NO_LSN;
   #backlogSinceMs: number | null = null;
-  #left: Left | null = null;
+  #left: NonMember | null = null;
   #remains: Segment | null = null;
   #isRemoved = false;
 
@@ -110,9 +110,9 @@ export class Segment {
     this.keys = new SegmentKeys(volume, pg);
     this.#crc32 = crc32;
     this.#limits = limits;
-    this.#guards = new SegmentGuards(volume, pg);
+    this.#hardStates = new SegmentHardStates(volume, pg);
     this.chains = new PageChains(this.#held, limits);
-    this.doubts = new PageDoubts(this.#guards);
+    this.doubts = new SuspectPages(this.#hardStates);
   }
 
   // Role in the volume
@@ -142,11 +142,11 @@ export class Segment {
     return this.#manifest?.members ?? [];
   }
   /** True if the promised epoch is installed. Until then the segment obeys only that epoch's take-over. */
-  get isInTerm(): boolean {
+  get isInEpoch(): boolean {
     return this.#manifest !== null && sameEpoch(this.#promised, this.#manifest.epoch);
   }
   /** Non-null if this node is not, or is no longer, a member of the PG. */
-  get left(): Left | null {
+  get left(): NonMember | null {
     return this.#left;
   }
   /** True if the segment is active in its PG, rather than a tombstone or a base for clones. */
@@ -204,8 +204,8 @@ export class Segment {
    * The flushed LSN. Everything up to it is in page form and survives a crash without the log
    * (pages/flush.ts).
    */
-  get lasting(): Lsn {
-    return this.#lasting;
+  get flushedLsn(): Lsn {
+    return this.#flushedLsn;
   }
   /** When the oldest uncoalesced record arrived, or null without a backlog. It paces coalescing. */
   get backlogSinceMs(): number | null {
@@ -239,11 +239,11 @@ export class Segment {
   }
   /** True while background work may still write, including work for the segment that this one replaced. */
   get isAtWork(): boolean {
-    return this.work.isWriting || this.filling.isWriting || this.#remains?.isAtWork === true;
+    return this.work.isWriting || this.bulkLoad.isWriting || this.#remains?.isAtWork === true;
   }
   /** True during a bulk load by the volume's creator, before any manifest is installed. */
-  get isBeingFilled(): boolean {
-    return this.filling.hasBegun && this.#manifest === null;
+  get isBeingBulkLoaded(): boolean {
+    return this.bulkLoad.hasBegun && this.#manifest === null;
   }
 
   // Records
@@ -266,13 +266,13 @@ export class Segment {
     });
     this.#backlogSinceMs ??= nowMs;
     this.#watermark = Math.max(this.#watermark, this.scl) as Lsn;
-    ops.push(...this.#endQuarantineIfFilled(), this.marks());
+    ops.push(...this.#endQuarantineIfComplete(), this.marks());
     this.check();
     return ops;
   }
 
   /** Releases a stored round's records from memory and forgets the oldest `forgotten` rounds. */
-  endRound(round: RememberedRound, forgotten: number, nowMs: number): void {
+  endRound(round: CachedRound, forgotten: number, nowMs: number): void {
     this.#held.release(round.endLsn);
     this.log.remember(round, forgotten);
     this.#backlogSinceMs = this.#held.recordCount > 0 ? nowMs : null;
@@ -285,7 +285,7 @@ export class Segment {
     assert(compareEpochs(epoch, this.#promised) >= 0, 'a promise must never decrease');
     if (sameEpoch(epoch, this.#promised)) return [];
     this.#promised = epoch;
-    return [this.#guards.put('promise', encodeEpoch(epoch))];
+    return [this.#hardStates.put('promise', encodeEpoch(epoch))];
   }
 
   /** Learns the VDL from this epoch's writer, a peer in this epoch, or a committed manifest. */
@@ -307,7 +307,7 @@ export class Segment {
     const ops: DurableOp[] = [
       ...this.promise(compareEpochs(epoch, this.#promised) > 0 ? epoch : this.#promised),
       { kind: 'home', key: this.keys.manifest, value: bytes },
-      this.#guards.put('installed', encodeEpoch(epoch)),
+      this.#hardStates.put('installed', encodeEpoch(epoch)),
     ];
     // Within sealed runs, cut records can no longer be distinguished from valid ones. That range is either in
     // page form here or about to be replaced by copied pages.
@@ -319,7 +319,7 @@ export class Segment {
     this.peers.clampScls((lsn) => manifest.clamp(lsn));
     this.#trust.clamp((lsn) => manifest.clamp(lsn));
     this.#learnProven(manifest);
-    ops.push(...this.#endQuarantineIfFilled());
+    ops.push(...this.#endQuarantineIfComplete());
     if (previousHead !== headRun(value.runs).id) this.chains.heads.clear();
     ops.push(this.marks());
     this.check();
@@ -338,9 +338,9 @@ export class Segment {
     if (this.#bringsPinBack(value)) return [];
     this.#retention = value;
     this.#retentionBytes = bytes;
-    const told: DurableOp = { kind: 'home', key: this.keys.retention, value: bytes };
+    const reported: DurableOp = { kind: 'home', key: this.keys.retention, value: bytes };
     // No writer will report the VDL again, and clones depend on the data below it, so persist it now.
-    return value.dropped ? [told, this.marks()] : [told];
+    return value.dropped ? [reported, this.marks()] : [reported];
   }
 
   /** Records that unreadable history below `floor` has been deleted. */
@@ -352,9 +352,9 @@ export class Segment {
    * Records a store flush that covered pages up to `lsn`, when the log was needed from `logNeededFrom` on. It
    * has no effect during hydration.
    */
-  noteLasting(lsn: Lsn, logNeededFrom: Lsn): void {
+  noteFlushed(lsn: Lsn, logNeededFrom: Lsn): void {
     if (!this.isHydrated) return;
-    this.#lasting = Math.max(this.#lasting, lsn) as Lsn;
+    this.#flushedLsn = Math.max(this.#flushedLsn, lsn) as Lsn;
     this.log.spare(logNeededFrom);
   }
 
@@ -369,21 +369,21 @@ export class Segment {
   }
 
   /** Quarantines the segment because the node has lost an unknown part of its data. */
-  doubt(): void {
-    if (this.isInForce) this.#trust.doubt();
+  markSuspect(): void {
+    if (this.isInForce) this.#trust.markSuspect();
   }
 
   distrust(reason: string): DurableOp[] {
     this.#trust.distrust(reason);
-    return [this.#guards.put('distrust', encodeText(reason))];
+    return [this.#hardStates.put('distrust', encodeText(reason))];
   }
 
   /** Records the SCL that a peer reported in response to a request sent since startup. */
-  hearPeer(peer: NodeId, scl: Lsn, isIntact: boolean, promised: Epoch | null): DurableOp[] {
-    this.peers.hearScl(peer, scl);
+  notePeer(peer: NodeId, scl: Lsn, isIntact: boolean, promised: Epoch | null): DurableOp[] {
+    this.peers.noteScl(peer, scl);
     if (!isIntact || this.quarantine === null) return [];
-    this.#trust.hear(peer, scl, promised);
-    return [...this.#endQuarantineIfFilled()];
+    this.#trust.receive(peer, scl, promised);
+    return [...this.#endQuarantineIfComplete()];
   }
 
   // Hydration
@@ -391,9 +391,9 @@ export class Segment {
   /** Starts a hydration: the local data is insufficient, so all pages are copied again from a peer. */
   hydrate(id: string): DurableOp[] {
     this.#trust.hydrate(id);
-    this.#lasting = NO_LSN;
+    this.#flushedLsn = NO_LSN;
     // All pages will be copied, so none remains suspect.
-    return [this.#guards.put('hydration', encodeText(id)), ...this.doubts.clear()];
+    return [this.#hardStates.put('hydration', encodeText(id)), ...this.doubts.clear()];
   }
 
   /** Continues the log from `throughLsn`, once all pages as of that LSN are copied and durable. */
@@ -409,7 +409,7 @@ export class Segment {
     this.log.rebase(throughLsn);
     this.storedPages.load(highestPage, hydration.copiedBytes);
     this.#collected = NO_LSN;
-    this.#lasting = throughLsn;
+    this.#flushedLsn = throughLsn;
     this.chains.clear();
     this.learnVdl(Math.max(throughLsn, hydration.provenLsn) as Lsn, throughLsn);
     const contradiction = this.#held.rebase(throughLsn);
@@ -426,15 +426,15 @@ export class Segment {
    * new, empty segment is before its first record.
    */
   fill(lsn: Lsn): DurableOp[] {
-    const { hydration, filling } = this;
+    const { hydration, bulkLoad } = this;
     assert(
-      hydration !== null && filling.isLasting,
+      hydration !== null && bulkLoad.isLasting,
       'a bulk load requires a hydrating segment and flushed pages',
     );
-    const { lastPage: highestPage, bytes: copiedBytes } = filling;
+    const { lastPage: highestPage, bytes: copiedBytes } = bulkLoad;
     hydration.settleThrough(lsn);
     hydration.moveTo({ cursor: null, highestPage, copiedBytes }, highestPage);
-    filling.end();
+    bulkLoad.end();
     return [...this.rebase(lsn, highestPage), ...this.#endHydration(this.#trust.end())];
   }
 
@@ -444,28 +444,28 @@ export class Segment {
    * Records that a committed configuration excludes this node from the PG. The promise and watermark remain,
    * so that late messages do not find a blank segment.
    */
-  leave(left: Left): DurableOp[] {
+  leave(left: NonMember): DurableOp[] {
     this.#left = left;
-    return [this.#guards.put('left', encodeLeft(left))];
+    return [this.#hardStates.put('left', encodeNonMember(left))];
   }
 
   /** Records that this node belongs to the PG again. */
   rejoin(): DurableOp[] {
     this.#left = null;
-    return [this.#guards.drop('left')];
+    return [this.#hardStates.drop('left')];
   }
 
   /**
    * Returns a tombstone to replace a segment that is no longer needed. The tombstone keeps the promise and
    * watermark and drops the membership state. The data is deleted once no task writes to it any more.
    */
-  bury(left: Left): { readonly tombstone: Segment; readonly ops: readonly DurableOp[] } {
+  bury(left: NonMember): { readonly tombstone: Segment; readonly ops: readonly DurableOp[] } {
     const tombstone = new Segment(this.volume, this.pg, this.#crc32, this.#limits);
     tombstone.#promised = this.#promised;
     tombstone.#watermark = this.#watermark;
     tombstone.#remains = this;
     const forgotten = (['installed', 'distrust', 'hydration', 'doubts'] as const).map((what) =>
-      this.#guards.drop(what),
+      this.#hardStates.drop(what),
     );
     this.#left = left;
     this.#trust.abandon();
@@ -492,11 +492,15 @@ export class Segment {
   }
 
   /** Loads the segment's hard state. A tombstone has no manifest. */
-  loadGuard(guard: { readonly promised: Epoch; readonly watermark: Lsn; readonly left: Left | null }): void {
-    this.#promised = guard.promised;
-    this.#watermark = guard.watermark;
-    this.#left = guard.left;
-    if (guard.left?.isBase === false) this.#manifest = null;
+  loadHardState(hardState: {
+    readonly promised: Epoch;
+    readonly watermark: Lsn;
+    readonly left: NonMember | null;
+  }): void {
+    this.#promised = hardState.promised;
+    this.#watermark = hardState.watermark;
+    this.#left = hardState.left;
+    if (hardState.left?.isBase === false) this.#manifest = null;
   }
 
   loadHydration(id: string): Hydration {
@@ -506,7 +510,7 @@ export class Segment {
   /** Loads the stored progress: the log is in page form up to `coalesced`. */
   loadPages(coalesced: Lsn, collected: Lsn): void {
     this.#held.reset(coalesced);
-    this.#lasting = coalesced;
+    this.#flushedLsn = coalesced;
     this.#collected = Math.min(collected, Math.max(0, this.floor - 1)) as Lsn;
     if (this.#manifest !== null) this.#learnProven(this.#manifest);
     // Only durable records are ever coalesced.
@@ -524,7 +528,7 @@ export class Segment {
 
   /** Returns the operation that persists the watermark, the VDL and its tail. */
   marks(): DurableOp {
-    return this.#guards.put('marks', encodeLsns(this.#watermark, this.#vdl, this.#tail));
+    return this.#hardStates.put('marks', encodeLsns(this.#watermark, this.#vdl, this.#tail));
   }
 
   check(): void {
@@ -545,11 +549,11 @@ export class Segment {
 
   #bringsPinBack({ floor, pins }: RetentionValue): boolean {
     const known = this.#retention;
-    return known?.floor === floor && pins.some(({ point }) => !isKept(this.runs, known, point));
+    return known?.floor === floor && pins.some(({ point }) => !isRetained(this.runs, known, point));
   }
 
-  #endQuarantineIfFilled(): readonly DurableOp[] {
-    return this.#endHydration(this.#trust.endIfFilled(this));
+  #endQuarantineIfComplete(): readonly DurableOp[] {
+    return this.#endHydration(this.#trust.endIfComplete(this));
   }
 
   /** Makes the segment count toward quorums, adopting the highest promise of the peers it caught up with. */
@@ -557,7 +561,7 @@ export class Segment {
     if (ended === null) return NO_OPS;
     this.#watermark = Math.max(this.#watermark, this.scl) as Lsn;
     const highest = compareEpochs(ended.promised, this.#promised) > 0 ? ended.promised : this.#promised;
-    return [...this.promise(highest), this.marks(), this.#guards.drop('hydration')];
+    return [...this.promise(highest), this.marks(), this.#hardStates.drop('hydration')];
   }
 
   #clampWatermark(manifest: InstalledManifest): void {

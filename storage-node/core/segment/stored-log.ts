@@ -5,7 +5,7 @@
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 
 /** A coalescing round that recovery could go back to: the log still has its records. */
-export interface RememberedRound {
+export interface CachedRound {
   readonly endLsn: Lsn;
   /** The approximate size of the round's records. */
   readonly logBytes: number;
@@ -21,12 +21,12 @@ export interface DeletedLog {
 const MAX_PAST_ROUNDS = 256;
 
 export class StoredLog {
-  #rounds: readonly RememberedRound[] = [];
+  #rounds: readonly CachedRound[] = [];
   #neededFrom: Lsn = NO_LSN;
   #spareThrough: Lsn = NO_LSN;
   #lostThrough: Lsn = NO_LSN;
   /** Forgotten rounds whose records are believed to be still in the log. They serve only to estimate size. */
-  #pastRounds: RememberedRound[] = [];
+  #pastRounds: CachedRound[] = [];
   #bytes = 0;
   #collected: Lsn = NO_LSN;
   #unreclaimedBytes = 0;
@@ -36,7 +36,7 @@ export class StoredLog {
     return this.#bytes;
   }
   /** The remembered rounds, oldest first. */
-  get rounds(): readonly RememberedRound[] {
+  get rounds(): readonly CachedRound[] {
     return this.#rounds;
   }
   /** The start of the oldest remembered round. No round needs the log up to this LSN to be redone. */
@@ -79,18 +79,18 @@ export class StoredLog {
   }
 
   /** Adds a round and forgets the oldest `forgotten` rounds. */
-  remember(round: RememberedRound, forgotten: number): void {
+  remember(round: CachedRound, forgotten: number): void {
     this.#neededFrom = this.neededWithout(forgotten);
     this.#pastRounds.push(...this.#rounds.slice(0, forgotten));
     if (this.#pastRounds.length > MAX_PAST_ROUNDS) {
-      const [one, next] = this.#pastRounds.splice(0, 2) as [RememberedRound, RememberedRound];
+      const [one, next] = this.#pastRounds.splice(0, 2) as [CachedRound, CachedRound];
       this.#pastRounds.unshift({ endLsn: next.endLsn, logBytes: one.logBytes + next.logBytes });
     }
     this.#rounds = [...this.#rounds.slice(forgotten), round];
   }
 
   /** Loads the state at startup. `bytes` is the last recorded size. */
-  load(rounds: readonly RememberedRound[], neededFrom: Lsn, lostThrough: Lsn, bytes: number): void {
+  load(rounds: readonly CachedRound[], neededFrom: Lsn, lostThrough: Lsn, bytes: number): void {
     this.#rounds = rounds;
     this.#neededFrom = neededFrom;
     this.#spareThrough = neededFrom;
@@ -138,6 +138,6 @@ export class StoredLog {
   }
 }
 
-function logBytesOf(rounds: readonly RememberedRound[]): number {
+function logBytesOf(rounds: readonly CachedRound[]): number {
   return rounds.reduce((sum, { logBytes }) => sum + logBytes, 0);
 }

@@ -11,7 +11,7 @@
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
-import { type Program, readRange } from '../api/coroutine.ts';
+import { type Coroutine, readRange } from '../api/coroutine.ts';
 import type { Segment } from './segment.ts';
 
 const PAGES_PER_BLOCK = 4_096;
@@ -21,7 +21,7 @@ export class StoredPages {
   readonly #blocks = new Map<number, Uint8Array>();
   #isWhole = true;
   /** True if a read consulted the incomplete bitmap and no scan has started yet. */
-  #isAskedFor = false;
+  #isRequested = false;
   #highest = 0;
   #bytes = 0;
 
@@ -60,11 +60,11 @@ export class StoredPages {
   }
 
   get isLearningDue(): boolean {
-    return this.#isAskedFor && !this.#isWhole;
+    return this.#isRequested && !this.#isWhole;
   }
 
   startLearning(): void {
-    this.#isAskedFor = false;
+    this.#isRequested = false;
   }
 
   add(page: PageNumber): void {
@@ -80,7 +80,7 @@ export class StoredPages {
 
   mayHold(page: PageNumber): boolean {
     if (this.#isWhole) return this.#has(page);
-    this.#isAskedFor = true;
+    this.#isRequested = true;
     return true;
   }
 
@@ -99,7 +99,7 @@ export class StoredPages {
 }
 
 /** Scans the store to complete the bitmap. Concurrent rounds and copies add their own pages. */
-export function* learnStoredPages({ keys, storedPages }: Segment): Program<void> {
+export function* learnStoredPages({ keys, storedPages }: Segment): Coroutine<void> {
   storedPages.startLearning();
   for (let next = 0 as PageNumber; ; ) {
     const entries = yield* readRange({

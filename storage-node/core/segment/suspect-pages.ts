@@ -12,7 +12,7 @@ import { packStrict, unpackStrict } from '../../../src/base/strict-msgpack.ts';
 import type { PageNumber } from '../../../src/log/lsn.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { LAST_PAGE } from '../api/keys.ts';
-import type { SegmentGuards } from './hard-state-ops.ts';
+import type { SegmentHardStates } from './hard-state-ops.ts';
 
 const MAX_INTERVALS = 512;
 
@@ -21,12 +21,12 @@ export interface PageInterval {
   readonly last: PageNumber;
 }
 
-export class PageDoubts {
-  readonly #guards: Pick<SegmentGuards, 'put'>;
+export class SuspectPages {
+  readonly #hardStates: Pick<SegmentHardStates, 'put'>;
   #list: PageInterval[] = [];
 
-  constructor(guards: Pick<SegmentGuards, 'put'>) {
-    this.#guards = guards;
+  constructor(hardStates: Pick<SegmentHardStates, 'put'>) {
+    this.#hardStates = hardStates;
   }
 
   get isEmpty(): boolean {
@@ -92,7 +92,7 @@ export class PageDoubts {
   }
 
   #kept(): DurableOp {
-    return this.#guards.put('doubts', packStrict(this.#list.flatMap(({ first, last }) => [first, last])));
+    return this.#hardStates.put('doubts', packStrict(this.#list.flatMap(({ first, last }) => [first, last])));
   }
 
   #remove(first: PageNumber, last: PageNumber): void {

@@ -35,7 +35,7 @@ export type Quarantine =
 const CLEARING_PEERS = 3;
 
 /** The segment state on which a quarantine depends. */
-interface Holdings {
+interface SegmentContents {
   readonly scl: Lsn;
   readonly watermark: Lsn;
   /** The current members. Incoming members were in no earlier write quorum, so they prove nothing here. */
@@ -64,7 +64,7 @@ export class Trust {
   }
 
   /** Records that an unknown part of the segment's data is lost. */
-  doubt(): void {
+  markSuspect(): void {
     const kind = this.#quarantine?.kind;
     if (kind !== 'conflict' && kind !== 'hydrating') this.#quarantine = damaged();
   }
@@ -87,10 +87,10 @@ export class Trust {
   }
 
   /** Records the first SCL that an intact peer reports as a catch-up target. */
-  hear(peer: NodeId, scl: Lsn, promised: Epoch | null): void {
+  receive(peer: NodeId, scl: Lsn, promised: Epoch | null): void {
     if (this.#quarantine?.kind !== 'damaged' || this.#quarantine.targets.has(peer)) return;
     this.#quarantine.targets.set(peer, scl);
-    if (promised !== null) this.#hydration?.hearPromise(promised);
+    if (promised !== null) this.#hydration?.notePromise(promised);
   }
 
   /** Lowers the catch-up targets after a manifest has cut records. */
@@ -104,7 +104,7 @@ export class Trust {
   }
 
   /** Ends the quarantine if the segment holds enough. Returns the hydration that ends with it, or null. */
-  endIfFilled(held: Holdings): Hydration | null {
+  endIfComplete(held: SegmentContents): Hydration | null {
     if (this.#quarantine?.kind === 'damaged') {
       if (reachedOf(this.#quarantine.targets, held) < CLEARING_PEERS) return null;
       this.#quarantine = { kind: 'missing', throughLsn: held.watermark };
@@ -134,7 +134,7 @@ export class Trust {
   }
 
   /** Decides on quarantine at startup, after all of the segment's data has been loaded. */
-  judge({ distrust, isDamaged, isInForce }: Findings, { scl, watermark }: Holdings): void {
+  judge({ distrust, isDamaged, isInForce }: Findings, { scl, watermark }: SegmentContents): void {
     if (this.#quarantine?.kind === 'conflict') return;
     if (distrust !== null) this.distrust(distrust);
     else if (this.#hydration !== null && !this.#hydration.isCopied) this.#quarantine = { kind: 'hydrating' };
@@ -153,6 +153,6 @@ function damaged(): Quarantine {
   return { kind: 'damaged', targets: new Map() };
 }
 
-function reachedOf(targets: ReadonlyMap<NodeId, Lsn>, { members, scl }: Holdings): number {
+function reachedOf(targets: ReadonlyMap<NodeId, Lsn>, { members, scl }: SegmentContents): number {
   return members.filter((member) => (targets.get(member) ?? Number.POSITIVE_INFINITY) <= scl).length;
 }

@@ -25,10 +25,16 @@ import { NO_LSN, type PageNumber } from '../../../src/log/lsn.ts';
 import { digestWith } from '../../../src/log/page-digest.ts';
 import type { CheckFillingRequest, FillPagesRequest } from '../../../src/messages/bulk-load.ts';
 import type { Refusal } from '../../../src/messages/refusal.ts';
-import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
+import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { DurableOp } from '../api/effects.ts';
 import { IMAGE, LAST_PAGE, parsePageKey } from '../api/keys.ts';
-import { type Portion, type Program, readPortion, writeStore, writeStoreDurably } from '../api/coroutine.ts';
+import {
+  type Portion,
+  type Coroutine,
+  readPortion,
+  writeStore,
+  writeStoreDurably,
+} from '../api/coroutine.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import type { Segment } from '../segment/segment.ts';
@@ -44,7 +50,7 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
   const because =
     ctx.whyUnsure(known) ??
     whyDropped(ctx, volume) ??
-    whyNoRoom(ctx) ??
+    whyNoSpace(ctx) ??
     (known === null
       ? null
       : refusal('BAD_REQUEST', `${known.name} already exists on this node and cannot be bulk-loaded`));
@@ -53,16 +59,16 @@ export function onBeginFilling(ctx: NodeContext, { to, body }: Request<'beginFil
     return;
   }
   const ops: DurableOp[] = [];
-  const segment = openSegment(ctx, volume, pg, FILLED_CONFIG_VERSION, ops);
+  const segment = openSegment(ctx, volume, pg, BULK_LOADED_CONFIG_VERSION, ops);
   ops.push(...segment.promise(epoch));
-  segment.filling.begin(epoch);
+  segment.bulkLoad.begin(epoch);
   ctx.log('info', 'started bulk-loading a segment', { segment: segment.name });
   ctx.persist(ops, [{ to, reply: { method: 'beginFilling', body: { refusal: null } } }]);
 }
 
 export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>): void {
-  const segment = beingFilled(ctx, body);
-  const because = 'code' in segment ? segment : (whyNoRoom(ctx) ?? whyNotTaken(segment, body));
+  const segment = beingBulkLoaded(ctx, body);
+  const because = 'code' in segment ? segment : (whyNoSpace(ctx) ?? whyNotTaken(segment, body));
   if (because !== null || 'code' in segment) {
     ctx.reply(to, refuse({ method: 'fillPages', body }, because as Refusal, ctx));
     return;
@@ -73,25 +79,25 @@ export function onFillPages(ctx: NodeContext, { to, body }: Request<'fillPages'>
 
 function* write(
   ctx: NodeContext,
-  { filling }: Segment,
+  { bulkLoad }: Segment,
   ops: readonly KvOp[],
   { to }: Request<'fillPages'>,
-): Program<void> {
+): Coroutine<void> {
   yield* writeStore(ops);
-  filling.endWriting();
+  bulkLoad.endWriting();
   ctx.reply(to, { method: 'fillPages', body: { refusal: null } });
 }
 
 export function onCheckFilling(ctx: NodeContext, { to, body }: Request<'checkFilling'>): void {
-  const segment = beingFilled(ctx, body);
+  const segment = beingBulkLoaded(ctx, body);
   if ('code' in segment) ctx.reply(to, refuse({ method: 'checkFilling', body }, segment, ctx));
   else ctx.run(check(ctx, segment, { to, body }));
 }
 
-function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Program<void> {
+function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'checkFilling'>): Coroutine<void> {
   try {
-    segment.filling.close();
-    if (!segment.filling.isLasting) yield* makeLasting(ctx, segment, body);
+    segment.bulkLoad.close();
+    if (!segment.bulkLoad.isLasting) yield* flush(ctx, segment, body);
     const digest = body.firstPage === 0 ? 0 : yield* digestOfStored(ctx, segment, body);
     ctx.reply(to, { method: 'checkFilling', body: { digest, refusal: null } });
   } catch (error) {
@@ -104,22 +110,22 @@ function* check(ctx: NodeContext, segment: Segment, { to, body }: Request<'check
  * Ends the load after `epoch` has installed the volume's first manifest. If that completes the segment,
  * returns the operations to persist.
  */
-export function endFilling(ctx: NodeContext, segment: Segment, epoch: Epoch): readonly DurableOp[] {
-  const { filling, manifest, promised, hydration } = segment;
-  if (!filling.hasBegun || manifest === null) return [];
-  const isTheirs = filling.isOf(epoch) && sameEpoch(manifest.epoch, epoch) && sameEpoch(promised, epoch);
+export function endBulkLoad(ctx: NodeContext, segment: Segment, epoch: Epoch): readonly DurableOp[] {
+  const { bulkLoad, manifest, promised, hydration } = segment;
+  if (!bulkLoad.hasBegun || manifest === null) return [];
+  const isTheirs = bulkLoad.isOf(epoch) && sameEpoch(manifest.epoch, epoch) && sameEpoch(promised, epoch);
   // The segment may have learned the manifest from a peer and begun to copy pages.
   const isCopying = segment.isAtWork || hydration === null || hydration.throughLsn !== null;
-  if (!isTheirs || !filling.isLasting || isCopying) {
-    filling.end();
+  if (!isTheirs || !bulkLoad.isLasting || isCopying) {
+    bulkLoad.end();
     return [];
   }
-  ctx.log('info', 'finished bulk-loading a segment', { segment: segment.name, bytes: filling.bytes });
-  return segment.fill(FILLED_LSN);
+  ctx.log('info', 'finished bulk-loading a segment', { segment: segment.name, bytes: bulkLoad.bytes });
+  return segment.fill(BULK_LOADED_LSN);
 }
 
 /** Returns the segment being loaded, or the reason to refuse the request. */
-function beingFilled(
+function beingBulkLoaded(
   ctx: NodeContext,
   { volume, pg, epoch }: Pick<FillPagesRequest, 'volume' | 'pg' | 'epoch'>,
 ): Segment | Refusal {
@@ -128,18 +134,18 @@ function beingFilled(
   if (because !== null) return because;
   if (segment === null) return refusal('NO_SEGMENT', `this node has no segment of ${volume}/${pg}`);
   if (!sameEpoch(segment.promised, epoch)) return stale(segment);
-  if (segment.isBeingFilled) return segment;
+  if (segment.isBeingBulkLoaded) return segment;
   return refusal('NO_SEGMENT', `${segment.name} has no bulk load in progress on this node`);
 }
 
-function whyNoRoom(ctx: NodeContext): Refusal | null {
-  return ctx.diskRoom === 'enough'
+function whyNoSpace(ctx: NodeContext): Refusal | null {
+  return ctx.freeSpace === 'enough'
     ? null
     : refusal('DISK_FULL', `the disk of storage node ${ctx.options.nodeId} is nearly full`);
 }
 
-function whyNotTaken({ name, filling }: Segment, { firstPage, data }: FillPagesRequest): Refusal | null {
-  if (filling.isClosed) return refusal('BAD_REQUEST', `${name} already has all its pages`);
+function whyNotTaken({ name, bulkLoad }: Segment, { firstPage, data }: FillPagesRequest): Refusal | null {
+  if (bulkLoad.isClosed) return refusal('BAD_REQUEST', `${name} already has all its pages`);
   const count = data.length / PAGE_SIZE_BYTES;
   const areWhole = count >= 1 && Number.isInteger(count) && firstPage >= 1;
   if (areWhole && firstPage + count - 1 <= LAST_PAGE) return null;
@@ -154,43 +160,43 @@ function imagesOf(
   segment: Segment,
   { firstPage, data }: FillPagesRequest,
 ): readonly KvOp[] {
-  const { storedPages, filling } = segment;
+  const { storedPages, bulkLoad } = segment;
   const count = data.length / PAGE_SIZE_BYTES;
   const keys = Array.from({ length: count }, (_, i) => {
     const page = (firstPage + i) as PageNumber;
     storedPages.add(page);
-    return segment.keys.image(page, FILLED_LSN);
+    return segment.keys.image(page, BULK_LOADED_LSN);
   });
   const image = { isRecord: true, isKept: true, prevLsn: NO_LSN, sinceKeptBytes: 0 };
   const values = ctx.values.encodeImages(keys, image, data);
-  filling.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
+  bulkLoad.beginWriting(firstPage + count - 1, count * (values[0]?.length ?? 0));
   return keys.map((key, i) => ({ type: 'put', key, value: values[i] as Uint8Array }));
 }
 
 /** Flushes the pages, with the progress that startup needs and the commit that points in time resolve to. */
-function* makeLasting(
+function* flush(
   ctx: NodeContext,
   segment: Segment,
   { committedAtMicros }: CheckFillingRequest,
-): Program<void> {
-  const { keys, filling } = segment;
-  const commitsKey = keys.commits(FILLED_LSN);
-  const commits = [{ lsn: FILLED_LSN, commitTimeMicros: committedAtMicros }];
+): Coroutine<void> {
+  const { keys, bulkLoad } = segment;
+  const commitsKey = keys.commits(BULK_LOADED_LSN);
+  const commits = [{ lsn: BULK_LOADED_LSN, commitTimeMicros: committedAtMicros }];
   const progress = {
-    vdl: FILLED_LSN,
-    tail: FILLED_LSN,
+    vdl: BULK_LOADED_LSN,
+    tail: BULK_LOADED_LSN,
     collected: NO_LSN,
     storedBytes: 0,
-    pageBytes: filling.bytes,
-    highestPage: filling.lastPage,
-    roundsFrom: FILLED_LSN,
-    roundsThrough: FILLED_LSN,
+    pageBytes: bulkLoad.bytes,
+    highestPage: bulkLoad.lastPage,
+    roundsFrom: BULK_LOADED_LSN,
+    roundsThrough: BULK_LOADED_LSN,
   };
   yield* writeStoreDurably([
     { type: 'put', key: commitsKey, value: ctx.values.encodeCommits(commitsKey, commits) },
     { type: 'put', key: keys.progress, value: ctx.values.encodeProgress(keys.progress, progress) },
   ]);
-  filling.noteLasting();
+  bulkLoad.noteFlushed();
 }
 
 /** Computes the digest from pages read back from the store, not from the pages as received. */
@@ -198,14 +204,14 @@ function* digestOfStored(
   ctx: NodeContext,
   { keys, name }: Segment,
   { firstPage, lastPage }: CheckFillingRequest,
-): Program<number> {
+): Coroutine<number> {
   let digest = 0;
   let rest: KvRange | null = keys.pagesBetween(firstPage as PageNumber, lastPage as PageNumber);
   while (rest !== null) {
     const portion: Portion = yield* readPortion(rest, PAGES_PER_QUERY, 1 * MIB);
     for (const { key, value } of portion.entries) {
       const { page, lsn, kind } = parsePageKey(key);
-      if (lsn !== FILLED_LSN || kind !== IMAGE)
+      if (lsn !== BULK_LOADED_LSN || kind !== IMAGE)
         throw new TidemarkError('CORRUPT', `${name} has an unexpected record ${lsn} of page ${page}`);
       digest = digestWith(ctx.crc32, digest, page, ctx.values.decodeImage(key, value).data);
     }

@@ -18,7 +18,7 @@ import { whyWrongConfig } from './append.ts';
 import type { NodeContext, Request } from '../segment/context.ts';
 import { whyDropped } from '../members/drops.ts';
 import type { DurableOp } from '../api/effects.ts';
-import { endFilling } from './bulk-load.ts';
+import { endBulkLoad } from './bulk-load.ts';
 import { compareManifests, configOf, hostsOf, whyNotExtends } from '../segment/manifests.ts';
 import { installManifest, leaveIfNoHost, openSegment, whyLeft } from '../members/membership.ts';
 import { refusal, refusalOf, refuse, stale } from '../api/refusals.ts';
@@ -162,7 +162,7 @@ export function onInstall(ctx: NodeContext, { to, body }: Request<'install'>): v
   ctx.releaseHeld();
   ops.push(...installManifest(ctx, segment, manifest, body.manifest));
   if (retention !== null) ops.push(...segment.learnRetention(retention, body.retention));
-  ops.push(...endFilling(ctx, segment, body.epoch));
+  ops.push(...endBulkLoad(ctx, segment, body.epoch));
   const { scl, isHydrated: hydrated } = segment;
   const { incarnation } = ctx;
   const reply = {

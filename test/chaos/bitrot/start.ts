@@ -8,7 +8,7 @@ import { openDataDirectory } from '../../../storage-node/adapters/data-directory
 import { FileJournalDisk } from '../../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.ts';
 import { LevelStore } from '../../../storage-node/adapters/level-store.ts';
-import { mendStore } from '../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { repairStore } from '../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { EVERYTHING } from '../../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { readMarker } from '../../../storage-node/driver/journal-marker.ts';
 import type { FoundDisk } from '../../support/storage-cluster.ts';
@@ -26,13 +26,16 @@ export async function startFromFiles(directory: string): Promise<Started> {
   const { journalPath, storePath } = await openDataDirectory(directory, NODE);
   const disk = await FileJournalDisk.open(journalPath, 0);
   try {
-    const mended = await mendStore(storePath, { isExpected: !disk.isNew });
+    const repaired = await repairStore(storePath, { isExpected: !disk.isNew });
     const store = await LevelStore.open(storePath);
     try {
-      const state = await recoverJournal({ disk, crc32: nodeCrc32, sealer: null }, await readMarker(store));
+      const state = await recoverJournal(
+        { disk, crc32: nodeCrc32, encryptor: null },
+        await readMarker(store),
+      );
       const entries = await store.range(EVERYTHING);
-      const found = { entries, recovery: state.recovery, storeDoubts: mended.doubts };
-      const findings = [...mended.findings, ...state.recovery.findings];
+      const found = { entries, recovery: state.recovery, suspectRanges: repaired.doubts };
+      const findings = [...repaired.findings, ...state.recovery.findings];
       return { found, findings, name: nameOf(found) };
     } finally {
       await store.close();
@@ -42,7 +45,7 @@ export async function startFromFiles(directory: string): Promise<Started> {
   }
 }
 
-function nameOf({ entries, recovery, storeDoubts }: FoundDisk): string {
+function nameOf({ entries, recovery, suspectRanges }: FoundDisk): string {
   const hash = createHash('sha1');
   const add = (bytes: Uint8Array | string | null): void => {
     hash.update(`${bytes?.length ?? -1} `);
@@ -52,11 +55,11 @@ function nameOf({ entries, recovery, storeDoubts }: FoundDisk): string {
     add(key);
     add(value);
   }
-  for (const { gte, lt } of storeDoubts) {
+  for (const { gte, lt } of suspectRanges) {
     add(gte);
     add(lt);
   }
-  for (const [key, value] of [...recovery.guard].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [key, value] of [...recovery.hardState].sort(([a], [b]) => (a < b ? -1 : 1))) {
     add(key);
     add(value);
   }

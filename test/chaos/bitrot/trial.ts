@@ -102,8 +102,8 @@ class Trial {
     for (const point of points) {
       for (let pg = 0; pg < PG_COUNT; pg += 1) {
         const pages = Array.from({ length: PAGES_PER_PG }, (_, i) => pg * PAGES_PER_PG + i + 1);
-        const asked = pages.map((page) => [page]);
-        for (const some of mayRefuse ? asked : [pages])
+        const requested = pages.map((page) => [page]);
+        for (const some of mayRefuse ? requested : [pages])
           this.checkRead(volume.readPages(some, { ...point, pg }), mayRefuse);
       }
     }

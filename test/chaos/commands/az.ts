@@ -11,7 +11,7 @@ import {
   percentile,
   type Report,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { type Stage, zoneOf } from '../stage.ts';
@@ -78,7 +78,7 @@ export async function runZones(context: CommandContext, rounds: number): Promise
       `repaired: slowest client ${range(repairedMs)}; ${outcomeText(trials)}`,
     skipped: missing === null ? [] : [`zones cut from the network: ${missing}`],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), withoutZoneMs, readGapsMs, repairedMs, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), withoutZoneMs, readGapsMs, repairedMs, trials: trials.map(trialMetrics) },
   };
 }
 

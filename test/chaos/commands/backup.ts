@@ -16,11 +16,11 @@ import type { CommandContext, Report } from '../report.ts';
 const COMPUTES = ['compute-1', 'compute-2'] as const;
 const ACTS = ['kill', 'cut', 'backtrack', 'clone', 'kill', 'storage', 'vacuum', 'drop'] as const;
 const WRITERS = 3;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 interface Instant {
   /** VOLUME@TIME. */
-  readonly moment: string;
+  readonly pointInTime: string;
   readonly file: Buffer;
 }
 
@@ -36,13 +36,13 @@ export async function runBackups(context: CommandContext, rounds: number): Promi
       .play(rounds)
       .finally(() => cluster.destroy());
     const violations = cluster.crashes.map((crash) => `crashed: ${crash}`);
-    for (const { moment, file } of instants) {
-      context.console.progress(`restoring ${moment}`);
+    for (const { pointInTime, file } of instants) {
+      context.console.progress(`restoring ${pointInTime}`);
       const path = join(folder, 'restored');
-      const args = [MAIN, 'restore', environment.TIDEMARK_BACKUP, moment, '--file', path, '--force'];
+      const args = [MAIN, 'restore', environment.TIDEMARK_BACKUP, pointInTime, '--file', path, '--force'];
       await promisify(execFile)(process.execPath, args, { signal: context.signal }).then(
         async () =>
-          file.equals(await readFile(path)) || violations.push(`${moment} is restored as another file`),
+          file.equals(await readFile(path)) || violations.push(`${pointInTime} is restored as another file`),
         (error: Error) => violations.push(error.message),
       );
     }
@@ -106,8 +106,11 @@ class BackupStory {
     await sleep(300);
     // Every other one just before the act, where what was in memory is at stake.
     const atMs = fromMs + this.#random.below(this.#random.chance(0.5) ? 300 : Date.now() - fromMs);
-    const moment = `${volume}@${new Date(atMs).toISOString()}`;
-    this.#instants.push({ moment, file: await this.#insist('GET', `/-/volumes/${moment}/database`) });
+    const pointInTime = `${volume}@${new Date(atMs).toISOString()}`;
+    this.#instants.push({
+      pointInTime,
+      file: await this.#insist('GET', `/-/volumes/${pointInTime}/database`),
+    });
     if (act !== 'drop' || this.#volumes.length === 1) return;
     await this.#catchUp(volume);
     this.#volumes.splice(this.#volumes.indexOf(volume), 1);
@@ -144,7 +147,7 @@ class BackupStory {
   async #write(random: SeededRandom): Promise<void> {
     while (!this.#isOver) {
       const sql = `REPLACE INTO t VALUES (${random.below(500)}, randomblob(${random.below(1_000)}))`;
-      await this.#ask(random.pick(COMPUTES), 'POST', `/${random.pick(this.#volumes)}/`, {
+      await this.#request(random.pick(COMPUTES), 'POST', `/${random.pick(this.#volumes)}/`, {
         statements: [sql],
       }).catch(() => null);
       await sleep(20);
@@ -162,12 +165,12 @@ class BackupStory {
   }
 
   async #insist(method: string, path: string, body?: object, wanted = ''): Promise<Buffer> {
-    const untilMs = performance.now() + PATIENCE_MS;
+    const untilMs = performance.now() + TIMEOUT_MS;
     for (;;) {
       try {
-        const answer = await this.#ask(this.#random.pick(COMPUTES), method, path, body);
-        if (answer.includes(wanted)) return answer;
-        throw new Error(`${method} ${path}: ${answer}`);
+        const response = await this.#request(this.#random.pick(COMPUTES), method, path, body);
+        if (response.includes(wanted)) return response;
+        throw new Error(`${method} ${path}: ${response}`);
       } catch (error) {
         if (performance.now() > untilMs) throw error;
         await sleep(200, null, { signal: this.#context.signal });
@@ -175,10 +178,10 @@ class BackupStory {
     }
   }
 
-  async #ask(compute: string, method: string, path: string, body?: object): Promise<Buffer> {
+  async #request(compute: string, method: string, path: string, body?: object): Promise<Buffer> {
     const response = await fetch(this.#cluster.url(compute) + path, { method, body: JSON.stringify(body) });
-    const answer = Buffer.from(await response.arrayBuffer());
-    if (!response.ok) throw new Error(`${method} ${path}: ${answer}`);
-    return answer;
+    const reply = Buffer.from(await response.arrayBuffer());
+    if (!response.ok) throw new Error(`${method} ${path}: ${reply}`);
+    return reply;
   }
 }

@@ -6,7 +6,7 @@ import { Histogram } from '../../../bench/histogram.ts';
 import { writerOf } from '../operator.ts';
 import { Networks } from '../places/networks.ts';
 import { Probe } from '../probe.ts';
-import { type CommandContext, outcomeText, type Report, totals, trialFigures } from '../report.ts';
+import { type CommandContext, outcomeText, type Report, totals, trialMetrics } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { ALL } from '../stage.ts';
 import type { Trial } from '../trial.ts';
@@ -48,7 +48,7 @@ export async function runCutOff(context: CommandContext, rounds: number): Promis
       `${answers.asked} questions to them: ${answers.staleReads} stale, ${answers.lostWrites} lost; ${outcomeText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), pauseMs, answers, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), pauseMs, answers, trials: trials.map(trialMetrics) },
   };
 }
 
@@ -60,7 +60,7 @@ async function cutOff(trial: Trial, probe: Probe, networks: Networks, isUnplugge
   const cutAtMs = performance.now();
   if (isUnplugged) await networks.unplug(name);
   else await Promise.all(ALL.filter((other) => other !== name).map((other) => networks.cut(name, other)));
-  const asking = setInterval(() => probe.ask(url, 1), QUESTION_PAUSE_MS);
+  const requesting = setInterval(() => probe.ask(url, 1), QUESTION_PAUSE_MS);
   try {
     await writeAt(trial, urls.find((other) => other !== url) as string);
     const pauseMs = performance.now() - cutAtMs;
@@ -68,7 +68,7 @@ async function cutOff(trial: Trial, probe: Probe, networks: Networks, isUnplugge
     await stage.sleep(AFTERWARDS_MS);
     return pauseMs;
   } finally {
-    clearInterval(asking);
+    clearInterval(requesting);
   }
 }
 

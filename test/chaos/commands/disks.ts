@@ -14,7 +14,7 @@ import {
   type Report,
   recoveryText,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { COMPUTE_NODES } from '../stage.ts';
@@ -79,7 +79,7 @@ export async function runDisks(context: CommandContext, rounds: number): Promise
     summary: `rounds from seed ${context.seed} ${JSON.stringify(counts)}; ${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped,
     violations: violationsOf(trials),
-    figures: { ...totals(trials), scenes: counts, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), scenes: counts, trials: trials.map(trialMetrics) },
   };
 }
 

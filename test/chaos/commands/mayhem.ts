@@ -9,9 +9,9 @@ import {
   outcomeText,
   type Report,
   recoveryText,
-  tellTrial,
+  reportTrial,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runTrial, type TrialResult } from '../trial.ts';
 
@@ -49,7 +49,7 @@ export async function runMayhem(context: CommandContext, goals: MayhemGoals): Pr
     });
     trials.push(trial);
     const all = totals(trials);
-    tellTrial(
+    reportTrial(
       console,
       `seed ${seed}, ${all.kills} of ${goals.kills} kills, ${all.powerCuts} of ${powerCuts} power cuts`,
       trial,
@@ -61,7 +61,7 @@ export async function runMayhem(context: CommandContext, goals: MayhemGoals): Pr
     summary: `${all.kills} kills, ${all.pauses} pauses, ${all.powerCuts} power cuts in ${trials.length} rounds from seed ${context.seed}; ${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped,
     violations: trials.flatMap(({ seed, violations }) => violations.map((what) => `seed ${seed}: ${what}`)),
-    figures: { ...all, rounds: trials.map(trialFigures) },
+    figures: { ...all, rounds: trials.map(trialMetrics) },
   };
 }
 

@@ -14,7 +14,7 @@ import {
   type Report,
   recoveryText,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import type { Trial, TrialResult } from '../trial.ts';
@@ -80,7 +80,7 @@ export async function runMembers(context: CommandContext, rounds: number): Promi
       `${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), disturbances: counts, movesMs, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), disturbances: counts, movesMs, trials: trials.map(trialMetrics) },
   };
 }
 
@@ -107,7 +107,7 @@ async function move(trial: Trial, what: Move): Promise<number> {
   const { stage, random, urls, report } = trial;
   const { leaver, newcomer, way, disturbance } = what;
   stage.tell(`${disturbance}:`);
-  const ask = async (...words: string[]) => {
+  const request = async (...words: string[]) => {
     const { url } = await writerOf(urls);
     stage.tell(`node ${words.join(' ')}`);
     const end = await tidemark('node', ...words, '--url', url);
@@ -116,11 +116,11 @@ async function move(trial: Trial, what: Move): Promise<number> {
   };
   const words = way === 'replace' ? ['replace', leaver, newcomer] : ['drain', leaver];
   const startMs = performance.now();
-  const asked = ask(...words);
+  const requested = request(...words);
   await stage.sleep(50 + random.below(1_000));
-  if (disturbance === 'taken back') await ask(...words, way === 'replace' ? '--revert' : '--cancel');
+  if (disturbance === 'taken back') await request(...words, way === 'replace' ? '--revert' : '--cancel');
   else await disturb(trial, what);
-  let end = await asked;
+  let end = await requested;
   for (let attempt = 1; !end.isDone || disturbance === 'taken back'; attempt += 1) {
     if (attempt > ATTEMPTS) {
       report(`${leaver} could not be emptied in ${ATTEMPTS} attempts (${disturbance}): ${end.said}`);
@@ -128,14 +128,14 @@ async function move(trial: Trial, what: Move): Promise<number> {
     }
     await stage.heal();
     await stage.sleep(1_000);
-    end = await ask(...words);
+    end = await request(...words);
     if (end.isDone) break;
   }
   const tookMs = Math.round(performance.now() - startMs);
   await stage.heal();
   await becomesEmpty(trial, leaver);
   // It may take segments again.
-  await ask('drain', leaver, '--cancel');
+  await request('drain', leaver, '--cancel');
   return tookMs;
 }
 

@@ -12,7 +12,7 @@ import {
   type Report,
   recoveryText,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { ALL, COMPUTE_NODES, type ProcessName, type Stage, zoneOf } from '../stage.ts';
@@ -47,7 +47,7 @@ export async function runNetwork(context: CommandContext, rounds: number): Promi
     summary: `${trials.length === 0 ? 0 : rounds} rounds of cuts from seed ${context.seed} ${JSON.stringify(counts)}; ${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped: missing === null ? [] : [`all of it: ${missing}`],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), scenes: counts, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), scenes: counts, trials: trials.map(trialMetrics) },
   };
 }
 

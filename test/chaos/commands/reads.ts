@@ -5,7 +5,14 @@
  */
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
 import { writerOf } from '../operator.ts';
-import { type CommandContext, outcomeText, type Report, tellTrial, totals, trialFigures } from '../report.ts';
+import {
+  type CommandContext,
+  outcomeText,
+  type Report,
+  reportTrial,
+  totals,
+  trialMetrics,
+} from '../report.ts';
 import { violationsOf } from '../series.ts';
 import { COMPUTE_NODES, THIRD_COMPUTE_NODE } from '../stage.ts';
 import { runTrial, type Trial, type TrialResult } from '../trial.ts';
@@ -42,7 +49,7 @@ export async function runReads(context: CommandContext, reads: number): Promise<
       },
     });
     trials.push(result);
-    tellTrial(context.console, `seed ${seed}, ${totals(trials).reads} of ${reads} reads`, result);
+    reportTrial(context.console, `seed ${seed}, ${totals(trials).reads} of ${reads} reads`, result);
   }
   const all = totals(trials);
   return {
@@ -50,7 +57,7 @@ export async function runReads(context: CommandContext, reads: number): Promise<
     summary: `${inPeace} reads from three compute nodes in peace, ${all.reads - inPeace} under ${all.kills} kills, from seed ${context.seed}; ${outcomeText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
-    figures: { ...all, inPeace, rounds: trials.map(trialFigures) },
+    figures: { ...all, inPeace, rounds: trials.map(trialMetrics) },
   };
 }
 

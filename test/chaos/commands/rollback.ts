@@ -16,7 +16,7 @@ import {
   type Report,
   recoveryText,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { COMPUTE_NODES } from '../stage.ts';
@@ -33,34 +33,34 @@ const AGE_MS = 2_500;
 
 const HEALING_LIMIT_MS = 30_000;
 const FORGOTTEN = 'may have lost promised or acknowledged state';
-const MADE_GOOD = 'recovered lost state from peers';
+const REPAIRED = 'recovered lost state from peers';
 
-type Moment = (trial: Trial, victims: readonly StorageNodeName[]) => Promise<void>;
+type PointInTime = (trial: Trial, victims: readonly StorageNodeName[]) => Promise<void>;
 
 export async function runRollbacks(context: CommandContext, rounds: number): Promise<Report> {
   const counts: Record<string, number> = {};
   const healingMs: number[] = [];
-  const moments = [withLaggards, simply, withTakeOver, withAllRestarted, withOthersGone];
+  const pointsInTime = [withLaggards, simply, withTakeOver, withAllRestarted, withOthersGone];
   const trials = await runSeries(context, {
     rounds,
     roundsPerTrial: ROUNDS_PER_TRIAL,
     round: async (trial, round) => {
       const { stage, random } = trial;
       const victims = [...STORAGE_NODES].sort(() => random.next() - 0.5).slice(0, 1 + (round % 2));
-      const moment = moments[Math.floor(round / 2) % moments.length] as Moment;
-      const what = `${moment.name}, ${victims.length}`;
+      const pointInTime = pointsInTime[Math.floor(round / 2) % pointsInTime.length] as PointInTime;
+      const what = `${pointInTime.name}, ${victims.length}`;
       counts[what] = (counts[what] ?? 0) + 1;
       stage.tell(`${what}: images of ${victims.join(' ')}`);
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'take');
       for (const node of victims) await stage.start(node);
       await trial.recovered();
-      if (moment === withLaggards) await stage.pause(othersThan(victims).slice(0, 2));
+      if (pointInTime === withLaggards) await stage.pause(othersThan(victims).slice(0, 2));
       await stage.sleep(AGE_MS + random.below(1_500));
       await stage.kill(victims);
       for (const node of victims) await copy(trial, node, 'put back');
       stage.tell(`${victims.join(' ')} have their old disks`);
-      await moment(trial, victims);
+      await pointInTime(trial, victims);
       await stage.heal();
       await trial.recovered();
       healingMs.push(await areWhole(trial, victims));
@@ -73,7 +73,7 @@ export async function runRollbacks(context: CommandContext, rounds: number): Pro
     summary: `${rounds} rounds from seed ${context.seed} ${JSON.stringify(counts)}, whole again after p50 ${percentile(healingMs, 0.5)} ms, max ${Math.max(0, ...healingMs)} ms; ${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), moments: counts, healingMs, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), moments: counts, healingMs, trials: trials.map(trialMetrics) },
   };
 }
 
@@ -109,7 +109,7 @@ async function areWhole({ stage, report }: Trial, victims: readonly StorageNodeN
   for (;;) {
     const logs = await Promise.all(victims.map((node) => stage.cluster.log(node)));
     const tookMs = Math.round(performance.now() - startMs);
-    if (logs.every((log) => log.lastIndexOf(MADE_GOOD) >= log.lastIndexOf(FORGOTTEN))) return tookMs;
+    if (logs.every((log) => log.lastIndexOf(REPAIRED) >= log.lastIndexOf(FORGOTTEN))) return tookMs;
     if (tookMs > HEALING_LIMIT_MS) {
       report(`${victims.join(' and ')} have not made good within ${tookMs} ms what they had lost`);
       return tookMs;

@@ -5,8 +5,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
-import { Hammer, type PhaseFigures } from '../hammer.ts';
-import { type CommandContext, type Report, tellTrial, trialFigures } from '../report.ts';
+import { Hammer, type PhaseMetrics } from '../hammer.ts';
+import { type CommandContext, type Report, reportTrial, trialMetrics } from '../report.ts';
 import type { Stage } from '../stage.ts';
 import { runTrial } from '../trial.ts';
 
@@ -22,7 +22,7 @@ const MAX_GROWTH_MIB = 64;
 export async function runSlow(context: CommandContext, nodeCount: number, minutes: number): Promise<Report> {
   if (nodeCount < 1 || nodeCount > 2) throw new Error('--nodes takes 1 or 2: with more there is no quorum');
   const phaseMs = (minutes * 60_000) / 3;
-  let phases: readonly PhaseFigures[] = [];
+  let phases: readonly PhaseMetrics[] = [];
   let acknowledged = 0;
   let lost = 0;
   let slow: readonly StorageNodeName[] = [];
@@ -45,8 +45,8 @@ export async function runSlow(context: CommandContext, nodeCount: number, minute
         residentBytes(stage.cluster.pid('compute-1')),
       );
       const enter = (phase: string): void => {
-        const { phase: ended, ...figures } = hammer.enter(phase);
-        context.console.progress(`${ended}: ${JSON.stringify(figures)}`);
+        const { phase: ended, ...metrics } = hammer.enter(phase);
+        context.console.progress(`${ended}: ${JSON.stringify(metrics)}`);
       };
       try {
         await stage.sleep(WARM_UP_MS);
@@ -69,8 +69,8 @@ export async function runSlow(context: CommandContext, nodeCount: number, minute
       for (const what of shortcomings(phases)) report(what);
     },
   });
-  tellTrial(context.console, `slow nodes ${slow.join(' ')}`, trial);
-  const of = (name: string): PhaseFigures => phases.find(({ phase }) => phase === name) as PhaseFigures;
+  reportTrial(context.console, `slow nodes ${slow.join(' ')}`, trial);
+  const of = (name: string): PhaseMetrics => phases.find(({ phase }) => phase === name) as PhaseMetrics;
   const text = (name: string): string =>
     `${name} p50 ${of(name).p50Ms} ms, p99 ${of(name).p99Ms} ms, ${of(name).commitsPerSecond}/s, ${of(name).peakComputeMiB} MiB`;
   return {
@@ -78,12 +78,12 @@ export async function runSlow(context: CommandContext, nodeCount: number, minute
     summary: `${nodeCount} slow nodes (${slow.join(' ')}), ${CLIENTS} clients: ${['healthy', 'stopped', 'crawling'].map(text).join('; ')}; ${acknowledged} acknowledged, ${lost} lost`,
     skipped: [],
     violations: trial.violations,
-    figures: { phases, acknowledged, lost, trial: trialFigures(trial) },
+    figures: { phases, acknowledged, lost, trial: trialMetrics(trial) },
   };
 }
 
-function shortcomings(phases: readonly PhaseFigures[]): string[] {
-  const healthy = phases.find(({ phase }) => phase === 'healthy') as PhaseFigures;
+function shortcomings(phases: readonly PhaseMetrics[]): string[] {
+  const healthy = phases.find(({ phase }) => phase === 'healthy') as PhaseMetrics;
   return phases.flatMap((phase) => {
     const found: string[] = [];
     if (phase.failed > 0)

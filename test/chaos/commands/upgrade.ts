@@ -17,7 +17,7 @@ import {
   type Report,
   recoveryText,
   totals,
-  trialFigures,
+  trialMetrics,
 } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { ALL, type ProcessName } from '../stage.ts';
@@ -51,7 +51,7 @@ export async function runUpgrades(context: CommandContext, rounds: number): Prom
         `writes again after p50 ${pauses.p50Ms} ms, max ${pauses.maxMs} ms; ${outcomeText(trials)}; ${recoveryText(trials)}`,
       skipped: [],
       violations: violationsOf(trials),
-      figures: { ...totals(trials), exchanges: pauses, trials: trials.map(trialFigures) },
+      figures: { ...totals(trials), exchanges: pauses, trials: trials.map(trialMetrics) },
     };
   } finally {
     await rm(folder, { recursive: true, force: true });

@@ -12,8 +12,8 @@
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
 import { failOver, writerOf } from '../operator.ts';
 import { Networks } from '../places/networks.ts';
-import { Probe, type ProbeFigures } from '../probe.ts';
-import { type CommandContext, outcomeText, type Report, totals, trialFigures } from '../report.ts';
+import { Probe, type ProbeMetrics } from '../probe.ts';
+import { type CommandContext, outcomeText, type Report, totals, trialMetrics } from '../report.ts';
 import { runSeries, violationsOf } from '../series.ts';
 import { COMPUTE_NODES, type ComputeNodeName } from '../stage.ts';
 import type { Trial } from '../trial.ts';
@@ -21,7 +21,7 @@ import type { Trial } from '../trial.ts';
 /** Around the lease term, around the age at which a holder counts as gone, and far beyond. */
 const SLEEPS_MS = [200, 450, 600, 1_200, 1_700, 2_500, 4_000];
 const QUESTIONS = 20;
-const HAND_OVERS = 3;
+const PLANNED_FAILOVERS = 3;
 const ROUNDS_PER_TRIAL = 8;
 
 type Scene = (trial: Trial, probe: Probe, networks: Networks | null) => Promise<void>;
@@ -29,7 +29,7 @@ type Scene = (trial: Trial, probe: Probe, networks: Networks | null) => Promise<
 export async function runZombies(context: CommandContext, rounds: number): Promise<Report> {
   const missing = await Networks.missing();
   const scenes = missing === null ? [sleeper, succeeded, revenant, deaf] : [sleeper, succeeded, revenant];
-  const figures: ProbeFigures[] = [];
+  const metrics: ProbeMetrics[] = [];
   let probe: Probe | null = null;
   const trials = await runSeries(context, {
     rounds,
@@ -44,11 +44,11 @@ export async function runZombies(context: CommandContext, rounds: number): Promi
       await scene(trial, probe as Probe, networks);
     },
     conclude: async () => {
-      figures.push(await (probe as Probe).finish());
+      metrics.push(await (probe as Probe).finish());
     },
   });
-  const sum = (of: (figures: ProbeFigures) => number): number =>
-    figures.reduce((all, each) => all + of(each), 0);
+  const sum = (of: (metrics: ProbeMetrics) => number): number =>
+    metrics.reduce((all, each) => all + of(each), 0);
   const answers = {
     asked: sum((each) => each.asked),
     answered: sum((each) => each.answered),
@@ -65,7 +65,7 @@ export async function runZombies(context: CommandContext, rounds: number): Promi
       `${answers.lostWrites} lost, ${answers.refused} refused; ${outcomeText(trials)}`,
     skipped: missing === null ? [] : [`deaf writers: ${missing}`],
     violations: violationsOf(trials),
-    figures: { ...totals(trials), answers, trials: trials.map(trialFigures) },
+    figures: { ...totals(trials), answers, trials: trials.map(trialMetrics) },
   };
 }
 
@@ -86,7 +86,7 @@ async function sleeper({ stage, random, urls }: Trial, probe: Probe): Promise<vo
 }
 
 async function succeeded({ stage, random, urls }: Trial, probe: Probe): Promise<void> {
-  for (let i = 0; i < HAND_OVERS; i += 1) {
+  for (let i = 0; i < PLANNED_FAILOVERS; i += 1) {
     const { name, url } = await writerOf(urls);
     probe.ask(url, 2);
     stage.tell(`${name} hands over`);

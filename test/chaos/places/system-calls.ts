@@ -59,14 +59,14 @@ export class FailingCalls {
     for (const file of files) args.push('-P', file);
     const strace = spawn('strace', args, { stdio: ['ignore', 'ignore', 'pipe'] });
     const failing = new FailingCalls(strace, directory);
-    let said = '';
+    let output = '';
     strace.stderr.on('data', (chunk: Buffer) => {
-      said += chunk.toString();
+      output += chunk.toString();
     });
-    for (let waitedMs = 0; !said.includes('attached'); waitedMs += 10) {
+    for (let waitedMs = 0; !output.includes('attached'); waitedMs += 10) {
       if (strace.exitCode !== null || waitedMs > 5_000) {
         await failing.stop();
-        throw new Error(`strace does not attach: ${said.trim()}`);
+        throw new Error(`strace does not attach: ${output.trim()}`);
       }
       await sleep(10);
     }

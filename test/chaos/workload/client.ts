@@ -11,8 +11,8 @@ import { WsConnection } from '../../../bench/drivers/ws.ts';
 import type { HistoryRecorder, Isolation, OpenTransaction, Outcome } from '../../checkers/history.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection, codeOf, isRefusal } from './connection.ts';
-import { answered, IMPOSSIBLE, statementsOf, type Wish } from './objects.ts';
-import { type Numbers, Wishes } from './wishes.ts';
+import { answered, IMPOSSIBLE, statementsOf, type PlannedRequest } from './objects.ts';
+import { type Numbers, RequestPlanner } from './wishes.ts';
 
 /** Longer than a paused process or a missing quorum explains. */
 const SLOW_MS = 7_000;
@@ -38,7 +38,7 @@ export interface ClientOptions {
 
 abstract class WorkloadClient {
   protected readonly options: ClientOptions;
-  protected readonly wishes: Wishes;
+  protected readonly wishes: RequestPlanner;
   readonly #connections: readonly Connection[];
   #turn: number;
   /** Highest LSN it was told: its session's token. */
@@ -49,7 +49,7 @@ abstract class WorkloadClient {
   constructor(options: ClientOptions) {
     this.options = options;
     const { urls, usesSockets, random, numbers, name } = options;
-    this.wishes = new Wishes(random, numbers, name);
+    this.wishes = new RequestPlanner(random, numbers, name);
     this.#connections = urls.map(
       (url) => new Connection({ url: usesSockets ? url.replace(/^http/, 'ws') : url }),
     );
@@ -109,31 +109,31 @@ abstract class WorkloadClient {
 
   /** All in one request. */
   protected async inBatch(
-    wishes: readonly Wish[],
+    planner: readonly PlannedRequest[],
     mode: 'read' | 'write',
     { noted, connection, last }: { noted: OpenTransaction; connection: Connection; last?: InStatement },
   ): Promise<Outcome> {
-    const statements = wishes.map(statementsOf);
+    const statements = planner.map(statementsOf);
     const all = last === undefined ? statements.flat() : [...statements.flat(), last];
     let results: readonly ResultSet[];
     try {
       results = await connection.within(connection.db.batch(all, mode));
     } catch (error) {
-      for (const wish of wishes) if (wish.kind === 'write') noted.did(wish.operation);
+      for (const planned of planner) if (planned.kind === 'write') noted.did(planned.operation);
       throw error;
     }
     let next = 0;
-    for (const [place, wish] of wishes.entries()) {
+    for (const [place, planned] of planner.entries()) {
       next += statements[place]?.length ?? 0;
-      if (wish.kind === 'write') noted.did(wish.operation);
-      else if (wish.kind === 'read') noted.did(answered(wish.wanted, results[next - 1] as ResultSet));
+      if (planned.kind === 'write') noted.did(planned.operation);
+      else if (planned.kind === 'read') noted.did(answered(planned.wanted, results[next - 1] as ResultSet));
     }
     return 'ok';
   }
 
   /** One statement after the other, each in a request of its own. */
   protected async stepByStep(
-    wishes: readonly Wish[],
+    planner: readonly PlannedRequest[],
     mode: 'read' | 'write' | 'deferred',
     { noted, connection, isTaken }: { noted: OpenTransaction; connection: Connection; isTaken: boolean },
   ): Promise<Outcome> {
@@ -141,12 +141,12 @@ abstract class WorkloadClient {
     let transaction: Transaction | null = null;
     try {
       transaction = await connection.within(connection.db.transaction(mode));
-      for (const wish of wishes) {
-        if (wish.kind === 'write') noted.did(wish.operation);
+      for (const planned of planner) {
+        if (planned.kind === 'write') noted.did(planned.operation);
         let result: ResultSet | null = null;
-        for (const statement of statementsOf(wish))
+        for (const statement of statementsOf(planned))
           result = await connection.within(transaction.execute(statement));
-        if (wish.kind === 'read') noted.did(answered(wish.wanted, result as ResultSet));
+        if (planned.kind === 'read') noted.did(answered(planned.wanted, result as ResultSet));
         if (this.options.random.chance(0.1)) await sleep(this.options.random.below(30));
       }
       if (!isTaken) {
@@ -205,9 +205,9 @@ export class Writer extends WorkloadClient {
 
   /** Without a transaction around it. */
   async #alone(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
-    const wish = this.wishes.change();
-    noted.did(wish.operation);
-    for (const statement of statementsOf(wish)) await connection.within(connection.db.execute(statement));
+    const planned = this.wishes.change();
+    noted.did(planned.operation);
+    for (const statement of statementsOf(planned)) await connection.within(connection.db.execute(statement));
     return 'ok';
   }
 }
@@ -230,9 +230,9 @@ export class Reader extends WorkloadClient {
   }
 
   async #alone(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
-    const wish = this.wishes.look();
-    const [statement] = statementsOf(wish) as [InStatement];
-    noted.did(answered(wish.wanted, await connection.within(connection.db.execute(statement))));
+    const planned = this.wishes.look();
+    const [statement] = statementsOf(planned) as [InStatement];
+    noted.did(answered(planned.wanted, await connection.within(connection.db.execute(statement))));
     return 'ok';
   }
 }
@@ -251,14 +251,14 @@ export class EagerReader extends WorkloadClient {
 
   protected act(): Promise<void> {
     return this.transaction('strong', async (noted, connection) => {
-      const wish = this.wishes.look();
-      const [statement] = statementsOf(wish) as [InStatement];
-      noted.did(answered(wish.wanted, await connection.within(this.#ask(connection.url, statement))));
+      const planned = this.wishes.look();
+      const [statement] = statementsOf(planned) as [InStatement];
+      noted.did(answered(planned.wanted, await connection.within(this.#request(connection.url, statement))));
       return 'ok';
     });
   }
 
-  async #ask(httpOrigin: string, statement: InStatement): Promise<ResultSet> {
+  async #request(httpOrigin: string, statement: InStatement): Promise<ResultSet> {
     const socket =
       this.#sockets.get(httpOrigin) ??
       (await WsConnection.open({ httpOrigin, volume: 'main', authToken: null }));
@@ -270,7 +270,7 @@ export class EagerReader extends WorkloadClient {
       args: Object.values(args).map((value) => ({ type: 'text', value })),
       want_rows: true,
     };
-    const answer = await socket
+    const response = await socket
       .request(JSON.stringify({ type: 'execute', stream_id: 1, stmt }))
       .catch((error: unknown) => {
         socket.close();
@@ -278,7 +278,7 @@ export class EagerReader extends WorkloadClient {
       });
     if (this.#sockets.has(httpOrigin)) socket.close();
     else this.#sockets.set(httpOrigin, socket);
-    const { cols, rows } = JSON.parse(answer).response.result as {
+    const { cols, rows } = JSON.parse(response).response.result as {
       cols: { name: string }[];
       rows: { value?: string }[][];
     };

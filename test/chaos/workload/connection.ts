@@ -9,7 +9,7 @@ import type { Isolation } from '../../checkers/history.ts';
 const REQUEST_TIMEOUT_MS = 12_000;
 
 /** Nothing was answered within the limit. */
-export class NoAnswerError extends Error {
+export class NoResponseError extends Error {
   override readonly name = 'TimeoutError';
 }
 
@@ -51,14 +51,14 @@ export class Connection {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
       const timeoutMs = this.#options.timeoutMs ?? REQUEST_TIMEOUT_MS;
-      timer = setTimeout(() => reject(new NoAnswerError(`no answer in ${timeoutMs} ms`)), timeoutMs);
+      timer = setTimeout(() => reject(new NoResponseError(`no answer in ${timeoutMs} ms`)), timeoutMs);
     });
     try {
       return await Promise.race([call, late]);
     } catch (error) {
       // The loser of the race is nobody's any more.
       call.catch(() => undefined);
-      if (error instanceof NoAnswerError) this.#reopen();
+      if (error instanceof NoResponseError) this.#reopen();
       throw error;
     } finally {
       clearTimeout(timer);

@@ -27,9 +27,9 @@ export const SCHEMA: readonly string[] = [
 /** Breaks a constraint, whatever the state. */
 export const IMPOSSIBLE: InStatement = `INSERT INTO account VALUES (${ACCOUNTS[0]}, 0)`;
 
-type WriteWish = Extract<MicroOperation, { kind: 'append' | 'write' | 'transfer' }>;
+type PlannedWrite = Extract<MicroOperation, { kind: 'append' | 'write' | 'transfer' }>;
 
-export type ReadWish =
+export type PlannedRead =
   | { readonly kind: 'read-list'; readonly key: string }
   | { readonly kind: 'read-register'; readonly key: string }
   | { readonly kind: 'read-accounts' };
@@ -38,19 +38,19 @@ export type ReadWish =
  * An operation before it is performed. `none` changes what no checker looks at, but SQLite's integrity check
  * does.
  */
-export type Wish =
-  | { readonly kind: 'write'; readonly operation: WriteWish; readonly bodyBytes: number }
-  | { readonly kind: 'read'; readonly wanted: ReadWish }
+export type PlannedRequest =
+  | { readonly kind: 'write'; readonly operation: PlannedWrite; readonly bodyBytes: number }
+  | { readonly kind: 'read'; readonly wanted: PlannedRead }
   | { readonly kind: 'none'; readonly statement: InStatement };
 
 export function isTextList(key: string): boolean {
   return key.startsWith('text');
 }
 
-export function statementsOf(wish: Wish): InStatement[] {
-  if (wish.kind === 'none') return [wish.statement];
-  if (wish.kind === 'read') return [readStatement(wish.wanted)];
-  const { operation, bodyBytes } = wish;
+export function statementsOf(planned: PlannedRequest): InStatement[] {
+  if (planned.kind === 'none') return [planned.statement];
+  if (planned.kind === 'read') return [readStatement(planned.wanted)];
+  const { operation, bodyBytes } = planned;
   switch (operation.kind) {
     case 'append': {
       const { key, element } = operation;
@@ -79,7 +79,7 @@ export function statementsOf(wish: Wish): InStatement[] {
   }
 }
 
-function readStatement(wanted: ReadWish): InStatement {
+function readStatement(wanted: PlannedRead): InStatement {
   switch (wanted.kind) {
     case 'read-list': {
       const sql = isTextList(wanted.key)
@@ -95,7 +95,7 @@ function readStatement(wanted: ReadWish): InStatement {
 }
 
 /** The last of its statements' answers. */
-export function answered(wanted: ReadWish, { rows }: ResultSet): MicroOperation {
+export function answered(wanted: PlannedRead, { rows }: ResultSet): MicroOperation {
   switch (wanted.kind) {
     case 'read-list':
       return { ...wanted, elements: elementsIn(rows[0]?.elements) };

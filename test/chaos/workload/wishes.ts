@@ -3,7 +3,7 @@
  * values are used once.
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { ACCOUNTS, type ReadWish, type Wish } from './objects.ts';
+import { ACCOUNTS, type PlannedRead, type PlannedRequest } from './objects.ts';
 
 const LISTS_ALIVE = 6;
 const ELEMENTS_PER_LIST = 40;
@@ -12,8 +12,8 @@ const REGISTERS = 4;
 const LARGE_BODY_BYTES = 20_000;
 const SMALL_BODY_BYTES = 400;
 
-export type ReadingWish = Extract<Wish, { kind: 'read' }>;
-export type WritingWish = Extract<Wish, { kind: 'write' }>;
+export type PlannedReading = Extract<PlannedRequest, { kind: 'read' }>;
+export type PlannedWriting = Extract<PlannedRequest, { kind: 'write' }>;
 
 /** Shared by the clients of one workload. */
 export class Numbers {
@@ -30,7 +30,7 @@ export class Numbers {
   }
 }
 
-export class Wishes {
+export class RequestPlanner {
   readonly #random: SeededRandom;
   readonly #numbers: Numbers;
   readonly #client: string;
@@ -42,25 +42,25 @@ export class Wishes {
   }
 
   /** A transaction that writes, and looks at some of what it changes. */
-  changes(): Wish[] {
+  changes(): PlannedRequest[] {
     const random = this.#random;
-    const wishes: Wish[] = [];
+    const planner: PlannedRequest[] = [];
     const parts = 1 + random.below(4);
     for (let part = 0; part < parts; part += 1) {
-      if (random.chance(0.35)) wishes.push(this.look());
-      wishes.push(...this.#change());
+      if (random.chance(0.35)) planner.push(this.look());
+      planner.push(...this.#change());
     }
-    if (random.chance(0.3)) wishes.push(this.look());
-    if (random.chance(0.4)) wishes.push(this.#scratch());
-    return wishes;
+    if (random.chance(0.3)) planner.push(this.look());
+    if (random.chance(0.4)) planner.push(this.#scratch());
+    return planner;
   }
 
   /** One statement. */
-  change(): WritingWish {
+  change(): PlannedWriting {
     return this.#random.chance(0.5) ? this.#append() : this.#write(this.#register());
   }
 
-  look(): ReadingWish {
+  look(): PlannedReading {
     const random = this.#random;
     const kind = random.below(10);
     if (kind < 5) return read({ kind: 'read-list', key: this.#list() });
@@ -68,11 +68,11 @@ export class Wishes {
     return read({ kind: 'read-accounts' });
   }
 
-  looks(): ReadingWish[] {
+  looks(): PlannedReading[] {
     return Array.from({ length: 2 + this.#random.below(4) }, () => this.look());
   }
 
-  #change(): Wish[] {
+  #change(): PlannedRequest[] {
     const random = this.#random;
     const kind = random.below(10);
     if (kind < 4) return [this.#append()];
@@ -88,13 +88,13 @@ export class Wishes {
     return [{ kind: 'write', operation, bodyBytes: 0 }, this.#append()];
   }
 
-  #append(): WritingWish {
+  #append(): PlannedWriting {
     const bodyBytes = this.#random.chance(0.03) ? LARGE_BODY_BYTES : this.#random.below(SMALL_BODY_BYTES);
     const operation = { kind: 'append', key: this.#list(), element: this.#numbers.next() } as const;
     return { kind: 'write', operation, bodyBytes };
   }
 
-  #write(key: string): WritingWish {
+  #write(key: string): PlannedWriting {
     return { kind: 'write', operation: { kind: 'write', key, value: this.#numbers.next() }, bodyBytes: 0 };
   }
 
@@ -107,7 +107,7 @@ export class Wishes {
     return `register-${this.#random.below(REGISTERS)}`;
   }
 
-  #scratch(): Wish {
+  #scratch(): PlannedRequest {
     const random = this.#random;
     const statement = random.chance(0.2)
       ? { sql: 'DELETE FROM scratch WHERE client = ? AND id % 3 = 0', args: [this.#client] }
@@ -119,6 +119,6 @@ export class Wishes {
   }
 }
 
-function read(wanted: ReadWish): ReadingWish {
+function read(wanted: PlannedRead): PlannedReading {
   return { kind: 'read', wanted };
 }

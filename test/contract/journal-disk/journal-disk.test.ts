@@ -27,7 +27,7 @@ function suite(name: string, subject: () => Subject): void {
       const disk = await subject().open();
       expect(disk).toMatchObject({ ringBytes: RING_BYTES, isNew: true });
       expect((await disk.readRing(0, RING_BYTES)).every((byte) => byte === 0)).toBe(true);
-      expect(await disk.readGuard('guard-a')).toBeNull();
+      expect(await disk.readHardState('guard-a')).toBeNull();
       await disk.close();
     });
 
@@ -46,12 +46,12 @@ function suite(name: string, subject: () => Subject): void {
     it('replaces guard copies whole and apart', async () => {
       const { open, reopen } = subject();
       let disk = await open();
-      await disk.replaceGuard('guard-a', Uint8Array.of(1, 2, 3));
-      await disk.replaceGuard('guard-b', Uint8Array.of(4));
-      await disk.replaceGuard('guard-a', Uint8Array.of(5));
+      await disk.replaceHardState('guard-a', Uint8Array.of(1, 2, 3));
+      await disk.replaceHardState('guard-b', Uint8Array.of(4));
+      await disk.replaceHardState('guard-a', Uint8Array.of(5));
       disk = await reopen(disk);
-      expect([...((await disk.readGuard('guard-a')) ?? [])]).toEqual([5]);
-      expect([...((await disk.readGuard('guard-b')) ?? [])]).toEqual([4]);
+      expect([...((await disk.readHardState('guard-a')) ?? [])]).toEqual([5]);
+      expect([...((await disk.readHardState('guard-b')) ?? [])]).toEqual([4]);
       await disk.close();
     });
   });
@@ -108,7 +108,9 @@ describe('journal on files', () => {
     const directory = join(root, 'closed');
     const disk = await FileJournalDisk.open(directory, RING_BYTES);
     await rm(directory, { recursive: true });
-    await expect(disk.replaceGuard('guard-a', new Uint8Array(1))).rejects.toMatchObject({ code: 'IO_ERROR' });
+    await expect(disk.replaceHardState('guard-a', new Uint8Array(1))).rejects.toMatchObject({
+      code: 'IO_ERROR',
+    });
     await expect(disk.readRing(RING_BYTES, SECTOR_BYTES)).rejects.toMatchObject({ code: 'IO_ERROR' });
     await disk.close();
   });

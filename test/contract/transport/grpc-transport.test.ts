@@ -13,7 +13,7 @@ import { MIB } from '../../../src/base/limits.ts';
 import { ProcessLevel } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import {
-  type Answer,
+  type Reply,
   appendReply,
   appendRequest,
   EPOCH,
@@ -29,12 +29,12 @@ interface GrpcUnderTest extends TransportUnderTest {
   server(): StorageNodeServer;
 }
 
-async function startGrpc(answer: Answer): Promise<GrpcUnderTest> {
+async function startGrpc(response: Reply): Promise<GrpcUnderTest> {
   let abandoned = 0;
   const listen = async (address: string): Promise<StorageNodeServer> => {
     const handlers = {
       onRequest: (id, request) => {
-        const body = answer(request.method, request.body);
+        const body = response(request.method, request.body);
         if (body !== undefined) server.reply(id, { method: request.method, body } as OutgoingReply);
       },
       onAbandoned: () => void abandoned++,

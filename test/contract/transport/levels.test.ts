@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { GrpcStorageNodeClient } from '../../../src/adapters/grpc/client.ts';
 import { type OutgoingReply, StorageNodeServer } from '../../../src/adapters/grpc/server.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
-import { ProcessLevel, type Told } from '../../../src/level/process-level.ts';
+import { ProcessLevel, type Completion } from '../../../src/level/process-level.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { appendReply, appendRequest, StreamLog } from './transport-suite.ts';
 
@@ -51,7 +51,7 @@ describe('levels between processes', () => {
   it.each(['call', 'stream'] as const)(
     'a node takes nothing in before its disk has the level: %s',
     async (way) => {
-      const keeping: Told[] = [];
+      const keeping: Completion[] = [];
       const own = new ProcessLevel({ who: 'node', highest: NEXT, keep: (_, then) => keeping.push(then) });
       const { server, seen } = await startNode(own);
       const client = connect(server.address, knows(NEXT, NEXT));
@@ -92,8 +92,8 @@ describe('levels between processes', () => {
 
   it('an older process is not served, and told why', async () => {
     const { server, seen } = await startNode(knows(NEXT, NEXT, 'node'));
-    const asked = connect(server.address, knows(FIRST)).call('registerList', LIST, OPTIONS);
-    await expect(asked).rejects.toSatisfy(
+    const requested = connect(server.address, knows(FIRST)).call('registerList', LIST, OPTIONS);
+    await expect(requested).rejects.toSatisfy(
       (error) =>
         isTidemarkError(error, 'WRONG_FORMAT') &&
         error.message.includes('compute node c supports only level 1') &&

@@ -22,10 +22,10 @@ async function start(): Promise<GrpcStorageNodeClient> {
 
 it('says how far it is, as the reason why it cannot be reached', async () => {
   const client = await start();
-  const asked = client
+  const requested = client
     .call('status', { clusterId: '' }, { timeoutMs: 5_000 })
     .catch((error: unknown) => error);
-  const error = (await asked) as TidemarkError;
+  const error = (await requested) as TidemarkError;
   expect(error).toMatchObject({
     code: 'UNAVAILABLE',
     message: 'storage node az1-a: it is starting, 40 % of its store has been read',

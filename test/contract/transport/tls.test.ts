@@ -79,7 +79,7 @@ describe.each([
     );
     onTestFinished(listener.close);
     const secret = async () => 'known to both';
-    listener.open({ life: 'holder', secret, serve: () => undefined, logger: silentLogger });
+    listener.open({ incarnation: 'holder', secret, serve: () => undefined, logger: silentLogger });
     const url = listener.url.replace('https:', 'http:');
     const link = dialBy(secret, await tlsOf(from), silentLogger)({ computeId: 'holder', url });
     if (refusal === null) (await link).close();
@@ -103,31 +103,31 @@ async function serve(tls: Tls) {
   return { url: `https://127.0.0.1:${port}`, port, server, close };
 }
 
-async function ask(url: string, agent: ReturnType<typeof pinnedAgent>) {
+async function request(url: string, agent: ReturnType<typeof pinnedAgent>) {
   const [response] = (await once(get(url, { agent }), 'response')) as [IncomingMessage];
   const socket = response.socket as TLSSocket;
   const shown = socket.getPeerCertificate().subject?.CN;
   return { shown, isResumed: socket.isSessionReused(), answer: await text(response) };
 }
 
-const asMember = async (url: string) => ask(url, new PeerAgents(await opened(member)).for(new URL(url)));
+const asMember = async (url: string) => request(url, new PeerAgents(await opened(member)).for(new URL(url)));
 
 it('a client without a certificate is no member, also in a resumed session', async () => {
   const { url } = await serve(await opened(member));
   const agent = new Agent({ ca: ca.cert });
   const answer = expect.stringContaining('none was presented');
-  expect(await ask(url, agent)).toMatchObject({ isResumed: false, answer });
-  expect(await ask(url, agent)).toMatchObject({ isResumed: true, answer });
+  expect(await request(url, agent)).toMatchObject({ isResumed: false, answer });
+  expect(await request(url, agent)).toMatchObject({ isResumed: true, answer });
 });
 
 it("clients are shown the public certificate, processes the cluster's", async () => {
   const { own: forClients } = writeTlsFiles(folder(), signedBy(otherCa, 'public'), []);
   const tls = await opened({ ...member, forClients });
   const { url } = await serve(tls);
-  expect(await ask(url, new Agent({ ca: otherCa.cert }))).toMatchObject({ shown: 'public' });
+  expect(await request(url, new Agent({ ca: otherCa.cert }))).toMatchObject({ shown: 'public' });
   expect(await asMember(url)).toMatchObject({ shown: 'node', answer: 'member' });
-  expect(await ask(url, pinnedAgent(tls))).toMatchObject({ shown: 'public' });
-  await expect(ask(url, pinnedAgent(await opened(member)))).rejects.toThrow(/certificate/);
+  expect(await request(url, pinnedAgent(tls))).toMatchObject({ shown: 'public' });
+  await expect(request(url, pinnedAgent(await opened(member)))).rejects.toThrow(/certificate/);
 });
 
 it('a connection that says nothing does not hold up the end', async () => {
@@ -166,10 +166,10 @@ it('a CA that was taken out of the file admits nobody any more', async () => {
   const tls = await opened(writeTlsFiles(directory, signedBy(ca), [ca, otherCa]));
   const { url } = await serve(tls);
   const agent = new Agent({ ca: ca.cert, ...signedBy(otherCa) });
-  expect((await ask(url, agent)).answer).toBe('member');
+  expect((await request(url, agent)).answer).toBe('member');
   writeTlsFiles(directory, signedBy(ca), [ca]);
   await tls.reload();
-  expect((await ask(url, agent)).answer).toContain('only certificates');
+  expect((await request(url, agent)).answer).toContain('only certificates');
 });
 
 it('warns of a certificate near its end, and of plain ports beyond loopback', async () => {

@@ -12,7 +12,7 @@ import type { StorageNodeMethod, StorageNodeMethods, StreamMethod } from '../../
 import type { ReadPagesReply } from '../../../src/messages/pages.ts';
 
 /** Answers a request; undefined: never answers it. */
-export type Answer = <M extends StorageNodeMethod>(
+export type Reply = <M extends StorageNodeMethod>(
   method: M,
   request: StorageNodeMethods[M]['request'],
 ) => StorageNodeMethods[StorageNodeMethod]['reply'] | undefined;
@@ -105,11 +105,11 @@ export class StreamLog<M extends StreamMethod> implements StreamHandlers<M> {
   }
 }
 
-export function transportSuite(name: string, start: (answer: Answer) => Promise<TransportUnderTest>): void {
+export function transportSuite(name: string, start: (response: Reply) => Promise<TransportUnderTest>): void {
   describe(`transport: ${name}`, () => {
     let transport: TransportUnderTest | null = null;
-    const open = async (answer: Answer): Promise<TransportUnderTest> => {
-      transport = await start(answer);
+    const open = async (response: Reply): Promise<TransportUnderTest> => {
+      transport = await start(response);
       return transport;
     };
     afterEach(async () => {

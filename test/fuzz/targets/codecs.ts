@@ -22,7 +22,7 @@ import {
 } from '../../../src/register/codec.ts';
 import { REGISTER_FORMAT } from '../../../src/register/values.ts';
 import { decodeOps, encodeOps } from '../../../storage-node/adapters/journal-entry.ts';
-import { decodeGuard, encodeGuard } from '../../../storage-node/adapters/hard-state.ts';
+import { decodeHardState, encodeHardState } from '../../../storage-node/adapters/hard-state.ts';
 import { parseGarbageKey, parseKey, parsePageKey, SegmentKeys } from '../../../storage-node/core/api/keys.ts';
 import {
   decodeEpoch,
@@ -122,7 +122,7 @@ const CODECS: readonly Codec[] = [
   { sample: (random) => encodeOps(durableOps(random)).slice(), decode: decodeOps },
   {
     sample: (random) =>
-      encodeGuard(
+      encodeHardState(
         {
           generation: random.below(99),
           through: random.below(9_999),
@@ -133,7 +133,7 @@ const CODECS: readonly Codec[] = [
         },
         nodeCrc32,
       ),
-    decode: (bytes) => decodeGuard(bytes, nodeCrc32),
+    decode: (bytes) => decodeHardState(bytes, nodeCrc32),
   },
   {
     sample: (random) => packStrict([1, 'two', [null, true], noise(random, 9), 2 ** 40]),

@@ -13,14 +13,14 @@ import type { Target } from '../target.ts';
 
 const PAGES = 6;
 /** A cluster and its volume live for so many inputs: then others with a history of their own take over. */
-const INPUTS_PER_LIFE = 300;
+const INPUTS_PER_INSTANCE = 300;
 const LIMITS: Partial<CoreLimits> = {
   roundRecords: 12,
   roundAgeMs: 100,
   chainRecords: 4,
   pageCacheBytes: 3 * 4096,
   collectIntervalMs: 100,
-  roundsRemembered: 5,
+  cachedRounds: 5,
 };
 
 export const core: Target = {
@@ -31,7 +31,7 @@ export const core: Target = {
     let life = new Life();
     return {
       input: (random) => {
-        if (life.inputs >= INPUTS_PER_LIFE) {
+        if (life.inputs >= INPUTS_PER_INSTANCE) {
           life.check();
           life = new Life();
         }

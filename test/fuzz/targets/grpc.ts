@@ -50,7 +50,7 @@ export const grpc: Target = {
       },
       check: async () => {
         if (node.failure() !== null) throw node.failure();
-        await answersStatus(client);
+        await respondsToStatus(client);
       },
       close: async () => {
         client.close();
@@ -79,7 +79,7 @@ async function startNode() {
       memoryBytes: 0,
       journalWrites: { count: 0, micros: 0 },
       disk: null,
-      diskRoom: 'enough',
+      freeSpace: 'enough',
       noteWritten: () => undefined,
     },
     peer: () => null,
@@ -143,7 +143,7 @@ function exchange(client: Client, { method, bytes }: WireRequest, random: Seeded
   });
 }
 
-function answersStatus(client: Client): Promise<void> {
+function respondsToStatus(client: Client): Promise<void> {
   const { path, requestSerialize } = methodDefinition('status');
   const deadline = Date.now() + CALL_TIMEOUT_MS;
   return new Promise((resolve, reject) => {

@@ -22,7 +22,7 @@ import { clientMessageBytes, cursorBytes, pipelineBytes } from '../../support/pr
 import { mutateBytes, mutateJson, noise } from '../mutate.ts';
 import type { OpenTarget, Target } from '../target.ts';
 
-const ANSWER_TIMEOUT_MS = 10_000;
+const RESPONSE_TIMEOUT_MS = 10_000;
 const SQLS = [
   'SELECT 1',
   'SELECT ?, :a',
@@ -174,12 +174,12 @@ async function httpExchange({ url, errors }: FuzzedServer, random: SeededRandom)
     method,
     headers: { 'content-type': random.chance(0.9) ? 'application/json' : 'text/plain' },
     ...(method === 'GET' ? {} : { body: new Uint8Array(body) }),
-    signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS),
+    signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
   });
-  const answer = await response.text();
+  const reply = await response.text();
   if (response.status >= 500 && response.status !== 503) {
     throw new Error(
-      `${method} ${path} gave ${response.status}: ${errors.at(-1) ?? answer.slice(0, 200)}; ${text.slice(0, 500)}`,
+      `${method} ${path} gave ${response.status}: ${errors.at(-1) ?? reply.slice(0, 200)}; ${text.slice(0, 500)}`,
     );
   }
 }
@@ -199,7 +199,7 @@ function rawExchange({ url }: FuzzedServer, random: SeededRandom): Promise<void>
     const timer = setTimeout(() => {
       socket.destroy();
       reject(new Error('neither an answer nor an end'));
-    }, ANSWER_TIMEOUT_MS);
+    }, RESPONSE_TIMEOUT_MS);
     socket.on('connect', () => socket.end(bytes));
     socket.on('data', () => {});
     socket.on('error', () => {});
@@ -219,7 +219,7 @@ function wsExchange({ wsUrl }: FuzzedServer, random: SeededRandom): Promise<void
     const timer = setTimeout(() => {
       socket.terminate();
       reject(new Error('the connection did not end'));
-    }, ANSWER_TIMEOUT_MS);
+    }, RESPONSE_TIMEOUT_MS);
     socket.on('open', () => {
       for (const message of messages) socket.send(message);
       if (random.chance(0.2)) socket.terminate();

@@ -115,7 +115,7 @@ class Surface implements OpenTarget {
         .split('\n')
         .filter((line) => /unexpectedly|a bug/.test(line));
       deepStrictEqual(bugs, [], `${node} logged ${bugs[0]}`);
-      ok(/^tidemark_request_exceptions_total 0$/m.test(await this.#ask('/metrics', undefined, node)));
+      ok(/^tidemark_request_exceptions_total 0$/m.test(await this.#request('/metrics', undefined, node)));
     }
     deepStrictEqual(this.#cluster.crashes, []);
     deepStrictEqual(await this.#readProtectedState(), this.#protectedState);
@@ -128,12 +128,12 @@ class Surface implements OpenTarget {
   }
 
   async #prepare(): Promise<void> {
-    for (const name of ['vault', 'mine', 'scratch']) await this.#ask('/-/volumes', { name });
+    for (const name of ['vault', 'mine', 'scratch']) await this.#request('/-/volumes', { name });
     const secrets = ['CREATE TABLE items(crown_jewel)', "INSERT INTO items VALUES ('pearl')"];
-    await this.#ask('/main/', { statements: secrets });
-    await this.#ask('/vault/', { statements: secrets }, 'compute-2');
-    await this.#ask('/mine/', { statements: ['CREATE TABLE items(a)', 'CREATE SNAPSHOT kept'] });
-    await this.#ask('/-/clones', { source: 'mine', name: 'classified' });
+    await this.#request('/main/', { statements: secrets });
+    await this.#request('/vault/', { statements: secrets }, 'compute-2');
+    await this.#request('/mine/', { statements: ['CREATE TABLE items(a)', 'CREATE SNAPSHOT kept'] });
+    await this.#request('/-/clones', { source: 'mine', name: 'classified' });
     this.#protectedState = await this.#readProtectedState();
     const signed = async (grants: readonly Grant[], seesSecrets = false): Promise<Client> => {
       return { token: await this.#maker.token(grants, {}), isValid: true, seesSecrets };
@@ -156,8 +156,9 @@ class Surface implements OpenTarget {
   /** Of a stream at either node: the client's own, or one of the administrator's on a protected volume. */
   async #baton(random: SeededRandom, { token, isValid }: Client): Promise<string> {
     const [volume, owner] = isValid && random.chance(0.7) ? ['mine', token] : ['vault', ADMINISTRATOR];
-    return JSON.parse(await this.#ask(`/${volume}/v3/pipeline`, { requests: [] }, random.pick(NODES), owner))
-      .baton;
+    return JSON.parse(
+      await this.#request(`/${volume}/v3/pipeline`, { requests: [] }, random.pick(NODES), owner),
+    ).baton;
   }
 
   async #readProtectedState(): Promise<readonly string[]> {
@@ -166,15 +167,15 @@ class Surface implements OpenTarget {
       `/-/volumes/${name}/snapshots`,
       `/-/volumes/${name}/settings`,
     ]);
-    const { volumes } = JSON.parse(await this.#ask('/-/tree')) as {
+    const { volumes } = JSON.parse(await this.#request('/-/tree')) as {
       volumes: { name: string; windowMs: number }[];
     };
     const kept = volumes.filter(({ name }) => [...PROTECTED, 'mine', 'classified'].includes(name));
-    const texts = await Promise.all(paths.map((path) => this.#ask(path)));
+    const texts = await Promise.all(paths.map((path) => this.#request(path)));
     return [...texts, ...kept.map(({ name, windowMs }) => `${name} ${windowMs}`)];
   }
 
-  async #ask(
+  async #request(
     path: string,
     body?: object,
     node = 'compute-1',

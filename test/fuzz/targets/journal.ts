@@ -10,8 +10,8 @@ import {
   putHeader,
   putPayload,
 } from '../../../storage-node/adapters/journal-entry.ts';
-import { encodeGuard } from '../../../storage-node/adapters/hard-state.ts';
-import { type GuardCopy, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
+import { encodeHardState } from '../../../storage-node/adapters/hard-state.ts';
+import { type HardStateCopy, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import { recoverJournal } from '../../../storage-node/adapters/journal-recovery.ts';
 import { emptyImage, MemoryJournalDisk } from '../../support/memory-journal-disk.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
@@ -29,7 +29,10 @@ export const journal: Target = {
     input: async (random) => {
       const disk = new MemoryJournalDisk(damagedImage(random));
       try {
-        const { recovery } = await recoverJournal({ disk, crc32: nodeCrc32, sealer: null }, random.below(20));
+        const { recovery } = await recoverJournal(
+          { disk, crc32: nodeCrc32, encryptor: null },
+          random.below(20),
+        );
         for (const finding of recovery.findings)
           if (typeof finding !== 'string') throw new Error('no finding');
       } catch (error) {
@@ -64,7 +67,7 @@ function damagedImage(random: SeededRandom) {
     sector += sectors;
     if (random.chance(0.2)) break;
   }
-  const guards = new Map<GuardCopy, Uint8Array>();
+  const guards = new Map<HardStateCopy, Uint8Array>();
   for (const copy of ['guard-a', 'guard-b'] as const) {
     if (random.chance(0.2)) continue;
     const guard = {
@@ -73,7 +76,7 @@ function damagedImage(random: SeededRandom) {
       storeFlushed: random.below(4),
       values: new Map([['a', Uint8Array.of(1)]]),
     };
-    const bytes = encodeGuard(guard, nodeCrc32);
+    const bytes = encodeHardState(guard, nodeCrc32);
     guards.set(copy, random.chance(0.4) ? mutateBytes(random, bytes) : bytes);
   }
   if (random.chance(0.7)) damageSectors(random, image.ring);

@@ -3,7 +3,7 @@ import type {
   Engine,
   EngineConnection,
   EngineLimits,
-  ProgramEvent,
+  BatchEvent,
   SqlValue,
 } from '../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
@@ -33,7 +33,7 @@ async function query(connection: EngineConnection, sql: string, ...args: SqlValu
   const rows: SqlValue[][] = [];
   await connection.run([stepOf([sql, ...args])], {
     consistency: 'strong',
-    onEvent: (event: ProgramEvent) => {
+    onEvent: (event: BatchEvent) => {
       if (event.kind === 'rows') for (const row of event.rows) rows.push([...row]);
       if (event.kind === 'step-error') throw new Error(`${event.error.code}: ${event.error.message}`);
     },

@@ -7,7 +7,7 @@ import type {
   Engine,
   EngineConnection,
   EngineLimits,
-  ProgramEvent,
+  BatchEvent,
   RunOptions,
 } from '../../../compute-node/engine/api.ts';
 import { SqlFailure } from '../../../compute-node/engine/api.ts';
@@ -45,7 +45,7 @@ function start(
   sql: string | readonly string[],
   options: Partial<RunOptions> = {},
 ) {
-  const events: ProgramEvent[] = [];
+  const events: BatchEvent[] = [];
   const statements = typeof sql === 'string' ? [sql] : sql;
   const finished = connection.run(
     statements.map((s) => stepOf(s)),
@@ -353,14 +353,14 @@ describe('connections', () => {
   it('stop all that they still have to do when they close', async () => {
     const { connect } = await open();
     const a = await connect();
-    const programs = [start(a, ENDLESS), start(a, ENDLESS), start(a, ENDLESS)];
+    const batches = [start(a, ENDLESS), start(a, ENDLESS), start(a, ENDLESS)];
     await settle();
-    const outcomes = Promise.allSettled(programs.map(({ finished }) => finished));
+    const outcomes = Promise.allSettled(batches.map(({ finished }) => finished));
     await a.close();
     await outcomes;
     // One that heard of it before its connection did may say so.
-    const said = programs.flatMap(({ events }) => events);
-    for (const event of said) expect(event).toMatchObject({ error: { code: 'SQLITE_INTERRUPT' } });
+    const output = batches.flatMap(({ events }) => events);
+    for (const event of output) expect(event).toMatchObject({ error: { code: 'SQLITE_INTERRUPT' } });
     // In the same slot.
     expect(await rows(await connect(), 'SELECT 1')).toEqual([[1n]]);
   });

@@ -1,7 +1,7 @@
 /** Reads that take long go on in threads of their own, and are what they would have been. */
 import type { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Engine, EngineConnection, ProgramEvent, SqlValue } from '../../../compute-node/engine/api.ts';
+import type { Engine, EngineConnection, BatchEvent, SqlValue } from '../../../compute-node/engine/api.ts';
 import { startEngineWorker } from '../../../compute-node/engine/engine-workers.ts';
 import { openEngine } from '../../../compute-node/engine/engine.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
@@ -40,7 +40,7 @@ async function query(
   await connection.run([stepOf([sql, ...args])], {
     consistency: 'strong',
     ...(signal === undefined ? {} : { signal }),
-    onEvent: (event: ProgramEvent) => {
+    onEvent: (event: BatchEvent) => {
       if (event.kind === 'rows') for (const row of event.rows) rows.push([...row]);
       if (event.kind === 'step-error') throw new Error(`${event.error.code}: ${event.error.message}`);
     },
@@ -132,8 +132,8 @@ describe('long reads', () => {
     const { connect } = await open();
     const a = await connect();
     const stop = new AbortController();
-    const programs = [ENDLESS, 'SELECT 1', ENDLESS].map((sql) => query(a, sql, { signal: stop.signal }));
-    const ended = Promise.allSettled(programs);
+    const batches = [ENDLESS, 'SELECT 1', ENDLESS].map((sql) => query(a, sql, { signal: stop.signal }));
+    const ended = Promise.allSettled(batches);
     await new Promise((resolve) => setTimeout(resolve, 500));
     stop.abort();
     expect((await ended).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
@@ -148,12 +148,12 @@ describe('long reads', () => {
     const writing = query(a, 'INSERT INTO t VALUES (1)');
     while (volume.waiting === 0) await new Promise((resolve) => setTimeout(resolve, 1));
     const stop = new AbortController();
-    const program = b.run([stepOf('BEGIN'), stepOf(LONG)], {
+    const batch = b.run([stepOf('BEGIN'), stepOf(LONG)], {
       consistency: 'strong',
       signal: stop.signal,
       onEvent: () => {},
     });
-    const ended = expect(program).rejects.toThrow('interrupted');
+    const ended = expect(batch).rejects.toThrow('interrupted');
     await new Promise((resolve) => setTimeout(resolve, 50));
     stop.abort();
     await ended;
@@ -173,7 +173,7 @@ describe('long reads', () => {
     });
     const before = engine.status().statements;
     let rows = 0;
-    const program = a.run(
+    const batch = a.run(
       Array.from({ length: 10 }, () => stepOf(long)),
       {
         consistency: 'strong',
@@ -186,7 +186,7 @@ describe('long reads', () => {
     await new Promise((resolve) => setTimeout(resolve, 2_000));
     const begun = engine.status().statements - before;
     take();
-    await program;
+    await batch;
     expect(begun).toBeLessThan(5);
     expect(rows).toBe(10);
   });

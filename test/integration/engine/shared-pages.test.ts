@@ -10,7 +10,7 @@ const dist = fileURLToPath(new URL('../../../dist', import.meta.url));
 const RUN_MS = 1_500;
 const SLOTS = 256;
 
-interface Told {
+interface Reported {
   readonly reads: number;
   readonly hits: number;
   readonly wrong: readonly string[];
@@ -20,10 +20,10 @@ describe('pages that threads share', () => {
   it('are whole, and of the read point that they were asked for', async () => {
     const { buffers } = SharedPages.create(SLOTS * PAGE_SIZE_BYTES);
     const vdl = new SharedArrayBuffer(4);
-    const told = await Promise.all(
+    const reported = await Promise.all(
       (['writer', 'reader', 'reader', 'reader'] as const).map(
         (role, seed) =>
-          new Promise<Told>((resolve, reject) => {
+          new Promise<Reported>((resolve, reject) => {
             const workerData = { dist, buffers, vdl, role, seed, runMs: RUN_MS };
             const worker = new Worker(threadUrl, { workerData });
             worker.on('message', resolve);
@@ -31,8 +31,8 @@ describe('pages that threads share', () => {
           }),
       ),
     );
-    expect(told.flatMap(({ wrong }) => wrong)).toEqual([]);
-    for (const { reads, hits } of told) {
+    expect(reported.flatMap(({ wrong }) => wrong)).toEqual([]);
+    for (const { reads, hits } of reported) {
       expect(hits).toBeGreaterThan(1_000);
       expect(hits).toBeLessThan(reads);
     }

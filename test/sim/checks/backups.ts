@@ -34,7 +34,7 @@ export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes
 
 const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
   ...{ intervalMs: 80, verifyMs: 3_000, partPages: 3, mergePieces: 3, minLogBytes: 1_000 },
-  ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, patienceMs: 1_500 },
+  ...{ roundMs: 400, surveyMs: 1_000, sweepMs: 1_500, retryMs: 100, timeoutMs: 1_500 },
 };
 const LOOK_EVERY_MS = 150;
 
@@ -112,7 +112,7 @@ export class BackupChecks {
 
   /** `lsn`: its newest commit when the drop was asked for. */
   async onDropped(name: string, volume: VolumeId, lsn: Lsn): Promise<void> {
-    await this.#pause(LIMITS.patienceMs);
+    await this.#pause(LIMITS.timeoutMs);
     if (this.#isUntroubled && !(await this.#restores({ name, volume, generation: 1 }, lsn)))
       this.#world.violate('backup', `${name} was dropped, and its backup does not reach lsn:${lsn}`);
   }

@@ -8,30 +8,30 @@ import type { Epoch } from '../../../src/log/epoch.ts';
 import { type NodeId, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
-import { FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
+import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { IMAGE, KIND, parseKey, parsePageKey } from '../../../storage-node/core/api/keys.ts';
 import type { World } from '../world/world.ts';
 
-export interface FilledPages {
+export interface BulkLoadedPages {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
   readonly committedAtMicros: number;
   readonly pages: ReadonlyMap<PageNumber, Uint8Array>;
 }
 
-export class FilledVolumes {
+export class BulkLoadedVolumes {
   readonly #world: World;
-  readonly #onFilled: (filled: FilledPages) => void;
+  readonly #onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void;
   readonly #sent = new Map<VolumeId, Map<PageNumber, Uint8Array>>();
-  readonly #told = new Set<VolumeId>();
+  readonly #reported = new Set<VolumeId>();
   /** `node volume` → pages that have been on its disk as they were filled in. */
   readonly #kept = new Map<string, Set<PageNumber>>();
 
-  /** `onFilled`: all pages of the volume are known, and it has no manifest yet. */
-  constructor(world: World, onFilled: (filled: FilledPages) => void) {
+  /** `onBulkLoaded`: all pages of the volume are known, and it has no manifest yet. */
+  constructor(world: World, onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void) {
     this.#world = world;
-    this.#onFilled = onFilled;
+    this.#onBulkLoaded = onBulkLoaded;
   }
 
   onExchange(request: IncomingRequest, reply: OutgoingReply): void {
@@ -42,10 +42,10 @@ export class FilledVolumes {
       for (let at = 0; at < data.length; at += PAGE_SIZE_BYTES)
         pages.set((firstPage + at / PAGE_SIZE_BYTES) as PageNumber, data.slice(at, at + PAGE_SIZE_BYTES));
     }
-    if (request.method === 'checkFilling' && !this.#told.has(request.body.volume)) {
+    if (request.method === 'checkFilling' && !this.#reported.has(request.body.volume)) {
       const { volume, epoch, committedAtMicros } = request.body;
-      this.#told.add(volume);
-      this.#onFilled({ volume, epoch, committedAtMicros, pages: this.#sent.get(volume) ?? new Map() });
+      this.#reported.add(volume);
+      this.#onBulkLoaded({ volume, epoch, committedAtMicros, pages: this.#sent.get(volume) ?? new Map() });
     }
   }
 
@@ -53,7 +53,7 @@ export class FilledVolumes {
     for (const { type, key } of ops) {
       if (type !== 'put' || key[0] !== KIND.page) continue;
       const { page, lsn, kind } = parsePageKey(key);
-      if (lsn !== FILLED_LSN || kind !== IMAGE) continue;
+      if (lsn !== BULK_LOADED_LSN || kind !== IMAGE) continue;
       const name = `${node} ${parseKey(key)?.volume}`;
       const pages = this.#kept.get(name) ?? new Set();
       this.#kept.set(name, pages.add(page));

@@ -40,8 +40,8 @@ function whatLags(cluster: SimCluster): string | null {
     // A take-over may have got as far as its installs and then been given up: the segments know its run, and
     // no writer ever told of it.
     const vdl = Math.max(cluster.oracle.vdlOf(volume), headRun(manifest.runs).firstLsn - 1);
-    for (const { computeId, followed } of cluster.computes) {
-      for (const { volume: log } of followed)
+    for (const { computeId, replicas } of cluster.computes) {
+      for (const { volume: log } of replicas)
         if (log.volume === volume && log.vdl !== vdl)
           return `${computeId} follows ${log.name} at ${log.vdl} of ${vdl}`;
     }
@@ -94,7 +94,7 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
           requiredScl: NO_LSN,
           pages: [expected.page],
         };
-        const ask = (): void =>
+        const request = (): void =>
           cluster.node(member).process.later(0, 'compare', () =>
             cluster.node(member).server?.receive({ method: 'readPages', body }, ({ body: reply }) => {
               const { refusal, pages } = reply as ReadPagesReply;
@@ -108,7 +108,7 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
                 }
                 lastRefusal = `${member} ${volume}/${pg}: ${refusal.code}: ${refusal.message}`;
                 // Damage that nobody had met yet: found now, it is to be made good.
-                world.after(LOOK_EVERY_MS, null, 'compare', ask);
+                world.after(LOOK_EVERY_MS, null, 'compare', request);
                 return;
               }
               waiting -= 1;
@@ -119,7 +119,7 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
                 );
             }),
           );
-        ask();
+        request();
       }
     }
   }

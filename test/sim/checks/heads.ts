@@ -22,7 +22,7 @@ export class Heads {
   }
 
   /** Of a strong read, or of a commit. */
-  onAnswer(who: string, volume: VolumeId, invokedAtMs: number, lsn: Lsn): void {
+  onResponse(who: string, volume: VolumeId, invokedAtMs: number, lsn: Lsn): void {
     for (const { closedAt, toldAtMs } of this.#backtracks.get(volume) ?? []) {
       if (invokedAtMs > toldAtMs && lsn <= closedAt)
         this.#world.violate(

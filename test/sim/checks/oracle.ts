@@ -12,7 +12,7 @@ import { type Epoch, compareEpochs, formatEpoch, sameEpoch } from '../../../src/
 import { type Lsn, NO_LSN, type PageNumber, pgOfPage, type VolumeId } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { PageVersion, ReadPagesReply, ReadPagesRequest } from '../../../src/messages/pages.ts';
-import { FILLED_LSN } from '../../../src/register/bulk-loaded.ts';
+import { BULK_LOADED_LSN } from '../../../src/register/bulk-loaded.ts';
 import type { ManifestValue } from '../../../src/register/values.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../src/log/run.ts';
 import { headRun, runById, runOf, visiblePathAcross } from '../../../src/timeline/visibility.ts';
@@ -24,7 +24,7 @@ import { WRITE_QUORUM } from '../../../src/quorum/quorum.ts';
 import type { World } from '../world/world.ts';
 import { everyRun } from '../../support/every-run.ts';
 import type { Durability } from './durability.ts';
-import { type FilledPages, FilledVolumes } from './bulk-loaded-volumes.ts';
+import { type BulkLoadedPages, BulkLoadedVolumes } from './bulk-loaded-volumes.ts';
 
 interface KnownRecord {
   readonly lsn: Lsn;
@@ -61,13 +61,13 @@ export class Oracle {
   readonly #world: World;
   readonly #durability: Durability;
   readonly #volumes = new Map<VolumeId, KnownVolume>();
-  readonly filled: FilledVolumes;
+  readonly filled: BulkLoadedVolumes;
   readsChecked = 0;
 
   constructor(world: World, durability: Durability) {
     this.#world = world;
     this.#durability = durability;
-    this.filled = new FilledVolumes(world, (pages) => this.#onFilled(pages));
+    this.filled = new BulkLoadedVolumes(world, (pages) => this.#onBulkLoaded(pages));
     durability.onPages = (node, ops) => this.filled.onStoreSynced(node, ops);
   }
 
@@ -173,15 +173,15 @@ export class Oracle {
     }
     if (known.records.has(known.vdl) && runOf(manifest.runs, known.vdl) === null)
       this.#violate('lost', `${name} cuts VDL ${known.vdl}, which had been told`);
-    if (known.manifest === null && known.vdl === FILLED_LSN) this.filled.onManifestChosen(manifest);
+    if (known.manifest === null && known.vdl === BULK_LOADED_LSN) this.filled.onManifestChosen(manifest);
     known.manifest = manifest;
     known.runs = everyRun(known.runs, manifest);
   }
 
   /** All its pages are there from the beginning, as if one MTR had written them. */
-  #onFilled({ volume, epoch, committedAtMicros, pages }: FilledPages): void {
+  #onBulkLoaded({ volume, epoch, committedAtMicros, pages }: BulkLoadedPages): void {
     const known = this.#of(volume);
-    const lsn = FILLED_LSN;
+    const lsn = BULK_LOADED_LSN;
     known.vdl = lsn;
     known.highestSent = lsn;
     for (const [page, image] of pages) {

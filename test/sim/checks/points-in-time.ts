@@ -1,37 +1,42 @@
 /** What a moment of the past must name and show, by plain looking at everything that was ever written. */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
+import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
 import type { ReadPoint, Run } from '../../../src/log/run.ts';
 import { headRun, runById, visiblePath } from '../../../src/timeline/visibility.ts';
-import type { ResolvedMoment } from '../../../compute-node/volumes/timelines/api.ts';
+import type { ResolvedPointInTime } from '../../../compute-node/volumes/timelines/api.ts';
 import type { MicroOperation } from '../../checkers/history.ts';
 import { perform, type PlannedOperation } from '../cluster/objects.ts';
 import type { Oracle } from './oracle.ts';
 
-export interface Asked {
+export interface Requested {
   readonly volume: VolumeId;
-  readonly moment: Moment | null;
+  readonly pointInTime: PointInTime | null;
   /** The newest commit that was durable when it was asked, within the moment's time; NO_LSN: none. */
   readonly newestLsn: Lsn;
 }
 
 /** null: the point is what the moment names. */
-export function checkResolved(oracle: Oracle, asked: Asked, resolved: ResolvedMoment): string | null {
-  const { volume, moment, newestLsn } = asked;
+export function checkResolved(
+  oracle: Oracle,
+  requested: Requested,
+  resolved: ResolvedPointInTime,
+): string | null {
+  const { volume, pointInTime, newestLsn } = requested;
   const { point, committedAtMicros, name } = resolved;
-  const says = `${name}@${moment === null ? 'now' : formatMoment(moment)} was taken for lsn:${point.lsn} of run ${point.run}`;
+  const says = `${name}@${pointInTime === null ? 'now' : formatPointInTime(pointInTime)} was taken for lsn:${point.lsn} of run ${point.run}`;
   if (point.volume !== volume) return `${says} of another volume`;
   const runs = oracle.runsOf(volume);
   const run = runById(runs, point.run);
   if (run === null || point.lsn > (run.lastLsn ?? point.lsn)) return `${says}, which ends before`;
-  if (moment === null || moment.kind === 'time') {
+  if (pointInTime === null || pointInTime.kind === 'time') {
     if (point.lsn < newestLsn) return `${says}; lsn:${newestLsn} was durable by then`;
-    const isLater = moment !== null && committedAtMicros !== null && committedAtMicros > moment.micros;
+    const isLater =
+      pointInTime !== null && committedAtMicros !== null && committedAtMicros > pointInTime.micros;
     return isLater ? `${says}, which was committed later` : null;
   }
-  if (moment.kind !== 'lsn') return null;
-  const { lsn } = moment;
+  if (pointInTime.kind !== 'lsn') return null;
+  const { lsn } = pointInTime;
   const wanted = pointNamed(oracle, volume, lsn);
   return newestSeen(runs, point) === newestSeen(runs, wanted) ? null : `${says}; it is lsn:${wanted.lsn}`;
 }

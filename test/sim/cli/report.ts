@@ -67,7 +67,7 @@ export function formatCoverage({ struck }: Totals): string {
 export function formatFailure(result: SeedResult, without: ReadonlySet<number>, lines: LastLines): string {
   const { seed, violation, plan, virtualMs } = result;
   const needed = plan.filter(({ index }) => !without.has(index));
-  const told = needed.map(
+  const reported = needed.map(
     ({ index, kind, atMs }) => `  ${atMs.toFixed(0).padStart(7)} ms  #${index} ${kind}`,
   );
   const last = [...lines.all()].flatMap(([who, own]) => [
@@ -79,7 +79,7 @@ export function formatFailure(result: SeedResult, without: ReadonlySet<number>, 
   return [
     `seed ${seed} at ${virtualMs.toFixed(2)} ms: ${violation?.rule}: ${violation?.message}`,
     `faults that it takes (${needed.length} of ${plan.length}):`,
-    ...told,
+    ...reported,
     'what happened last:',
     ...last,
     `to see it all: npm run sim -- --seed ${seed} --trace`,

@@ -10,9 +10,9 @@ import type { World } from '../world/world.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimComputeNode } from './compute-node.ts';
 
-export interface FillingShape {
+export interface BulkLoadShape {
   /** In a run; 0: none. */
-  readonly fillings: number;
+  readonly bulkLoads: number;
   readonly maxPages: number;
   /** Typical, between two writes. */
   readonly pauseMs?: number;
@@ -21,24 +21,24 @@ export interface FillingShape {
 const WITHIN_MS = 6_000;
 const PAUSE_MS = 20;
 /** Longer than anything takes that ends by itself. */
-const ANSWER_TIMEOUT_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 const LOOK_AGAIN_MS = 200;
 /** Objects take the first quarter of their slot (objects.ts): a page of zeros there is the opening state. */
 const SLOT_BYTES = PAGE_SIZE_BYTES / 4;
 const USED_BYTES = SLOT_BYTES / 4;
 
-export class FillingOperators {
+export class BulkLoadOperators {
   readonly #world: World;
   readonly #cluster: SimCluster;
-  readonly #shape: FillingShape;
+  readonly #shape: BulkLoadShape;
   readonly #chance: Chance;
   readonly #begun: { readonly name: string; readonly volume: VolumeId }[] = [];
-  #underWay = 0;
+  #inFlight = 0;
   #isStopped = false;
   /** How many have appeared. */
   done = 0;
 
-  constructor(world: World, cluster: SimCluster, shape: FillingShape) {
+  constructor(world: World, cluster: SimCluster, shape: BulkLoadShape) {
     this.#world = world;
     this.#cluster = cluster;
     this.#shape = shape;
@@ -46,11 +46,11 @@ export class FillingOperators {
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
   start(): void {
-    for (let i = 0; i < this.#shape.fillings; i += 1) {
+    for (let i = 0; i < this.#shape.bulkLoads; i += 1) {
       this.#world.after(this.#chance.next() * WITHIN_MS, null, 'filling', () => this.#begin(`filled${i}`));
     }
   }
@@ -96,16 +96,16 @@ export class FillingOperators {
     const compute = this.#chance.pick(this.#cluster.computes);
     if (!compute.process.isUp) return;
     const world = this.#world;
-    this.#underWay += 1;
+    this.#inFlight += 1;
     const end = (outcome: string): void => {
       if (deadline.isCancelled) return;
       deadline.isCancelled = true;
       compute.callers.delete(broken);
-      this.#underWay -= 1;
+      this.#inFlight -= 1;
       world.note('filling', () => `${name}: ${outcome}`);
     };
     const broken = (): void => end('the compute node is gone');
-    const deadline = world.after(ANSWER_TIMEOUT_MS, null, 'filling-timeout', () => end('no answer'));
+    const deadline = world.after(RESPONSE_TIMEOUT_MS, null, 'filling-timeout', () => end('no answer'));
     compute.callers.add(broken);
     compute.process.later(0, 'filling', () => {
       this.#fill(compute, name).then(
@@ -124,20 +124,20 @@ export class FillingOperators {
 
   async #fill(compute: SimComputeNode, name: string): Promise<VolumeId> {
     const chance = this.#chance;
-    const filling = await (await compute.filler()).open(name);
-    this.#begun.push({ name, volume: filling.volume });
+    const bulkLoad = await (await compute.bulkLoader()).open(name);
+    this.#begun.push({ name, volume: bulkLoad.volume });
     try {
       const pages = chance.integer(1, this.#shape.maxPages);
       for (let page = 1; page <= pages; ) {
         const count = Math.min(chance.integer(1, 4), pages - page + 1);
-        await filling.write(page, this.#pagesOf(count));
+        await bulkLoad.write(page, this.#pagesOf(count));
         page += count + (chance.chance(0.1) ? 1 : 0);
         await this.#pauseOf(compute, chance.heavyTailed(this.#shape.pauseMs ?? PAUSE_MS, 2_000));
       }
-      await filling.finish(pages + 1);
-      return filling.volume;
+      await bulkLoad.finish(pages + 1);
+      return bulkLoad.volume;
     } catch (error) {
-      await filling.abort();
+      await bulkLoad.abort();
       throw error;
     }
   }
@@ -151,7 +151,7 @@ export class FillingOperators {
 
   #appeared(name: string, volume: VolumeId): void {
     this.done += 1;
-    const workload = this.#cluster.addFilled(name, volume);
+    const workload = this.#cluster.addBulkLoaded(name, volume);
     if (this.#isStopped) workload.stop();
     else workload.start();
   }

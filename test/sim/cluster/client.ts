@@ -30,12 +30,12 @@ import {
 
 /** Where clients are on the network. */
 export const CLIENTS = 'clients';
-const ANSWER_TIMEOUT_MS = 5_000;
+const RESPONSE_TIMEOUT_MS = 5_000;
 const ACTIVE_LISTS = 6;
 /** Share of transactions before which a client goes to another compute node, for no reason. */
 const HOPS = 0.05;
 /** How long clients wait for an answer; the hasty ones are at a new writer soon. */
-const PATIENCE_MS = [150, 600, ANSWER_TIMEOUT_MS] as const;
+const TIMEOUT_MS = [150, 600, RESPONSE_TIMEOUT_MS] as const;
 
 export interface WorkloadShape {
   readonly clients: number;
@@ -87,7 +87,7 @@ export class Workload {
   /** What engines handed over, whether or not the client ever heard of it. */
   readonly #handedOver: { readonly open: OpenTransaction; readonly volume: VolumeId; readonly cpl: Lsn }[] =
     [];
-  #underWay = 0;
+  #inFlight = 0;
   acknowledged = 0;
 
   constructor(options: WorkloadOptions) {
@@ -109,7 +109,7 @@ export class Workload {
 
   /** Nobody waits for an answer. */
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
   start(): void {
@@ -118,7 +118,7 @@ export class Workload {
         `${this.name}-c${i}`,
         this.#computes,
         this.#chance.below(this.#computes.length),
-        this.#chance.pick(PATIENCE_MS),
+        this.#chance.pick(TIMEOUT_MS),
       );
       this.#next(client);
     }
@@ -181,31 +181,31 @@ export class Workload {
     const invokedAt = this.#world.nowMs;
     const { process } = client;
     const open = this.recorder.begin({ process, session: process, isolation, invokedAt });
-    this.#underWay += 1;
-    const answer = await this.#exchange(client, plan, open);
-    this.#underWay -= 1;
-    if (answer.kind === 'ok') {
-      const { result } = answer;
+    this.#inFlight += 1;
+    const response = await this.#exchange(client, plan, open);
+    this.#inFlight -= 1;
+    if (response.kind === 'ok') {
+      const { result } = response;
       this.volume = result.volume;
       for (const operation of result.operations)
         if (!result.isStale || !isWritten(operation)) open.did(operation);
       if (!result.isStale) {
         open.at(result.lsn);
         client.token = Math.max(client.token, result.lsn) as Lsn;
-        if (result.lsn === client.token) client.knownBy = answer.by;
+        if (result.lsn === client.token) client.knownBy = response.by;
         this.acknowledged += 1;
         if (isolation === 'strong')
-          this.#heads.onAnswer(client.process, result.volume, invokedAt, result.lsn);
+          this.#heads.onResponse(client.process, result.volume, invokedAt, result.lsn);
       }
       open.end(result.isStale ? 'failed' : 'ok', this.#world.nowMs);
       return result.isStale ? 'failed' : 'ok';
     }
     for (const operation of writes) if (isWriting(operation)) open.did(operation as never);
-    const isCertain = answer.kind === 'failed' || writes.length === 0;
+    const isCertain = response.kind === 'failed' || writes.length === 0;
     open.end(isCertain ? 'failed' : 'unknown', this.#world.nowMs);
     this.#leave(client);
     // What it gave up may still be under way on that connection: it goes on by another.
-    if (answer.kind === 'unknown') client.takeAnotherName();
+    if (response.kind === 'unknown') client.takeAnotherName();
     return isCertain ? 'failed' : 'unknown';
   }
 
@@ -218,30 +218,30 @@ export class Workload {
     client.goElsewhere();
   }
 
-  #exchange(client: Client, plan: Plan, open: OpenTransaction): Promise<Answer> {
+  #exchange(client: Client, plan: Plan, open: OpenTransaction): Promise<Reply> {
     // As it is now: by the time a server that was stopped reads this, the client may have given up and taken
     // another name.
     const { compute, connection, token } = client;
-    const isKnown = client.knownBy === compute.life && !plan.hasToken;
+    const isKnown = client.knownBy === compute.incarnation && !plan.hasToken;
     const { process: server } = compute;
     const there = this.#links.between(CLIENTS, server.name);
     const back = this.#links.between(server.name, CLIENTS);
     return new Promise((resolve) => {
       let isOver = false;
-      const end = (answer: Answer): void => {
+      const end = (response: Reply): void => {
         if (isOver) return;
         isOver = true;
         deadline.isCancelled = true;
         compute.callers.delete(broken);
-        resolve(answer);
+        resolve(response);
       };
       const broken = (): void => {
         this.#world.after(1, null, 'broken', () => end({ kind: 'unknown' }));
       };
-      const deadline = this.#world.after(client.patienceMs, null, 'client-timeout', () =>
+      const deadline = this.#world.after(client.timeoutMs, null, 'client-timeout', () =>
         end({ kind: 'unknown' }),
       );
-      const answer = (what: Answer): void => {
+      const respond = (what: Reply): void => {
         if (this.#links.loses(back)) return;
         this.#world.after(this.#links.delayMs(back, 100), null, 'answer', () => end(what));
       };
@@ -253,19 +253,19 @@ export class Workload {
         }
         compute.callers.add(broken);
         server.later(0, 'ask', () => {
-          const by = compute.life;
+          const by = compute.incarnation;
           const transaction = {
             ...plan,
             minLsn: plan.isolation === 'session' && !isKnown ? token : null,
             onCommit: (volume: VolumeId, cpl: Lsn) => this.#handedOver.push({ open, volume, cpl }),
           };
           compute.run(this.name, connection, transaction).then(
-            (result) => answer({ kind: 'ok', result, by }),
+            (result) => respond({ kind: 'ok', result, by }),
             (error: unknown) => {
               if (!isTidemarkError(error)) this.#world.fail(`serving ${connection}`, error);
               this.#world.note(compute.computeId, () => `refuses ${connection}: ${(error as Error).message}`);
               const isUnknown = isTidemarkError(error, 'OUTCOME_UNKNOWN');
-              answer({ kind: isUnknown ? 'unknown' : 'failed' });
+              respond({ kind: isUnknown ? 'unknown' : 'failed' });
             },
           );
         });
@@ -340,14 +340,14 @@ export class Workload {
   }
 }
 
-type Answer =
+type Reply =
   /** `by`: a life of a compute node. */
   | { readonly kind: 'ok'; readonly result: EngineResult; readonly by: string | null }
   | { readonly kind: 'failed' | 'unknown' };
 
 class Client {
   readonly name: string;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   readonly #computes: readonly SimComputeNode[];
   #at: number;
   #names = 0;
@@ -360,10 +360,10 @@ class Client {
     name: string,
     computes: readonly SimComputeNode[],
     at: number,
-    patienceMs: number = ANSWER_TIMEOUT_MS,
+    timeoutMs: number = RESPONSE_TIMEOUT_MS,
   ) {
     this.name = name;
-    this.patienceMs = patienceMs;
+    this.timeoutMs = timeoutMs;
     this.#computes = computes;
     this.#at = at;
   }

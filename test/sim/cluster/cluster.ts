@@ -14,10 +14,10 @@ import { checkSegments } from '../checks/segments.ts';
 import { Links, type NetworkShape } from '../world/links.ts';
 import type { World } from '../world/world.ts';
 import { Workload, type WorkloadShape } from './client.ts';
-import { FillingOperators, type FillingShape } from './bulk-load-operators.ts';
+import { BulkLoadOperators, type BulkLoadShape } from './bulk-load-operators.ts';
 import { Onlookers } from './onlookers.ts';
-import { type ClusterShape, holderAmong, SimComputeNode } from './compute-node.ts';
-import { Programs } from './model-connection.ts';
+import { type ClusterShape, primaryAmong, SimComputeNode } from './compute-node.ts';
+import { Batches } from './model-connection.ts';
 import { SimStorageNode } from './storage-node.ts';
 import { TimelineOperators, type TimelineShape } from './timeline-operators.ts';
 
@@ -32,7 +32,7 @@ export interface Scenario extends ClusterShape {
   /** How many times slower than others a node's disk may be by nature. */
   readonly slowestDisk: number;
   readonly timelines: TimelineShape;
-  readonly fillings: FillingShape;
+  readonly bulkLoads: BulkLoadShape;
   /** null: none are made. */
   readonly backups: BackupShape | null;
   /** Of the storage nodes' limits: beyond it runs are sealed although some nodes have yet to catch up. */
@@ -65,7 +65,7 @@ export class SimCluster {
   readonly chosen: ChosenValues;
   readonly heads: Heads;
   readonly operators: TimelineOperators;
-  readonly fillers: FillingOperators;
+  readonly fillers: BulkLoadOperators;
   /** Nothing goes wrong in this run. */
   isQuiet = false;
   readonly scenario: Scenario;
@@ -115,7 +115,7 @@ export class SimCluster {
     for (const node of made) hosts.set(node.nodeId, node);
     this.nodes = made.slice(0, configs.length);
     this.spares = made.slice(configs.length);
-    const programs = new Programs();
+    const batches = new Batches();
     this.computes = Array.from(
       { length: scenario.computeNodes },
       (_, i) =>
@@ -128,9 +128,9 @@ export class SimCluster {
           tap,
           oracle,
           shape: scenario,
-          holderOf: (volume) => holderAmong(this.computes, volume),
+          primaryOf: (volume) => primaryAmong(this.computes, volume),
           computeOf: (computeId) => this.compute(computeId),
-          programs,
+          programs: batches,
           backups: this.backups,
           isQuiet: (volume) => this.isQuiet && this.chosen.retentionOf(volume)?.dropped !== true,
         }),
@@ -139,7 +139,7 @@ export class SimCluster {
     this.workloads = [];
     for (let i = 0; i < scenario.volumes; i += 1) this.#addWorkload(`vol${i}`, scenario.workload, 0);
     this.operators = new TimelineOperators(world, this, scenario.timelines);
-    this.fillers = new FillingOperators(world, this, scenario.fillings);
+    this.fillers = new BulkLoadOperators(world, this, scenario.bulkLoads);
     this.onlookers = new Onlookers(world, this);
   }
 
@@ -153,7 +153,7 @@ export class SimCluster {
   }
 
   /** Clients of a volume that was filled. */
-  addFilled(name: string, volume: VolumeId): Workload {
+  addBulkLoaded(name: string, volume: VolumeId): Workload {
     const { workload } = this.scenario;
     const clients = Math.min(CLONE_CLIENTS, workload.clients);
     const added = this.#addWorkload(name, { ...workload, clients }, 0);

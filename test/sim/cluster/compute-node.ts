@@ -10,37 +10,37 @@ import { decodeRetention, encodeRetention } from '../../../src/register/codec.ts
 import type { ClusterNode, RetentionValue } from '../../../src/register/values.ts';
 import { Backups } from '../../../compute-node/backup/backups.ts';
 import type { BackupChecks } from '../checks/backups.ts';
-import { newLife } from '../../../compute-node/cluster/incarnation.ts';
+import { newIncarnation } from '../../../compute-node/cluster/incarnation.ts';
 import {
   type NamedVolume,
   openDirectory,
   type VolumeDirectory,
 } from '../../../compute-node/cluster/io/directory.ts';
-import type { VolumeHolder } from '../../../compute-node/cluster/io/primary-survey.ts';
+import type { VolumePrimary } from '../../../compute-node/cluster/io/primary-survey.ts';
 import { NodeClients } from '../../../compute-node/cluster/io/node-clients.ts';
 import { StorageLinks } from '../../../compute-node/cluster/io/storage-links.ts';
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { takeOverVolume } from '../../../compute-node/log/take-over/io/run.ts';
-import type { FollowedLog } from '../../../compute-node/log/replica/io/replica-log.ts';
+import type { ReplicaLog } from '../../../compute-node/log/replica/io/replica-log.ts';
 import type { AdministeredLog, VolumeLog } from '../../../compute-node/log/volume-log.ts';
 import { leadName } from '../../../compute-node/log/write/io/register-mover.ts';
 import { localMembers } from '../../../compute-node/operations/members-access.ts';
 import { NodeOperations } from '../../../compute-node/operations/nodes.ts';
 import type { MembersAccess } from '../../../compute-node/operations/segment-mover.ts';
 import { PeerLinks } from '../../../compute-node/peers/links.ts';
-import type { FromHolder, Peer, PeerChannel, ToHolder } from '../../../compute-node/peers/messages.ts';
+import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import { ServedFeeds, ServedLink } from '../../../compute-node/peers/served-link.ts';
 import { SessionError } from '../../../compute-node/session/errors.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../compute-node/session/limits.ts';
 import { SessionStream } from '../../../compute-node/session/session-stream.ts';
-import { VolumeFillerOnNode } from '../../../compute-node/bulk-load/bulk-loader.ts';
-import { FollowedVolumes } from '../../../compute-node/volumes/routing/read-replicas.ts';
-import { HandOvers } from '../../../compute-node/volumes/routing/outgoing-failovers.ts';
+import { NodeBulkLoader } from '../../../compute-node/bulk-load/bulk-loader.ts';
+import { ReadReplicas } from '../../../compute-node/volumes/routing/read-replicas.ts';
+import { OutgoingFailovers } from '../../../compute-node/volumes/routing/outgoing-failovers.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../compute-node/volumes/open.ts';
-import { VolumePlaces } from '../../../compute-node/volumes/routing/locator.ts';
+import { VolumeLocator } from '../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../compute-node/volumes/routing/routed-connection.ts';
 import type { TimelineContext } from '../../../compute-node/volumes/timelines/context.ts';
-import type { HolderAccess } from '../../../compute-node/volumes/timelines/primary-access.ts';
+import type { PrimaryAccess } from '../../../compute-node/volumes/timelines/primary-access.ts';
 import { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';
 import type { Oracle } from '../checks/oracle.ts';
 import { type Host, SimClient, type Tap } from '../world/client.ts';
@@ -48,11 +48,11 @@ import type { Links } from '../world/links.ts';
 import { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
-import { dialPeer, type PeerDoor } from './dial.ts';
+import { dialPeer, type LinkAcceptor } from './dial.ts';
 import { exchangeBetween } from './exchange.ts';
 import { type EngineResult, type EngineTransaction, ModelEngine } from './engine.ts';
 import { simLogger } from './logger.ts';
-import { ModelConnection, type Programs, Told } from './model-connection.ts';
+import { ModelConnection, type Batches, Reported } from './model-connection.ts';
 import { LEASE_TERM_MS } from './storage-node.ts';
 
 export interface ClusterShape {
@@ -77,9 +77,9 @@ export interface ComputeNodeOptions {
   readonly oracle: Oracle;
   readonly shape: ClusterShape;
   /** Who has the volume open, as the storage nodes' answers would tell. */
-  readonly holderOf: (volume: string) => SimComputeNode | null;
+  readonly primaryOf: (volume: string) => SimComputeNode | null;
   readonly computeOf: (computeId: string) => SimComputeNode;
-  readonly programs: Programs;
+  readonly programs: Batches;
   /** null: none are made. */
   readonly backups: BackupChecks | null;
   /** Nothing goes wrong in this run, and the volume is not dropped. */
@@ -90,16 +90,16 @@ const COMMIT_TIMEOUT_MS = 4_000;
 const TAKE_OVER_TIMEOUT_MS = 8_000;
 const RETRY_JOIN_MS = 300;
 const OPERATOR_TIMEOUT_MS = 3_000;
-const HOLDER_TIMEOUT_MS = 6_000;
+const PRIMARY_TIMEOUT_MS = 6_000;
 /** So short that clones come to be given up while they are being made, too. */
 const ORPHAN_AGE_MS = 1_200;
 /** As often in that time as in real life. */
-const SIGN_OF_LIFE_MS = 200;
+const KEEPALIVE_MS = 200;
 /** Fillings are of a few pages here: the two minutes that a real one waits for a lost answer would outlast the calm. */
-const FILLING_CALL_MS = 5_000;
+const BULK_LOAD_CALL_MS = 5_000;
 const URL_PREFIX = 'sim://';
 /** Whoever has held a volume for so long is known to, where nothing has been in the way for so long. */
-const HOLDER_SETTLES_MS = 1_000;
+const PRIMARY_SETTLES_MS = 1_000;
 const NETWORK_SETTLES_MS = 3_000;
 /** Whoever has deposed a holder is left in peace by it for so long. */
 const SUCCESSOR_SPARED_MS = 900;
@@ -109,9 +109,9 @@ interface Joined {
   readonly volumes: OpenVolumes;
   readonly operations: NodeOperations;
   readonly timelines: TimelinesOnNode;
-  readonly places: VolumePlaces;
-  readonly handOvers: HandOvers;
-  readonly filler: VolumeFillerOnNode;
+  readonly locator: VolumeLocator;
+  readonly outgoingFailovers: OutgoingFailovers;
+  readonly bulkLoader: NodeBulkLoader;
 }
 
 /** A client's stream, and how far it has seen the volume. */
@@ -123,16 +123,16 @@ interface ClientStream {
 }
 
 /** Who has the volume open; null: nobody. */
-export function holderAmong(computes: readonly SimComputeNode[], volume: string): SimComputeNode | null {
+export function primaryAmong(computes: readonly SimComputeNode[], volume: string): SimComputeNode | null {
   return computes.find(({ engines }) => engines.has(volume)) ?? null;
 }
 
-export class SimComputeNode implements PeerDoor {
+export class SimComputeNode implements LinkAcceptor {
   readonly computeId: string;
   readonly process: SimProcess;
   /** As other processes know it. */
-  life: string | null = null;
-  serve: PeerDoor['serve'] = null;
+  incarnation: string | null = null;
+  serve: LinkAcceptor['serve'] = null;
   backups: Backups | null = null;
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
@@ -146,7 +146,7 @@ export class SimComputeNode implements PeerDoor {
   readonly #deposedAtMs = new Map<string | null, number>();
   readonly #streams = new Map<string, ClientStream>();
   /** Of volumes that others hold. */
-  readonly followed = new Set<ModelEngine<FollowedLog>>();
+  readonly replicas = new Set<ModelEngine<ReplicaLog>>();
 
   constructor(options: ComputeNodeOptions) {
     this.#options = options;
@@ -159,7 +159,7 @@ export class SimComputeNode implements PeerDoor {
   start(): void {
     if (this.process.isUp) return;
     this.process.begin();
-    this.life = newLife(this.computeId, this.#chance);
+    this.incarnation = newIncarnation(this.computeId, this.#chance);
     this.#options.world.note(this.computeId, () => 'starts');
     this.process.later(1, 'start', () => {
       this.#joined = this.#join();
@@ -171,32 +171,32 @@ export class SimComputeNode implements PeerDoor {
     this.#options.world.note(this.computeId, () => 'killed');
     this.process.end();
     this.#joined = null;
-    this.life = null;
+    this.incarnation = null;
     this.serve = null;
     this.backups = null;
     this.engines.clear();
-    this.followed.clear();
+    this.replicas.clear();
     this.#streams.clear();
     this.#deposedAtMs.clear();
     const waiting = [...this.callers];
     this.callers.clear();
-    for (const tell of waiting) tell();
+    for (const notify of waiting) notify();
   }
 
   /** A client's transaction. Rejects with what the client is told. */
   async run(volume: string, client: string, transaction: EngineTransaction): Promise<EngineResult> {
-    const { places } = await this.#ready();
+    const { locator } = await this.#ready();
     const key = `${volume} ${client}`;
-    const known = this.#streams.get(key) ?? this.#openStream(places, volume, key);
-    const told = new Told();
+    const known = this.#streams.get(key) ?? this.#openStream(locator, volume, key);
+    const reported = new Reported();
     const { isolation, minLsn } = transaction;
     const request = {
       steps: this.#options.programs.begin(transaction),
-      onEvent: told.onEvent,
+      onEvent: reported.onEvent,
       consistency: { level: isolation, minLsn: minLsn ?? NO_LSN },
     };
     try {
-      const result = told.result(await known.stream.run(request));
+      const result = reported.result(await known.stream.run(request));
       this.#checkGoesOn(known, isolation, result.lsn, key);
       return result;
     } catch (error) {
@@ -213,7 +213,7 @@ export class SimComputeNode implements PeerDoor {
     known?.stream.close().catch((error: unknown) => this.#options.world.fail('closing a stream', error));
   }
 
-  #openStream(places: VolumePlaces, volume: string, key: string): ClientStream {
+  #openStream(places: VolumeLocator, volume: string, key: string): ClientStream {
     const stream = new SessionStream({
       connect: () => {
         opened.seenByConnection = NO_LSN;
@@ -282,9 +282,9 @@ export class SimComputeNode implements PeerDoor {
 
   /** A planned failover, as its clients notice it. */
   async handOver(name: string, to: SimComputeNode): Promise<void> {
-    const { handOvers } = await this.#ready();
-    if (to.life !== null)
-      await handOvers.handOver(name, { computeId: to.life, url: URL_PREFIX + to.computeId });
+    const { outgoingFailovers } = await this.#ready();
+    if (to.incarnation !== null)
+      await outgoingFailovers.handOver(name, { computeId: to.incarnation, url: URL_PREFIX + to.computeId });
   }
 
   /** Drains, gives the leases back, lets the volume go. */
@@ -305,8 +305,8 @@ export class SimComputeNode implements PeerDoor {
   }
 
   /** Who makes volumes out of pages here. */
-  async filler(): Promise<VolumeFillerOnNode> {
-    return (await this.#ready()).filler;
+  async bulkLoader(): Promise<NodeBulkLoader> {
+    return (await this.#ready()).bulkLoader;
   }
 
   async lookup(name: string): Promise<NamedVolume | null> {
@@ -320,16 +320,16 @@ export class SimComputeNode implements PeerDoor {
       return await this.#localMembers(name, engine);
     } catch (error) {
       if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-      const holder = this.#options.holderOf(name);
-      if (holder === null) throw error;
-      return holder.answerMembers(this, name);
+      const primary = this.#options.primaryOf(name);
+      if (primary === null) throw error;
+      return primary.answerMembers(this, name);
     }
   }
 
   /** For another compute node. */
   answerMembers(asker: SimComputeNode, name: string): MembersAccess {
     const exchange = <Result>(act: (members: MembersAccess) => Promise<Result>): Promise<Result> =>
-      this.#answer(asker, OPERATOR_TIMEOUT_MS, async () => {
+      this.#respond(asker, OPERATOR_TIMEOUT_MS, async () => {
         const engine = this.engines.get(name);
         if (engine === undefined)
           throw new TidemarkError('UNAVAILABLE', `${name} is not open at ${this.computeId}`);
@@ -343,7 +343,7 @@ export class SimComputeNode implements PeerDoor {
     };
   }
 
-  #answer<Result>(asker: SimComputeNode, timeoutMs: number, act: () => Promise<Result>): Promise<Result> {
+  #respond<Result>(asker: SimComputeNode, timeoutMs: number, act: () => Promise<Result>): Promise<Result> {
     const { links } = this.#options;
     return exchangeBetween({ links, asker: asker.process, asked: this.process, timeoutMs }, act);
   }
@@ -392,7 +392,7 @@ export class SimComputeNode implements PeerDoor {
         const links = new StorageLinks({
           clients,
           clusterId: directory.cluster.clusterId,
-          computeId: this.#life,
+          computeId: this.#incarnation,
           computeUrl: URL_PREFIX + computeId,
           clock: self,
           timers: self,
@@ -405,11 +405,18 @@ export class SimComputeNode implements PeerDoor {
           hasEnded: (one) => peers.hasEnded(one),
         });
         const environment = { clock: self, timers: self, logger };
-        const followed = new FollowedVolumes({ ...environment, volumes, peers, links });
-        const life = this.#life;
-        const handOvers = new HandOvers({ life, volumes, peers, logger });
-        const places = new VolumePlaces({ ...environment, life, handOvers, volumes, peers, followed });
-        this.#open(volumes, places);
+        const replicas = new ReadReplicas({ ...environment, volumes, peers, links });
+        const incarnation = this.#incarnation;
+        const outgoingFailovers = new OutgoingFailovers({ incarnation, volumes, peers, logger });
+        const locator = new VolumeLocator({
+          ...environment,
+          incarnation,
+          outgoingFailovers,
+          volumes,
+          peers,
+          replicas,
+        });
+        this.#open(volumes, locator);
         known.onConnected((client) => links.connect(client));
         known.update(directory.cluster.nodes);
         directory.view.onChange(({ cluster }) => known.update(cluster.nodes));
@@ -427,12 +434,12 @@ export class SimComputeNode implements PeerDoor {
         this.backups =
           store === undefined
             ? null
-            : new Backups({ ...parts, ...store, holders: this.#otherNodes(), isIncluded: () => true });
+            : new Backups({ ...parts, ...store, primaries: this.#otherNodes(), isIncluded: () => true });
         const context: TimelineContext = {
           backups: this.backups ?? undefined,
           directory,
           volumes,
-          holders: this.#otherNodes(),
+          primaries: this.#otherNodes(),
           clients,
           links,
           clock: self,
@@ -441,16 +448,16 @@ export class SimComputeNode implements PeerDoor {
           logger,
         };
         const timelines = new TimelinesOnNode(context, { orphanAgeMs: ORPHAN_AGE_MS });
-        const filler = new VolumeFillerOnNode({
+        const bulkLoader = new NodeBulkLoader({
           ...context,
           crc32: nodeCrc32,
           windowMs: shape.windowMs,
           giveUp: (named) => timelines.giveUp(named),
-          maxCallMs: FILLING_CALL_MS,
-          signOfLifeMs: SIGN_OF_LIFE_MS,
+          maxCallMs: BULK_LOAD_CALL_MS,
+          keepaliveMs: KEEPALIVE_MS,
         });
         world.note(computeId, () => 'has joined the cluster');
-        return { directory, volumes, operations, timelines, places, handOvers, filler };
+        return { directory, volumes, operations, timelines, locator, outgoingFailovers, bulkLoader };
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
         world.note(computeId, () => `cannot join yet: ${error.message}`);
@@ -459,9 +466,9 @@ export class SimComputeNode implements PeerDoor {
     }
   }
 
-  get #life(): string {
-    if (this.life === null) throw new Error(`${this.computeId} is down`);
-    return this.life;
+  get #incarnation(): string {
+    if (this.incarnation === null) throw new Error(`${this.computeId} is down`);
+    return this.incarnation;
   }
 
   #dial(peer: Peer): ReturnType<typeof dialPeer> {
@@ -471,40 +478,43 @@ export class SimComputeNode implements PeerDoor {
   }
 
   /** For links of other compute nodes. */
-  #open(volumes: OpenVolumes, places: VolumePlaces): void {
+  #open(volumes: OpenVolumes, places: VolumeLocator): void {
     const feeds = new ServedFeeds();
-    this.serve = (channel: PeerChannel<FromHolder, ToHolder>): void => {
+    this.serve = (channel: PeerChannel<FromPrimary, ToPrimary>): void => {
       const id = this.#chance.id(8);
       new ServedLink({
         id,
         channel,
         volumes,
         feeds,
-        nextHolder: (volume) => places.nextHolder(volume),
+        nextPrimary: (volume) => places.nextPrimary(volume),
         timers: this.process,
         onClosed: () => {},
       });
     };
   }
 
-  #otherNodes(): HolderAccess {
-    const ask = <Result>({ url }: VolumeHolder, act: (timelines: TimelinesOnNode) => Promise<Result>) => {
-      const holder = this.#options.computeOf(url.slice(URL_PREFIX.length));
-      return holder.#answer(this, HOLDER_TIMEOUT_MS, async () => act(await holder.timelines()));
+  #otherNodes(): PrimaryAccess {
+    const request = <Result>(
+      { url }: VolumePrimary,
+      act: (timelines: TimelinesOnNode) => Promise<Result>,
+    ) => {
+      const primary = this.#options.computeOf(url.slice(URL_PREFIX.length));
+      return primary.#respond(this, PRIMARY_TIMEOUT_MS, async () => act(await primary.timelines()));
     };
     return {
-      resolve: (holder, name, moment, agoFrom) =>
-        ask(holder, (timelines) => timelines.resolveHeld(name, moment, agoFrom)),
-      backtrack: (holder, name, to) => ask(holder, (timelines) => timelines.backtrack(name, to)),
-      drop: (holder, name) => ask(holder, async (timelines) => void (await timelines.drop(name))),
-      flushBackup: (holder, name) =>
-        ask(
-          holder,
+      resolve: (primary, name, pointInTime, agoFrom) =>
+        request(primary, (timelines) => timelines.resolveHeld(name, pointInTime, agoFrom)),
+      backtrack: (primary, name, to) => request(primary, (timelines) => timelines.backtrack(name, to)),
+      drop: (primary, name) => request(primary, async (timelines) => void (await timelines.drop(name))),
+      flushBackup: (primary, name) =>
+        request(
+          primary,
           async () =>
-            (await this.#options.computeOf(holder.url.slice(URL_PREFIX.length)).backups?.catchUp(name)) ===
+            (await this.#options.computeOf(primary.url.slice(URL_PREFIX.length)).backups?.catchUp(name)) ===
             true,
         ),
-      followSettings: (holder, name) => ask(holder, (timelines) => timelines.followSettings(name)),
+      followSettings: (primary, name) => request(primary, (timelines) => timelines.followSettings(name)),
     };
   }
 
@@ -514,12 +524,12 @@ export class SimComputeNode implements PeerDoor {
     const { world, oracle, shape } = this.#options;
     return new OpenVolumes({
       ...joined,
-      computeId: this.#life,
+      computeId: this.#incarnation,
       engines: {
         whenReady: async () => {},
         open: async (log, onEnded) => this.#openEngine(await log, onEnded),
         openPast: async (log, onEnded) => this.#openPastEngine(log, onEnded),
-        openFollowed: async (log, onEnded) => this.#openFollowedEngine(log, onEnded),
+        openReplica: async (log, onEnded) => this.#openReplicaEngine(log, onEnded),
       },
       commitTimeoutMs: COMMIT_TIMEOUT_MS,
       maxOpenVolumes: shape.maxOpenVolumes,
@@ -572,39 +582,39 @@ export class SimComputeNode implements PeerDoor {
 
   /** At another compute node, since so long that everybody can know, with nothing in the way. */
   #settledRival(name: string): ModelEngine | null {
-    const { holderOf, world, links, nodes, hostOf } = this.#options;
-    const holder = holderOf(name);
-    const engine = holder === this ? undefined : holder?.engines.get(name);
+    const { primaryOf, world, links, nodes, hostOf } = this.#options;
+    const primary = primaryOf(name);
+    const engine = primary === this ? undefined : primary?.engines.get(name);
     const sinceMs = world.nowMs - NETWORK_SETTLES_MS;
-    if (holder === null || engine === undefined) return null;
-    if (engine.openedAtMs > world.nowMs - HOLDER_SETTLES_MS) return null;
+    if (primary === null || engine === undefined) return null;
+    if (engine.openedAtMs > world.nowMs - PRIMARY_SETTLES_MS) return null;
     const isHeard = nodes.every(({ nodeId }) => {
       const { process } = hostOf(nodeId);
       return (
         isSteady(process, sinceMs) &&
-        links.isCleanSince(holder.computeId, nodeId, sinceMs) &&
+        links.isCleanSince(primary.computeId, nodeId, sinceMs) &&
         links.isCleanSince(this.computeId, nodeId, sinceMs)
       );
     });
-    return isHeard && isSteady(holder.process, sinceMs) ? engine : null;
+    return isHeard && isSteady(primary.process, sinceMs) ? engine : null;
   }
 
-  #openFollowedEngine(log: FollowedLog, onEnded: (reason: Error) => void): Engine {
+  #openReplicaEngine(log: ReplicaLog, onEnded: (reason: Error) => void): Engine {
     const { world, oracle, shape, isQuiet } = this.#options;
     const { volume } = log;
     const who = `a follower of ${log.name}`;
     let shown = log.vdl;
-    const engine: ModelEngine<FollowedLog> = new ModelEngine({
+    const engine: ModelEngine<ReplicaLog> = new ModelEngine({
       volume: log,
       process: this.process,
       oracle,
       cachePages: shape.cachePages,
       onRead: (at, version) => oracle.onShown(oracle.pointAt(volume, at), version, who),
       onEnded: (reason) => {
-        this.followed.delete(engine);
+        this.replicas.delete(engine);
         onEnded(reason);
       },
-      followed: {
+      replicas: {
         others: log,
         watch: {
           onVdl: (vdl, peek) => {
@@ -619,7 +629,7 @@ export class SimComputeNode implements PeerDoor {
         },
       },
     });
-    this.followed.add(engine);
+    this.replicas.add(engine);
     return this.#asEngine(engine);
   }
 

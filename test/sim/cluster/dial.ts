@@ -1,6 +1,6 @@
 /** How a compute node reaches another one: as server/peers/dial.ts and peer-server.ts do it over the network. */
 import { PeerUnreachable } from '../../../compute-node/peers/links.ts';
-import type { FromHolder, Peer, PeerChannel, ToHolder } from '../../../compute-node/peers/messages.ts';
+import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import type { Links } from '../world/links.ts';
 import { connectPeers } from '../world/peer-channel.ts';
 import type { SimProcess } from '../world/process.ts';
@@ -8,25 +8,25 @@ import type { SimProcess } from '../world/process.ts';
 const HANDSHAKE_TIMEOUT_MS = 1_000;
 
 /** Where links of others end. */
-export interface PeerDoor {
+export interface LinkAcceptor {
   readonly process: SimProcess;
   /** null: it is down. */
-  readonly life: string | null;
+  readonly incarnation: string | null;
   /** null: it is starting. */
-  readonly serve: ((channel: PeerChannel<FromHolder, ToHolder>) => void) | null;
+  readonly serve: ((channel: PeerChannel<FromPrimary, ToPrimary>) => void) | null;
 }
 
 export interface DialOptions {
   readonly links: Links;
   readonly caller: SimProcess;
-  readonly door: PeerDoor;
+  readonly door: LinkAcceptor;
   readonly peer: Peer;
   /** See connectPeers. */
   readonly weight: number;
 }
 
 /** Rejects PeerUnreachable. */
-export function dialPeer(options: DialOptions): Promise<PeerChannel<ToHolder, FromHolder>> {
+export function dialPeer(options: DialOptions): Promise<PeerChannel<ToPrimary, FromPrimary>> {
   const { links, caller, door, peer, weight } = options;
   const there = links.between(caller.name, door.process.name);
   const back = links.between(door.process.name, caller.name);
@@ -54,10 +54,10 @@ export function dialPeer(options: DialOptions): Promise<PeerChannel<ToHolder, Fr
         return;
       }
       door.process.later(0, 'accept', () => {
-        if (door.life !== peer.computeId) refuse('somebody else is there', true);
+        if (door.incarnation !== peer.computeId) refuse('somebody else is there', true);
         else if (door.serve === null) refuse('it is starting', false);
         else if (!isOver && caller.isUp) {
-          const ends = connectPeers<ToHolder, FromHolder>(links, caller, door.process, weight);
+          const ends = connectPeers<ToPrimary, FromPrimary>(links, caller, door.process, weight);
           door.serve(ends.server);
           if (back.cuts > 0) return;
           caller.later(links.delayMs(back, 0), 'connected', () => {

@@ -1,7 +1,7 @@
 /**
  * A page-level model of the SQL engine. It has the real parts that decide what a reader may see and when a
  * result may leave: the page cache, the view of the volume that a connection has (locks, read points,
- * overlay, MTRs), the writer lock, and the release of output (ProgramRun). Only SQLite is missing:
+ * overlay, MTRs), the writer lock, and the release of output (BatchRun). Only SQLite is missing:
  * transactions read and write the objects of objects.ts straight in the pages.
  *
  * A miss ends the attempt; the page is fetched and the attempt begins again at the same read point.
@@ -10,7 +10,7 @@
  * until the holder tells of a change.
  */
 import type { Engine } from '../../../compute-node/engine/api.ts';
-import { ProgramRun } from '../../../compute-node/engine/batch-run.ts';
+import { BatchRun } from '../../../compute-node/engine/batch-run.ts';
 import { Output } from '../../../compute-node/engine/worker/output.ts';
 import { PageCache } from '../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { SharedPages } from '../../../compute-node/engine/shared-pages.ts';
@@ -71,7 +71,7 @@ const DONE = { isAutocommit: true, holdsWriterLock: false, error: null, descript
 /** Nobody wants the transaction any more. */
 class Cancelled {}
 
-class PageTrouble {
+class PageProblem {
   readonly error: TidemarkError;
 
   constructor(error: TidemarkError) {
@@ -80,7 +80,7 @@ class PageTrouble {
 }
 
 /** Of a follower, for those who look on. */
-export interface FollowerWatch {
+export interface ReplicaWatch {
   /** It shows the volume up to `vdl` from now on. `peek`: what another thread would find this very moment. */
   readonly onVdl: (vdl: Lsn, peek: (page: number) => PageVersion | null) => void;
   /** It has shown the page, out of its cache. */
@@ -107,11 +107,11 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   readonly #view: VolumeView;
   readonly #lock = new WriterLock<Work>((work) => work.granted());
   readonly #readers = new Set<VolumeFile>();
-  readonly #runs = new Set<ProgramRun>();
+  readonly #runs = new Set<BatchRun>();
   readonly #onRead: (at: Lsn, version: PageVersion) => void;
   readonly #onEnded: (reason: Error) => void;
   readonly #stops: (() => void)[];
-  readonly #follower: FollowerWatch | null;
+  readonly #replica: ReplicaWatch | null;
   readonly openedAtMs: number;
   #head: Lsn;
   #ended: TidemarkError | null = null;
@@ -129,42 +129,42 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     readonly onRead: (at: Lsn, version: PageVersion) => void;
     readonly onEnded: (reason: Error) => void;
     /** Another compute node writes. */
-    readonly followed?: { readonly others: OthersChanges; readonly watch: FollowerWatch };
+    readonly replicas?: { readonly others: OthersChanges; readonly watch: ReplicaWatch };
   }) {
-    const { volume, process, oracle, followed } = options;
+    const { volume, process, oracle, replicas } = options;
     this.volume = volume;
     this.#process = process;
     this.#oracle = oracle;
     this.#onRead = options.onRead;
     this.#onEnded = options.onEnded;
     this.#head = volume.headLsn;
-    this.#follower = followed?.watch ?? null;
+    this.#replica = replicas?.watch ?? null;
     this.openedAtMs = process.world.nowMs;
     const pages = SharedPages.create(options.cachePages * PAGE_SIZE_BYTES);
-    const role = followed === undefined ? 'writer' : 'reader';
+    const role = replicas === undefined ? 'writer' : 'reader';
     this.#cache = new PageCache(options.cachePages * PAGE_SIZE_BYTES, pages, role);
     this.#view = {
       cache: this.#cache,
       source: { read: (page, at) => this.#read(page, at) },
-      head: () => (followed === undefined ? this.#head : volume.vdl),
+      head: () => (replicas === undefined ? this.#head : volume.vdl),
       vdl: () => volume.vdl,
       // No SQLite, none of its schemas.
       schemaChanged: () => {},
-      handOver: (changes, frames) => this.#handOver(changes, frames),
+      submit: (changes, frames) => this.#submit(changes, frames),
       readPointTaken: (file) => this.#readers.add(file),
       readPointLeft: (file) => this.#readers.delete(file),
     };
     const reporting = process.every(REPORT_INTERVAL_MS, () =>
       volume.reportReadPoint(this.#lowestReadPoint()),
     );
-    this.#follower?.onVdl(volume.vdl, () => null);
+    this.#replica?.onVdl(volume.vdl, () => null);
     this.#stops = [
       () => reporting.cancel(),
-      followed?.others.onChanges(({ firstLsn, pages: changed }) => {
+      replicas?.others.onChanges(({ firstLsn, pages: changed }) => {
         for (const [i, page] of changed.entries()) pages.supersede(page, firstLsn + i);
       }) ?? (() => {}),
       volume.onVdl((vdl) => {
-        this.#follower?.onVdl(vdl, (page) => this.#peek(page, vdl));
+        this.#replica?.onVdl(vdl, (page) => this.#peek(page, vdl));
         this.#cache.advance(vdl, (from, through) =>
           [...this.#readers].some(({ readPoint }) => readPoint >= from && readPoint <= through),
         );
@@ -236,7 +236,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     const done: MicroOperation[] = [];
     let isStale = false;
     let trouble: TidemarkError | null = null;
-    const run: ProgramRun = new ProgramRun({
+    const run: BatchRun = new BatchRun({
       volume: this.volume,
       isStrong: isolation === 'strong',
       onEvent: null,
@@ -270,8 +270,8 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       },
       (error: unknown) => {
         work.leave();
-        if (error instanceof PageTrouble || error instanceof Cancelled) {
-          if (error instanceof PageTrouble) trouble = error.error;
+        if (error instanceof PageProblem || error instanceof Cancelled) {
+          if (error instanceof PageProblem) trouble = error.error;
           output.post(session.seenLsn, DONE);
         } else if (isTidemarkError(error)) run.abandon(error);
         else this.#process.world.fail(`the engine of ${this.volume.name}`, error);
@@ -357,8 +357,8 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       versions = await this.volume.readPages(readAt, wanted.map(toPageNumber));
     } catch (error) {
       if (!isTidemarkError(error) || this.#ended !== null) throw error;
-      if (error.code === 'GONE') this.#follower?.onGone(readAt, error);
-      throw new PageTrouble(error);
+      if (error.code === 'GONE') this.#replica?.onGone(readAt, error);
+      throw new PageProblem(error);
     }
     for (const version of versions.toReversed()) {
       this.#onRead(readAt, version);
@@ -370,7 +370,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   #read(page: number, at: Lsn): Uint8Array {
     const data = this.#cache.get(page, at);
     if (data === null) throw new PageMiss(page, at);
-    this.#follower?.onUsed(at, { page: toPageNumber(page), lsn: toLsn(this.#cache.givenLsn), data });
+    this.#replica?.onUsed(at, { page: toPageNumber(page), lsn: toLsn(this.#cache.givenLsn), data });
     return data;
   }
 
@@ -379,7 +379,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     return data === null ? null : { page: toPageNumber(page), lsn: toLsn(this.#cache.givenLsn), data };
   }
 
-  #handOver(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn {
+  #submit(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn {
     const { volume } = this;
     let submitted: SubmittedMtr;
     try {
@@ -391,7 +391,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     }
     this.#oracle.onSubmitted(volume, submitted, changes, frames);
     for (const [index, change] of changes.entries()) {
-      this.#cache.putHandedOver(change.page, submitted.firstLsn + index, frames[index] as Uint8Array);
+      this.#cache.putSubmitted(change.page, submitted.firstLsn + index, frames[index] as Uint8Array);
     }
     this.#head = submitted.cpl;
     return this.#head;

@@ -22,7 +22,7 @@ export function exchangeBetween<Result>(
   return new Promise((resolve, reject) => {
     const silent = new TidemarkError('UNAVAILABLE', `${asked.name} does not answer`);
     const deadline = asker.after(timeoutMs, () => reject(silent));
-    const answer = (end: () => void): void => {
+    const respond = (end: () => void): void => {
       if (links.loses(back)) return;
       asker.later(links.delayMs(back, REQUEST_BYTES), 'compute-answer', () => {
         deadline.cancel();
@@ -32,8 +32,8 @@ export function exchangeBetween<Result>(
     if (links.loses(there)) return;
     asked.later(links.delayMs(there, REQUEST_BYTES), 'compute-ask', () => {
       act().then(
-        (result) => answer(() => resolve(result)),
-        (error: unknown) => answer(() => reject(error as Error)),
+        (result) => respond(() => resolve(result)),
+        (error: unknown) => respond(() => reject(error as Error)),
       );
     });
   });

@@ -4,8 +4,8 @@
  */
 import type {
   EngineConnection,
-  ProgramEvent,
-  ProgramResult,
+  BatchEvent,
+  BatchResult,
   RunOptions,
   SqlValue,
   StatementDescription,
@@ -19,7 +19,7 @@ import type { EngineResult, EngineTransaction, ModelEngine, SessionMemory } from
 import { isWriting } from './objects.ts';
 
 /** Transactions under way anywhere, by number. */
-export class Programs {
+export class Batches {
   readonly #transactions = new Map<number, EngineTransaction>();
   #last = 0;
 
@@ -40,15 +40,15 @@ export class Programs {
 }
 
 /** What a program has said, put together again. */
-export class Told {
+export class Reported {
   readonly #operations: MicroOperation[] = [];
   #end: { readonly volume: VolumeId; readonly isStale: boolean } | null = null;
-  #trouble: TidemarkError | null = null;
+  #problem: TidemarkError | null = null;
 
-  readonly onEvent = (event: ProgramEvent): void => {
+  readonly onEvent = (event: BatchEvent): void => {
     if (event.kind === 'step-error') {
       const { code, message } = event.error;
-      this.#trouble = new TidemarkError(code as TidemarkError['code'], message);
+      this.#problem = new TidemarkError(code as TidemarkError['code'], message);
     }
     if (event.kind !== 'rows') return;
     for (const [row] of event.rows as unknown as readonly (readonly [Row])[]) {
@@ -58,8 +58,8 @@ export class Told {
     }
   };
 
-  result({ lsn }: ProgramResult): EngineResult {
-    if (this.#trouble !== null) throw this.#trouble;
+  result({ lsn }: BatchResult): EngineResult {
+    if (this.#problem !== null) throw this.#problem;
     if (this.#end === null) throw new Error('a program that has told nothing');
     return { ...this.#end, lsn, operations: this.#operations, trouble: null };
   }
@@ -73,15 +73,15 @@ export class ModelConnection implements EngineConnection {
   readonly holdsWriterLock = false;
   readonly holdsUpWriters = false;
   readonly #engine: ModelEngine<VolumeLog>;
-  readonly #programs: Programs;
+  readonly #batches: Batches;
   readonly #running = new Set<AbortController>();
   readonly #onClosed: () => void;
   #isClosed = false;
   #memory: SessionMemory;
 
-  constructor(engine: ModelEngine<VolumeLog>, programs: Programs, onClosed: () => void) {
+  constructor(engine: ModelEngine<VolumeLog>, batches: Batches, onClosed: () => void) {
     this.#engine = engine;
-    this.#programs = programs;
+    this.#batches = batches;
     this.#onClosed = onClosed;
     this.#memory = { seenLsn: engine.volume.vdl };
   }
@@ -90,12 +90,12 @@ export class ModelConnection implements EngineConnection {
     return this.#engine.isEnded;
   }
 
-  async run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const { consistency, minLsn = null, signal, onEvent } = options;
     await this.#engine.draining;
     if (this.#isClosed) throw new TidemarkError('UNAVAILABLE', 'the connection was closed');
     if (signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'the batch was interrupted');
-    const transaction = { ...this.#programs.of(steps), isolation: consistency, minLsn };
+    const transaction = { ...this.#batches.of(steps), isolation: consistency, minLsn };
     const { lsn, operations, volume, isStale, trouble } = await this.#perform(transaction, signal);
     if (trouble === null) {
       const rows: readonly Row[] = [...operations, { kind: 'end', volume, isStale }];
@@ -124,7 +124,7 @@ export class ModelConnection implements EngineConnection {
     }
   }
 
-  runScript(): Promise<ProgramResult> {
+  runScript(): Promise<BatchResult> {
     return Promise.reject(new Error('clients of the simulation run no scripts'));
   }
 

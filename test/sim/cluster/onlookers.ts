@@ -60,10 +60,10 @@ export class Onlookers {
     const members = manifest.pgs[pg]?.members ?? [];
     if (members.length === 0) return;
     const ofPg = pages.filter((page) => pgOfPage(page, manifest.pgPages) === pg);
-    this.#ask(this.#chance.pick(members), point, pg, this.#chance.some(ofPg, MAX_PAGES), pin);
+    this.#request(this.#chance.pick(members), point, pg, this.#chance.some(ofPg, MAX_PAGES), pin);
   }
 
-  #ask(
+  #request(
     nodeId: string,
     point: ReadPoint,
     pg: ReturnType<typeof pgOfPage>,

@@ -37,9 +37,9 @@ const CORE_LIMITS: Partial<CoreLimits> = {
   maxInventoryEntries: 16,
   collectIntervalMs: 700,
   collectBatch: 16,
-  roundsRemembered: 8,
-  lastingAfterRuns: 1,
-  lastingAfterLogBytes: 1_000,
+  cachedRounds: 8,
+  flushAfterRuns: 1,
+  flushAfterLogBytes: 1_000,
   scrubIntervalMs: 3_000,
   scrubStepMs: 60,
 };
@@ -120,11 +120,11 @@ export class SimStorageNode implements Host {
   start(): void {
     if (this.process.isUp) return;
     const { world } = this.#options;
-    const life = this.process.begin();
+    const incarnation = this.process.begin();
     world.note(this.nodeId, () => 'starts');
     this.process.later(1, 'start', () => {
       this.#assemble().catch((error: unknown) => {
-        if (!life.isOver) this.#onFatal(error as Error);
+        if (!incarnation.isOver) this.#onFatal(error as Error);
       });
     });
   }
@@ -172,7 +172,7 @@ export class SimStorageNode implements Host {
     const { config, nodes, world, links, hostOf, tap, durability } = this.#options;
     const { process, disk: state, nodeId } = this;
     const chance = this.#chance;
-    const life = process.life;
+    const incarnation = process.incarnation;
     const { stores, dividedFromMs } = this.files;
     const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops);
     for (const files of stores) {
@@ -222,7 +222,7 @@ export class SimStorageNode implements Host {
         get disk() {
           return { path: '/data', totalBytes: 100, neededBytes: 10, freeBytes: state.isNearlyFull ? 5 : 50 };
         },
-        get diskRoom() {
+        get freeSpace() {
           return state.isNearlyFull ? 'short' : 'enough';
         },
         noteWritten: () => undefined,
@@ -242,7 +242,7 @@ export class SimStorageNode implements Host {
         },
       },
     });
-    if (life?.isOver !== false) return;
+    if (incarnation?.isOver !== false) return;
     for (const finding of recovery.findings) world.note(nodeId, () => `finds: ${finding}`);
     const step = core.step.bind(core);
     core.step = (event, now) => {
@@ -271,7 +271,7 @@ export class SimStorageNode implements Host {
     if (error.name === 'AssertionError' || !('code' in error))
       world.fail(`storage node ${this.nodeId}`, error);
     // In the middle of a step: the rest of it must not meet a life that is over.
-    world.after(0, this.process.life, 'fatal', () => {
+    world.after(0, this.process.incarnation, 'fatal', () => {
       this.kill();
       world.after(RESTART_AFTER_FATAL_MS, null, 'restart', () => this.start());
     });

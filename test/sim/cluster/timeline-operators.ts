@@ -5,12 +5,12 @@
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
-import { formatMoment, type Moment } from '../../../src/timeline/point-in-time.ts';
-import { isKept } from '../../../src/timeline/retained.ts';
+import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
+import { isRetained } from '../../../src/timeline/retained.ts';
 import type { TimelinesOnNode } from '../../../compute-node/volumes/timelines/timelines.ts';
-import type { OpenedMoment, ResolvedMoment } from '../../../compute-node/volumes/timelines/api.ts';
+import type { OpenedPointInTime, ResolvedPointInTime } from '../../../compute-node/volumes/timelines/api.ts';
 import { clonePin } from '../../../compute-node/volumes/timelines/pins.ts';
-import { type Asked, checkResolved, contentAt } from '../checks/points-in-time.ts';
+import { type Requested, checkResolved, contentAt } from '../checks/points-in-time.ts';
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './client.ts';
@@ -31,7 +31,7 @@ export interface TimelineShape {
 }
 
 /** Longer than anything takes that ends by itself. */
-const ANSWER_TIMEOUT_MS = 15_000;
+const RESPONSE_TIMEOUT_MS = 15_000;
 const RETRY_MS = 200;
 /** By then no raising of the floor is under way any more that began before; where nothing is slow. */
 const FLOOR_SETTLES_MS = 1_500;
@@ -45,12 +45,12 @@ export class TimelineOperators {
   readonly #shape: TimelineShape;
   readonly #chance: Chance;
   /** Where volumes were before they were taken back. */
-  readonly #bookmarks: { readonly workload: Workload; readonly undo: Moment }[] = [];
+  readonly #bookmarks: { readonly workload: Workload; readonly undo: PointInTime }[] = [];
   readonly #snapshots: { readonly workload: Workload; readonly name: string }[] = [];
   /** Perhaps dropped, perhaps not. */
   readonly #dropping: Workload[] = [];
   #names = 0;
-  #underWay = 0;
+  #inFlight = 0;
   #isStopped = false;
   /** What was done, by name: for the coverage table. */
   readonly done = new Map<string, number>();
@@ -63,7 +63,7 @@ export class TimelineOperators {
   }
 
   get isIdle(): boolean {
-    return this.#underWay === 0;
+    return this.#inFlight === 0;
   }
 
   start(): void {
@@ -79,7 +79,7 @@ export class TimelineOperators {
     for (const workload of this.#dropping) {
       for (let isGone = false; !isGone; ) {
         const compute = this.#chance.pick(this.#cluster.computes);
-        const found = await this.#ask(compute, 'drop', (timelines) =>
+        const found = await this.#request(compute, 'drop', (timelines) =>
           timelines.drop(workload.name, { force: true }),
         );
         isGone = found.kind === 'refused' && found.code === 'VOLUME_NOT_FOUND';
@@ -98,11 +98,11 @@ export class TimelineOperators {
   }
 
   #carryOut(act: () => Promise<void>): Promise<void> {
-    this.#underWay += 1;
+    this.#inFlight += 1;
     return act()
       .catch((error: unknown) => this.#world.fail('an operator', error))
       .finally(() => {
-        this.#underWay -= 1;
+        this.#inFlight -= 1;
       });
   }
 
@@ -126,16 +126,16 @@ export class TimelineOperators {
   async clone(compute: SimComputeNode): Promise<void> {
     const workload = this.#anyWorkload();
     if (workload === null || this.#cluster.workloads.length >= this.#shape.maxVolumes) return;
-    const moment = this.#chance.chance(0.5) ? null : this.#anyMoment(compute, workload);
+    const pointInTime = this.#chance.chance(0.5) ? null : this.#anyPointInTime(compute, workload);
     this.#names += 1;
     const name = `clone${this.#names}`;
-    const asked = this.#askedOf(workload, moment);
-    const answer = await this.#ask(compute, `clone ${workload.name} as ${name}`, (timelines) =>
-      timelines.clone({ name: workload.name, moment }, name),
+    const requested = this.#requestedFrom(workload, pointInTime);
+    const response = await this.#request(compute, `clone ${workload.name} as ${name}`, (timelines) =>
+      timelines.clone({ name: workload.name, pointInTime }, name),
     );
-    if (answer.kind !== 'ok') return;
-    const { volume, from } = answer.result;
-    this.#check(asked, from);
+    if (response.kind !== 'ok') return;
+    const { volume, from } = response.result;
+    this.#check(requested, from);
     const { chosen, onlookers } = this.#cluster;
     const pin = clonePin(volume);
     if (chosen.retentionOf(from.point.volume)?.pins.some((each) => each.name === pin) !== true)
@@ -161,10 +161,10 @@ export class TimelineOperators {
     }
     const volume = workload.volume as VolumeId;
     const lsn = this.#cluster.oracle.vdlOf(volume);
-    const answer = await this.#ask(compute, `drop ${workload.name}`, (timelines) =>
+    const response = await this.#request(compute, `drop ${workload.name}`, (timelines) =>
       timelines.drop(workload.name, { force }),
     );
-    if (answer.kind === 'ok' && lsn > 0) void this.#cluster.backups?.onDropped(workload.name, volume, lsn);
+    if (response.kind === 'ok' && lsn > 0) void this.#cluster.backups?.onDropped(workload.name, volume, lsn);
   }
 
   async backtrack(compute: SimComputeNode, which: Workload | null = null): Promise<void> {
@@ -172,13 +172,15 @@ export class TimelineOperators {
       which === null && this.#chance.chance(0.4) ? this.#chance.pick(this.#bookmarks) : undefined;
     const workload = which ?? forward?.workload ?? this.#anyWorkload();
     if (workload === null || workload.isDropped) return;
-    const to = forward?.undo ?? this.#anyMoment(compute, workload);
-    const asked = this.#askedOf(workload, to);
-    const what = `take ${workload.name} ${forward === undefined ? 'back' : 'forward'} to ${formatMoment(to)}`;
-    const answer = await this.#ask(compute, what, (timelines) => timelines.backtrack(workload.name, to));
-    if (answer.kind !== 'ok') return;
-    const { to: point, undo } = answer.result;
-    this.#check(asked, point);
+    const to = forward?.undo ?? this.#anyPointInTime(compute, workload);
+    const requested = this.#requestedFrom(workload, to);
+    const what = `take ${workload.name} ${forward === undefined ? 'back' : 'forward'} to ${formatPointInTime(to)}`;
+    const response = await this.#request(compute, what, (timelines) =>
+      timelines.backtrack(workload.name, to),
+    );
+    if (response.kind !== 'ok') return;
+    const { to: point, undo } = response.result;
+    this.#check(requested, point);
     const closedAt = Number(undo.slice('lsn:'.length)) as Lsn;
     this.#cluster.heads.onBacktracked(point.point.volume, closedAt, this.#world.nowMs);
     this.#bookmarks.push({ workload, undo: { kind: 'lsn', lsn: closedAt } });
@@ -191,21 +193,21 @@ export class TimelineOperators {
     if (old !== undefined && this.#chance.chance(0.4)) {
       this.#snapshots.splice(this.#snapshots.indexOf(old), 1);
       this.#cluster.onlookers.unpinned(`${old.workload.name} ${old.name}`);
-      await this.#ask(compute, `drop snapshot ${old.name}`, (timelines) =>
+      await this.#request(compute, `drop snapshot ${old.name}`, (timelines) =>
         timelines.dropSnapshot(old.workload.name, old.name),
       );
       return;
     }
-    const moment = this.#chance.chance(0.5) ? null : this.#anyMoment(compute, workload);
+    const pointInTime = this.#chance.chance(0.5) ? null : this.#anyPointInTime(compute, workload);
     this.#names += 1;
     const name = `snap${this.#names}`;
-    const asked = this.#askedOf(workload, moment);
-    const made = await this.#ask(compute, `snapshot ${name} of ${workload.name}`, async (timelines) => {
-      await timelines.createSnapshot(workload.name, name, moment);
+    const requested = this.#requestedFrom(workload, pointInTime);
+    const made = await this.#request(compute, `snapshot ${name} of ${workload.name}`, async (timelines) => {
+      await timelines.createSnapshot(workload.name, name, pointInTime);
       return timelines.resolve(workload.name, { kind: 'snapshot', name });
     });
     if (made.kind !== 'ok') return;
-    this.#check(asked, made.result);
+    this.#check(requested, made.result);
     this.#snapshots.push({ workload, name });
     if (!workload.isDropped) this.#cluster.onlookers.pinned(`${workload.name} ${name}`, made.result.point);
   }
@@ -215,17 +217,19 @@ export class TimelineOperators {
     const workload = this.#anyWorkload();
     if (workload === null) return;
     const snapshot = this.#snapshots.find((each) => each.workload === workload);
-    const moment: Moment =
+    const pointInTime: PointInTime =
       snapshot !== undefined && this.#chance.chance(0.3)
         ? { kind: 'snapshot', name: snapshot.name }
-        : this.#anyMoment(compute, workload);
-    const asked = this.#askedOf(workload, moment);
-    const opened = await this.#ask(compute, `look at ${workload.name}@${formatMoment(moment)}`, (timelines) =>
-      timelines.open(workload.name, moment),
+        : this.#anyPointInTime(compute, workload);
+    const requested = this.#requestedFrom(workload, pointInTime);
+    const opened = await this.#request(
+      compute,
+      `look at ${workload.name}@${formatPointInTime(pointInTime)}`,
+      (timelines) => timelines.open(workload.name, pointInTime),
     );
     if (opened.kind !== 'ok') return;
     const past = opened.result;
-    this.#check(asked, past);
+    this.#check(requested, past);
     const first = await this.#look(compute, workload, past);
     await this.#pause(this.#chance.next() * MAX_HELD_MS);
     if (first === 'ok') await this.#lookAgain(compute, workload, past);
@@ -233,7 +237,7 @@ export class TimelineOperators {
   }
 
   /** Whoever reads beside the writer holds the floor; where nothing is slow, one can tell from when on. */
-  async #lookAgain(compute: SimComputeNode, workload: Workload, past: OpenedMoment): Promise<void> {
+  async #lookAgain(compute: SimComputeNode, workload: Workload, past: OpenedPointInTime): Promise<void> {
     const { chosen, oracle, isQuiet } = this.#cluster;
     const term = () => compute.engines.get(workload.name)?.volume;
     const writer = term();
@@ -245,26 +249,26 @@ export class TimelineOperators {
       writer !== undefined &&
       retention !== null &&
       !retention.dropped &&
-      isKept(oracle.runsOf(volume), retention, past.point);
+      isRetained(oracle.runsOf(volume), retention, past.point);
     if (isHeld) await this.#pause(this.#chance.next() * MAX_HELD_MS);
     const again = await this.#look(compute, workload, past);
     if (isHeld && again === 'GONE' && term() === writer && !workload.isDropped)
       this.#world.violate('held', `${workload.name}@lsn:${past.point.lsn} was collected while it was open`);
   }
 
-  async #look(compute: SimComputeNode, workload: Workload, past: OpenedMoment): Promise<string> {
+  async #look(compute: SimComputeNode, workload: Workload, past: OpenedPointInTime): Promise<string> {
     const { oracle } = this.#cluster;
     const engine = past.engine as unknown as ModelEngine;
     const operations = workload.everything();
     const plan = { isolation: 'strong', operations, isDeferred: false, thinkMs: 0, minLsn: null } as const;
-    const answer = await this.#ask(compute, `read ${workload.name}@lsn:${past.point.lsn}`, async () => {
+    const response = await this.#request(compute, `read ${workload.name}@lsn:${past.point.lsn}`, async () => {
       const result = await engine.run({ ...plan, onCommit: () => {} }, { seenLsn: past.point.lsn });
       if (result.trouble !== null) throw result.trouble;
       return result;
     });
-    if (answer.kind === 'refused') return answer.code;
-    if (answer.kind === 'unknown') return 'unknown';
-    const seen = JSON.stringify(answer.result.operations);
+    if (response.kind === 'refused') return response.code;
+    if (response.kind === 'unknown') return 'unknown';
+    const seen = JSON.stringify(response.result.operations);
     const expected = JSON.stringify(contentAt(oracle, past.point, operations));
     if (seen !== expected)
       this.#world.violate('past', `${workload.name}@lsn:${past.point.lsn} shows ${seen}, not ${expected}`);
@@ -275,13 +279,13 @@ export class TimelineOperators {
     const workload = this.#anyWorkload();
     if (workload === null) return;
     const windowMs = this.#chance.pick([0, 300, 1_000, 4_000]);
-    await this.#ask(compute, `a window of ${windowMs} ms for ${workload.name}`, (timelines) =>
+    await this.#request(compute, `a window of ${windowMs} ms for ${workload.name}`, (timelines) =>
       timelines.setWindow(workload.name, windowMs),
     );
   }
 
   async sweep(compute: SimComputeNode): Promise<void> {
-    await this.#ask(compute, 'sweep', (timelines) => timelines.sweep());
+    await this.#request(compute, 'sweep', (timelines) => timelines.sweep());
   }
 
   #anyWorkload(): Workload | null {
@@ -289,7 +293,7 @@ export class TimelineOperators {
     return known.length === 0 ? null : this.#chance.pick(known);
   }
 
-  #anyMoment(compute: SimComputeNode, workload: Workload): Moment {
+  #anyPointInTime(compute: SimComputeNode, workload: Workload): PointInTime {
     const chance = this.#chance;
     const backMs = chance.heavyTailed(this.#shape.backMs / 4, 4 * this.#shape.backMs);
     if (chance.chance(0.4))
@@ -304,40 +308,43 @@ export class TimelineOperators {
     return { kind: 'lsn', lsn: Math.max(first - 1, last - back) as Lsn };
   }
 
-  #askedOf(workload: Workload, moment: Moment | null): Asked {
+  #requestedFrom(workload: Workload, pointInTime: PointInTime | null): Requested {
     const { oracle } = this.#cluster;
     const volume = workload.volume as VolumeId;
-    const throughMicros = moment?.kind === 'time' ? moment.micros : Number.POSITIVE_INFINITY;
+    const throughMicros = pointInTime?.kind === 'time' ? pointInTime.micros : Number.POSITIVE_INFINITY;
     const newestLsn = oracle.newestCommit(volume, { throughLsn: oracle.vdlOf(volume), throughMicros });
-    return { volume, moment, newestLsn };
+    return { volume, pointInTime, newestLsn };
   }
 
-  #check(asked: Asked, resolved: ResolvedMoment): void {
-    const wrong = checkResolved(this.#cluster.oracle, asked, resolved);
+  #check(requested: Requested, resolved: ResolvedPointInTime): void {
+    const wrong = checkResolved(this.#cluster.oracle, requested, resolved);
     if (wrong !== null) this.#world.violate('moment', wrong);
   }
 
   /** As a command does it. A compute node that dies, or never answers, leaves the outcome unknown. */
-  #ask<Result>(
+  #request<Result>(
     compute: SimComputeNode,
     what: string,
     act: (timelines: TimelinesOnNode) => Promise<Result>,
-  ): Promise<Told<Result>> {
+  ): Promise<Reported<Result>> {
     const world = this.#world;
     world.note('operator', () => `${what} at ${compute.computeId}`);
     return new Promise((resolve) => {
-      const end = (told: Told<Result>): void => {
+      const end = (reported: Reported<Result>): void => {
         deadline.isCancelled = true;
         compute.callers.delete(broken);
-        world.note('operator', () => `${what}: ${told.kind === 'refused' ? told.code : told.kind}`);
-        if (told.kind === 'ok')
+        world.note(
+          'operator',
+          () => `${what}: ${reported.kind === 'refused' ? reported.code : reported.kind}`,
+        );
+        if (reported.kind === 'ok')
           this.done.set(what.split(' ')[0] as string, (this.done.get(what.split(' ')[0] as string) ?? 0) + 1);
-        resolve(told);
+        resolve(reported);
       };
       const broken = (): void => {
         world.after(1, null, 'broken', () => end({ kind: 'unknown' }));
       };
-      const deadline = world.after(ANSWER_TIMEOUT_MS, null, 'operator-timeout', () =>
+      const deadline = world.after(RESPONSE_TIMEOUT_MS, null, 'operator-timeout', () =>
         end({ kind: 'unknown' }),
       );
       if (!compute.process.isUp) {
@@ -365,7 +372,7 @@ export class TimelineOperators {
   }
 }
 
-type Told<Result> =
+type Reported<Result> =
   | { readonly kind: 'ok'; readonly result: Result }
   | { readonly kind: 'refused'; readonly code: string }
   | { readonly kind: 'unknown' };

@@ -7,7 +7,7 @@
 import { Buffer } from 'node:buffer';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import {
-  type GuardCopy,
+  type HardStateCopy,
   type JournalDisk,
   SECTOR_BYTES,
 } from '../../../storage-node/adapters/journal-disk.ts';
@@ -25,7 +25,7 @@ interface Write {
 
 export class JournalFiles {
   ring: Uint8Array;
-  readonly guards: Map<GuardCopy, Uint8Array>;
+  readonly guards: Map<HardStateCopy, Uint8Array>;
   isNew: boolean;
   /** The write that is on its way; a crash tears it. */
   underWay: Write | null = null;
@@ -33,7 +33,7 @@ export class JournalFiles {
    * What the kernel took and the disk did not: read as if it were there, and never written by the kernel
    * again.
    */
-  #remembered: Write | null = null;
+  #cached: Write | null = null;
   /** Sectors that cannot be read. */
   readonly unreadable = new Set<number>();
   /** What happens to the next write of the ring. */
@@ -55,8 +55,8 @@ export class JournalFiles {
 
   read(offset: number, lengthBytes: number): Uint8Array {
     const shown = this.ring.slice(offset, offset + lengthBytes);
-    if (this.#remembered === null) return shown;
-    const { offset: start, bytes } = this.#remembered;
+    if (this.#cached === null) return shown;
+    const { offset: start, bytes } = this.#cached;
     const from = Math.max(offset, start);
     const to = Math.min(offset + lengthBytes, start + bytes.length);
     if (from < to) shown.set(bytes.subarray(from - start, to - start), from - offset);
@@ -65,14 +65,14 @@ export class JournalFiles {
 
   write(offset: number, bytes: Uint8Array): void {
     this.ring.set(bytes, offset);
-    const old = this.#remembered;
+    const old = this.#cached;
     const isOver =
       old !== null && offset < old.offset + old.bytes.length && old.offset < offset + bytes.length;
-    if (isOver) this.#remembered = null;
+    if (isOver) this.#cached = null;
   }
 
   losePower(): void {
-    this.#remembered = null;
+    this.#cached = null;
   }
 
   /**
@@ -83,7 +83,7 @@ export class JournalFiles {
     if (this.underWay === null) return null;
     const { offset, bytes } = this.underWay;
     this.underWay = null;
-    if (chance.chance(0.5)) this.#remembered = { offset, bytes: bytes.slice() };
+    if (chance.chance(0.5)) this.#cached = { offset, bytes: bytes.slice() };
     switch (chance.below(4)) {
       case 0:
         break;
@@ -101,7 +101,7 @@ export class JournalFiles {
     return Buffer.compare(there, bytes) === 0 ? bytes : null;
   }
 
-  flipBit(where: 'ring' | GuardCopy, chance: Chance): void {
+  flipBit(where: 'ring' | HardStateCopy, chance: Chance): void {
     if (where === 'ring') flip(this.ring, chance);
     else {
       const bytes = this.guards.get(where)?.slice();
@@ -172,12 +172,12 @@ export class SimJournalDisk implements JournalDisk {
     });
   }
 
-  readGuard(copy: GuardCopy): Promise<Uint8Array | null> {
+  readHardState(copy: HardStateCopy): Promise<Uint8Array | null> {
     return this.#later('guard-read', 0.1, () => this.#files.guards.get(copy) ?? null);
   }
 
   /** By rename: all or nothing. */
-  replaceGuard(copy: GuardCopy, bytes: Uint8Array): Promise<void> {
+  replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
     return this.#later('guard-write', 1, () => {
       if (this.#state.failsWrites) throw ioError(`writing ${copy} failed`);
       this.#files.isNew = false;

@@ -9,7 +9,7 @@ import { KIND } from '../../../storage-node/core/api/keys.ts';
 import type { Chance } from '../world/random.ts';
 import { textOf } from './kv.ts';
 
-const GUARD_KEYS = ['promise', 'marks', 'register', 'doubt'] as const;
+const HARD_STATE_KEYS = ['promise', 'marks', 'register', 'doubt'] as const;
 const MAX_OPS = 5;
 /** Mostly small; now and then more than any entry holds. */
 const VALUE_BYTES = [10, 60, 600, 5_000, 40_000] as const;
@@ -21,7 +21,7 @@ interface Home {
   isAcknowledged: boolean;
 }
 
-interface Guard {
+interface HardState {
   /** Every value given, in order; null: it was deleted. */
   readonly given: (string | null)[];
   /** Index of the newest that was acknowledged; -1: none. */
@@ -40,7 +40,9 @@ export interface Found {
 export class JournalLedger {
   readonly #chance: Chance;
   readonly #homes = new Map<string, Home>();
-  readonly #guards = new Map<string, Guard>(GUARD_KEYS.map((key) => [key, { given: [], acknowledged: -1 }]));
+  readonly #hardStates = new Map<string, HardState>(
+    HARD_STATE_KEYS.map((key) => [key, { given: [], acknowledged: -1 }]),
+  );
 
   constructor(chance: Chance) {
     this.#chance = chance;
@@ -51,7 +53,7 @@ export class JournalLedger {
     const ops: DurableOp[] = [];
     const acknowledged: (() => void)[] = [];
     for (let count = this.#chance.integer(0, MAX_OPS); count > 0; count -= 1) {
-      const [op, whenDurable] = this.#chance.chance(0.6) ? this.#home() : this.#guard();
+      const [op, whenDurable] = this.#chance.chance(0.6) ? this.#home() : this.#hardState();
       ops.push(op);
       acknowledged.push(whenDurable);
     }
@@ -84,13 +86,13 @@ export class JournalLedger {
       if (isStored || op !== undefined) home.isAcknowledged = true;
       else if (home.isAcknowledged) missing.push(`home op ${hex(home.key)}`);
     }
-    for (const [key, guard] of this.#guards) {
-      const value = recovery.guard.get(key);
+    for (const [key, hardState] of this.#hardStates) {
+      const value = recovery.hardState.get(key);
       const found = value === undefined ? null : Buffer.from(value).toString('latin1');
-      const at = guard.given.lastIndexOf(found);
+      const at = hardState.given.lastIndexOf(found);
       if (found !== null && at < 0) invented.push(`the guard has another value of ${key}`);
-      if (at < guard.acknowledged) missing.push(`value ${guard.acknowledged} of guard key ${key}`);
-      guard.acknowledged = Math.max(at, -1);
+      if (at < hardState.acknowledged) missing.push(`value ${hardState.acknowledged} of guard key ${key}`);
+      hardState.acknowledged = Math.max(at, -1);
     }
     return { missing, invented, toReplay };
   }
@@ -107,14 +109,14 @@ export class JournalLedger {
     return [{ kind: 'home', key, value: home.value }, acknowledge];
   }
 
-  #guard(): readonly [DurableOp, () => void] {
-    const key = this.#chance.pick(GUARD_KEYS);
-    const guard = this.#guards.get(key) as Guard;
-    const at = guard.given.length;
+  #hardState(): readonly [DurableOp, () => void] {
+    const key = this.#chance.pick(HARD_STATE_KEYS);
+    const hardState = this.#hardStates.get(key) as HardState;
+    const at = hardState.given.length;
     const text = this.#chance.chance(0.1) ? null : `${at}:${this.#chance.id(8)}`;
-    guard.given.push(text);
+    hardState.given.push(text);
     const acknowledge = (): void => {
-      guard.acknowledged = Math.max(guard.acknowledged, at);
+      hardState.acknowledged = Math.max(hardState.acknowledged, at);
     };
     return [{ kind: 'guard', key, value: text === null ? null : Buffer.from(text, 'latin1') }, acknowledge];
   }

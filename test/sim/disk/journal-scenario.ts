@@ -8,7 +8,7 @@
  * Damage keeps to what the design promises to notice: one place at a time, and not the newest entry before
  * another one followed it (an empty one does, within milliseconds).
  */
-import { GUARD_COPIES, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
+import { HARD_STATE_COPIES, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import type { DurableOp } from '../../../storage-node/core/api/effects.ts';
 import { openJournal, type OpenedJournal } from '../../../storage-node/driver/assemble.ts';
 import { DividedStore } from '../../../storage-node/driver/divided-store.ts';
@@ -24,14 +24,14 @@ import { KvFiles, SimKv } from './kv.ts';
 
 /** Small, so that space is reused all the time. */
 const RING_SECTORS = [16, 32, 64] as const;
-const LIVES = 6;
+const SCENARIOS = 6;
 const MAX_PERSISTS = 60;
 /** By then all is on the disk, and the empty entry behind it. */
 const QUIET_MS = 2_000;
 /** Every start of a node writes something. */
 const INCARNATION: DurableOp = { kind: 'guard', key: 'incarnation', value: Uint8Array.of(1) };
 
-export class JournalLife {
+export class JournalScenario {
   /** What went wrong. */
   readonly faults: string[] = [];
   readonly #world: World;
@@ -58,7 +58,7 @@ export class JournalLife {
 
   /** The same disks through several lives of a node, or until the journal says that they are damaged. */
   run(): void {
-    for (let life = 0; life < LIVES; life += 1) {
+    for (let scenario = 0; scenario < SCENARIOS; scenario += 1) {
       const opened = this.#start();
       if (opened === null || !this.#judge(opened)) break;
       this.#work(opened);
@@ -161,7 +161,7 @@ export class JournalLife {
     const { ring, unreadable } = this.#journalFiles;
     switch (this.#chance.below(5)) {
       case 0:
-        this.#journalFiles.flipBit(this.#chance.pick(GUARD_COPIES), this.#chance);
+        this.#journalFiles.flipBit(this.#chance.pick(HARD_STATE_COPIES), this.#chance);
         break;
       case 1:
         unreadable.add(this.#chance.below(ring.length / SECTOR_BYTES));

@@ -1,5 +1,5 @@
 /** What disks do. Those that take acknowledged data away respect the fault model (budget.ts). */
-import type { GuardCopy } from '../../../storage-node/adapters/journal-disk.ts';
+import type { HardStateCopy } from '../../../storage-node/adapters/journal-disk.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 import type { Fault, FaultKind } from './fault.ts';
 
@@ -15,7 +15,7 @@ function whileDown(fault: Fault, node: SimStorageNode, how: 'kill' | 'power', da
  */
 const HEARD_FOR_MS = 1_600;
 
-function isRemembered(fault: Fault, node: SimStorageNode): boolean {
+function isCached(fault: Fault, node: SimStorageNode): boolean {
   const { cluster, world } = fault;
   const sinceMs = world.nowMs - HEARD_FOR_MS;
   const isSteady = ({ process, disk, core, isDiskWell }: SimStorageNode): boolean =>
@@ -36,7 +36,7 @@ function rollBack(fault: Fault, count: number): void {
   const images = nodes.map((node) => node.image());
   fault.later(fault.chance.between(HEARD_FOR_MS, 4_000), () => {
     for (const [i, node] of nodes.entries()) {
-      if (!isRemembered(fault, node) || !fault.budget.take(node)) continue;
+      if (!isCached(fault, node) || !fault.budget.take(node)) continue;
       fault.hit(node.nodeId);
       node.replaceDisks(images[i] ?? null);
       fault.lasts(50, 500, () => node.start());
@@ -46,7 +46,7 @@ function rollBack(fault: Fault, count: number): void {
 
 function wipe(fault: Fault, count: number): void {
   for (const node of fault.chance.some(fault.cluster.nodes, count)) {
-    if (!isRemembered(fault, node) || !fault.budget.take(node)) continue;
+    if (!isCached(fault, node) || !fault.budget.take(node)) continue;
     fault.hit(node.nodeId);
     node.replaceDisks(null);
     fault.lasts(50, 1_000, () => node.start());
@@ -122,7 +122,7 @@ export const DISK_FAULTS: readonly FaultKind[] = [
     strike(fault) {
       const node = fault.anyNode;
       if (!fault.budget.take(node)) return;
-      const copies: GuardCopy[] = fault.chance.chance(0.7)
+      const copies: HardStateCopy[] = fault.chance.chance(0.7)
         ? [fault.chance.pick(['guard-a', 'guard-b'])]
         : ['guard-a', 'guard-b'];
       whileDown(fault, node, 'kill', () => {

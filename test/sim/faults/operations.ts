@@ -3,7 +3,7 @@ import { isTidemarkError } from '../../../src/base/errors.ts';
 import { readPointAt } from '../../../compute-node/log/read-point.ts';
 import type { NodeOperations, OperationProgress } from '../../../compute-node/operations/nodes.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
-import { holderAmong, type SimComputeNode } from '../cluster/compute-node.ts';
+import { primaryAmong, type SimComputeNode } from '../cluster/compute-node.ts';
 import type { Fault, FaultKind } from './fault.ts';
 
 /** A failover that fails is no violation: others went on, or there was no quorum. */
@@ -22,8 +22,8 @@ function anyVolume(fault: Fault): string {
 }
 
 /** undefined: there is no other compute node. */
-function anotherThan(fault: Fault, holder: SimComputeNode | null): SimComputeNode | undefined {
-  const others = fault.cluster.computes.filter((compute) => compute !== holder);
+function anotherThan(fault: Fault, primary: SimComputeNode | null): SimComputeNode | undefined {
+  const others = fault.cluster.computes.filter((compute) => compute !== primary);
   return others.length === 0 ? undefined : fault.chance.pick(others);
 }
 
@@ -33,9 +33,9 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 3,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
+      const primary = primaryAmong(fault.cluster.computes, volume);
       const by = fault.anyCompute;
-      const log = holder?.engines.get(volume)?.volume;
+      const log = primary?.engines.get(volume)?.volume;
       if (log === undefined || !by.process.isUp) return;
       const manifest = fault.cluster.oracle.manifestOf(log.volume);
       const point = manifest === null ? null : readPointAt(manifest, log.vdl);
@@ -92,11 +92,11 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 3,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      const to = anotherThan(fault, holder);
-      if (holder === null || to === undefined) return;
-      fault.hit(`${volume} from ${holder.computeId} to ${to.computeId}`);
-      attempt(fault, holder, 'release', () => holder.release(volume));
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      const to = anotherThan(fault, primary);
+      if (primary === null || to === undefined) return;
+      fault.hit(`${volume} from ${primary.computeId} to ${to.computeId}`);
+      attempt(fault, primary, 'release', () => primary.release(volume));
       fault.later(fault.chance.between(1, 400), () =>
         attempt(fault, to, 'failover', () => to.takeByForce(volume)),
       );
@@ -107,11 +107,11 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 4,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      const to = anotherThan(fault, holder);
-      if (holder === null || to?.process.isUp !== true) return;
-      fault.hit(`${volume} by ${holder.computeId} to ${to.computeId}`);
-      attempt(fault, holder, 'hand-over', () => holder.handOver(volume, to));
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      const to = anotherThan(fault, primary);
+      if (primary === null || to?.process.isUp !== true) return;
+      fault.hit(`${volume} by ${primary.computeId} to ${to.computeId}`);
+      attempt(fault, primary, 'hand-over', () => primary.handOver(volume, to));
     },
   },
   {
@@ -143,12 +143,12 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 4,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      const to = anotherThan(fault, holder);
-      if (holder === null || to?.process.isUp !== true) return;
-      fault.hit(`${holder.computeId} sleeps while ${to.computeId} takes ${volume}`);
-      holder.process.stop(fault.chance.chance(0.4));
-      fault.lasts(300, 4_000, () => holder.process.goOn());
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      const to = anotherThan(fault, primary);
+      if (primary === null || to?.process.isUp !== true) return;
+      fault.hit(`${primary.computeId} sleeps while ${to.computeId} takes ${volume}`);
+      primary.process.stop(fault.chance.chance(0.4));
+      fault.lasts(300, 4_000, () => primary.process.goOn());
       fault.later(fault.chance.between(0, 300), () =>
         attempt(fault, to, 'failover', () => to.takeByForce(volume)),
       );
@@ -159,9 +159,9 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 3,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      const to = anotherThan(fault, holder);
-      if (holder === null || to?.process.isUp !== true) return;
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      const to = anotherThan(fault, primary);
+      if (primary === null || to?.process.isUp !== true) return;
       // Some hear one or two nodes still, which nobody else reaches.
       const loyal = fault.chance.chance(0.4)
         ? fault.chance
@@ -169,14 +169,14 @@ export const OPERATIONS: readonly FaultKind[] = [
             .map(({ nodeId }) => nodeId as string)
         : [];
       fault.hit(
-        `${holder.computeId} hears ${loyal.join(' ') || 'nothing'} while ${to.computeId} takes ${volume}`,
+        `${primary.computeId} hears ${loyal.join(' ') || 'nothing'} while ${to.computeId} takes ${volume}`,
       );
       const links = fault
-        .linksOf([holder.computeId])
-        .filter((link) => link.to === holder.computeId && !loyal.includes(link.from));
+        .linksOf([primary.computeId])
+        .filter((link) => link.to === primary.computeId && !loyal.includes(link.from));
       const severed = fault
         .linksOf(loyal)
-        .filter(({ from, to: end }) => from !== holder.computeId && end !== holder.computeId);
+        .filter(({ from, to: end }) => from !== primary.computeId && end !== primary.computeId);
       fault.onLinks([...links, ...severed], 500, 4_000, (link, sign) => {
         link.cuts += sign;
       });
@@ -191,10 +191,10 @@ export const OPERATIONS: readonly FaultKind[] = [
     strike(fault) {
       const volume = anyVolume(fault);
       const kill = (rest: number): void => {
-        const holder = holderAmong(fault.cluster.computes, volume);
-        if (holder !== null) {
-          fault.hit(`${holder.computeId}, which holds ${volume}`);
-          fault.computeDown(holder, 50, 4_000);
+        const primary = primaryAmong(fault.cluster.computes, volume);
+        if (primary !== null) {
+          fault.hit(`${primary.computeId}, which holds ${volume}`);
+          fault.computeDown(primary, 50, 4_000);
         }
         // Whoever takes over next, in the middle of that or soon after.
         if (rest > 0) fault.later(fault.chance.between(300, 1_200), () => kill(rest - 1));
@@ -207,11 +207,11 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 3,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      if (holder === null) return;
-      fault.hit(`${holder.computeId}, which holds ${volume}`);
-      holder.process.stop(fault.chance.chance(0.3));
-      fault.lasts(200, 5_000, () => holder.process.goOn());
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      if (primary === null) return;
+      fault.hit(`${primary.computeId}, which holds ${volume}`);
+      primary.process.stop(fault.chance.chance(0.3));
+      fault.lasts(200, 5_000, () => primary.process.goOn());
     },
   },
   {
@@ -219,12 +219,12 @@ export const OPERATIONS: readonly FaultKind[] = [
     weight: 3,
     strike(fault) {
       const volume = anyVolume(fault);
-      const holder = holderAmong(fault.cluster.computes, volume);
-      if (holder === null) return;
+      const primary = primaryAmong(fault.cluster.computes, volume);
+      if (primary === null) return;
       const nodes = fault.cluster.nodes.map(({ nodeId }) => nodeId as string);
-      fault.hit(`${holder.computeId}, which holds ${volume}; other compute nodes reach it`);
+      fault.hit(`${primary.computeId}, which holds ${volume}; other compute nodes reach it`);
       const links = fault
-        .linksOf([holder.computeId])
+        .linksOf([primary.computeId])
         .filter(({ from, to }) => nodes.includes(from) || nodes.includes(to));
       fault.onLinks(links, 500, 6_000, (link, sign) => {
         link.cuts += sign;
@@ -251,11 +251,11 @@ export const OPERATIONS: readonly FaultKind[] = [
     strike(fault) {
       const { cluster, chance } = fault;
       const volume = anyVolume(fault);
-      const holder = holderAmong(cluster.computes, volume);
-      const by = anotherThan(fault, holder);
-      if (holder === null || by === undefined) return;
-      fault.hit(`${volume}, while ${holder.computeId} dies`);
-      fault.later(chance.between(0, 600), () => fault.computeDown(holder, 50, 3_000));
+      const primary = primaryAmong(cluster.computes, volume);
+      const by = anotherThan(fault, primary);
+      if (primary === null || by === undefined) return;
+      fault.hit(`${volume}, while ${primary.computeId} dies`);
+      fault.later(chance.between(0, 600), () => fault.computeDown(primary, 50, 3_000));
       cluster.operators.interfere(by, chance.chance(0.2) ? 'drop' : 'backtrack', volume);
     },
   },
@@ -341,7 +341,7 @@ function empty(fault: Fault, begin: (operations: NodeOperations) => AsyncGenerat
 function moveSegment(fault: Fault, revertAfterMs: number | null): void {
   const { chance, cluster } = fault;
   const volume = anyVolume(fault);
-  const engine = holderAmong(fault.cluster.computes, volume)?.engines.get(volume);
+  const engine = primaryAmong(fault.cluster.computes, volume)?.engines.get(volume);
   if (engine === undefined) return;
   const { members: operator } = engine.volume;
   const config = chance.pick(operator.pgs);
@@ -355,12 +355,13 @@ function moveSegment(fault: Fault, revertAfterMs: number | null): void {
   const { old, newcomer } = choice;
   const proposed = config.members.map((member) => (member === old ? newcomer : member));
   fault.hit(`${volume}/${config.pg} from ${old} to ${newcomer}`);
-  ask(fault, () => operator.propose(config.pg, proposed));
-  if (revertAfterMs !== null) fault.later(revertAfterMs, () => ask(fault, () => operator.revert(config.pg)));
+  request(fault, () => operator.propose(config.pg, proposed));
+  if (revertAfterMs !== null)
+    fault.later(revertAfterMs, () => request(fault, () => operator.revert(config.pg)));
 }
 
 /** An operator may be refused. */
-function ask(fault: Fault, act: () => void): void {
+function request(fault: Fault, act: () => void): void {
   try {
     act();
   } catch (error) {

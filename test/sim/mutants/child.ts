@@ -12,13 +12,13 @@ export type ChildLine =
 
 const MAX_WHY_CHARS = 400;
 
-function say(line: ChildLine): void {
+function print(line: ChildLine): void {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
 function caught(seed: number, error: unknown): void {
   const why = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
-  say({ kind: 'caught', seed, why: why.slice(0, MAX_WHY_CHARS) });
+  print({ kind: 'caught', seed, why: why.slice(0, MAX_WHY_CHARS) });
 }
 
 async function main(): Promise<void> {
@@ -38,7 +38,7 @@ async function main(): Promise<void> {
         caught(seed, violations.join('; '));
         return;
       }
-      say({ kind: 'quiet', seed });
+      print({ kind: 'quiet', seed });
     }
   } catch (error) {
     caught(seed, error);

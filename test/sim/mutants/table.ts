@@ -1,8 +1,8 @@
 /** Every mutant, kept for ever: a rule once proven stays proven. */
 import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
-import { FILLING_MUTANTS } from './table/bulk-load.ts';
-import { FOLLOWER_MUTANTS } from './table/read-replicas.ts';
+import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
+import { REPLICA_MUTANTS } from './table/read-replicas.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
@@ -29,7 +29,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUORUM_SETS_AND_DAMAGE,
   ...LEVELS,
   ...SEALED_RUN_MUTANTS,
-  ...FOLLOWER_MUTANTS,
-  ...FILLING_MUTANTS,
+  ...REPLICA_MUTANTS,
+  ...BULK_LOAD_MUTANTS,
   ...BACKUP_MUTANTS,
 ];

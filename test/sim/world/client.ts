@@ -8,7 +8,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ClientStream, StorageNodeClient, StreamHandlers } from '../../../src/messages/transport.ts';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { StorageNodeMethods, StreamMethod, UnaryMethod } from '../../../src/messages/methods.ts';
-import type { Life } from './event-queue.ts';
+import type { Incarnation } from './event-queue.ts';
 import type { Link, Links } from './links.ts';
 import type { SimProcess } from './process.ts';
 import type { SimServer } from './server.ts';
@@ -31,7 +31,7 @@ export class SimClient implements StorageNodeClient {
   readonly nodeId: NodeId;
   readonly #caller: SimProcess;
   /** Of the caller, when it made this client. */
-  readonly #life: Life | null;
+  readonly #incarnation: Incarnation | null;
   readonly #host: Host;
   readonly #links: Links;
   readonly #tap: Tap;
@@ -49,7 +49,7 @@ export class SimClient implements StorageNodeClient {
   }) {
     this.nodeId = options.nodeId;
     this.#caller = options.caller;
-    this.#life = options.caller.life;
+    this.#incarnation = options.caller.incarnation;
     this.#host = options.host;
     this.#links = options.links;
     this.#tap = options.tap;
@@ -63,7 +63,7 @@ export class SimClient implements StorageNodeClient {
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<StorageNodeMethods[M]['reply']> {
     // A fault may still hold objects of a process that was killed since. The dead send nothing.
-    if (this.#life?.isOver !== false) return new Promise(() => {});
+    if (this.#incarnation?.isOver !== false) return new Promise(() => {});
     if (this.#isClosed) return Promise.reject(this.#unavailable('the client is closed'));
     return new Promise((resolve, reject) => {
       let isOver = false;
@@ -76,7 +76,7 @@ export class SimClient implements StorageNodeClient {
           new TidemarkError('TIMEOUT', `storage node ${this.nodeId} did not respond within ${timeoutMs} ms`),
         );
       });
-      const answer = (reply: OutgoingReply | null): void => {
+      const respond = (reply: OutgoingReply | null): void => {
         if (isOver) return;
         isOver = true;
         deadline.cancel();
@@ -84,7 +84,7 @@ export class SimClient implements StorageNodeClient {
         else resolve(reply.body as StorageNodeMethods[M]['reply']);
       };
       const message = { method, body: request } as IncomingRequest;
-      cancel = this.#deliver(message, answer);
+      cancel = this.#deliver(message, respond);
       if (this.#links.duplicates(this.#outward)) this.#deliver(message, () => {});
     });
   }
@@ -109,16 +109,16 @@ export class SimClient implements StorageNodeClient {
   }
 
   /** Returns what to do when the caller gives up. */
-  #deliver(message: IncomingRequest, answer: (reply: OutgoingReply | null) => void): () => void {
+  #deliver(message: IncomingRequest, response: (reply: OutgoingReply | null) => void): () => void {
     const { world } = this.#links;
-    const caller = this.#caller.life;
+    const caller = this.#caller.incarnation;
     const backToCaller = (reply: OutgoingReply | null): void => {
       const link = this.#inward;
       if (this.#links.loses(link)) return;
       const delayMs = reply === null ? REFUSED_AFTER_MS : this.#links.delayMs(link, 200);
       world.after(delayMs, caller, message.method, () => {
         this.#tap(this.#host.process.name, this.#caller.name, message.method, 'reply');
-        if (caller?.isOver !== true) answer(reply);
+        if (caller?.isOver !== true) response(reply);
       });
     };
     let delivered: { readonly server: SimServer; readonly id: number } | null = null;

@@ -4,14 +4,14 @@ export interface PlannedEvent {
   atMs: number;
   order: number;
   /** Whose turn it is: events of a life that is over are dropped, those of one that is stopped wait. */
-  readonly life: Life | null;
+  readonly incarnation: Incarnation | null;
   readonly what: string;
   readonly run: () => void;
   isCancelled: boolean;
 }
 
 /** One life of a simulated process. */
-export interface Life {
+export interface Incarnation {
   readonly name: string;
   isOver: boolean;
   /** Events that came while the process was stopped, in order; null while it runs. */

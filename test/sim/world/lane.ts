@@ -5,7 +5,7 @@ import type { SimProcess } from './process.ts';
 export class Lane {
   readonly #links: Links;
   readonly #link: Link;
-  readonly #receiver: Pick<SimProcess, 'life'>;
+  readonly #receiver: Pick<SimProcess, 'incarnation'>;
   #parked: (() => void)[] = [];
   #isFlushing = false;
   #lastAtMs = 0;
@@ -13,7 +13,7 @@ export class Lane {
   #arrived = 0;
   #stopAfter = Number.POSITIVE_INFINITY;
 
-  constructor(links: Links, link: Link, receiver: Pick<SimProcess, 'life'>) {
+  constructor(links: Links, link: Link, receiver: Pick<SimProcess, 'incarnation'>) {
     this.#links = links;
     this.#link = link;
     this.#receiver = receiver;
@@ -24,14 +24,14 @@ export class Lane {
     const atMs = Math.max(this.#lastAtMs, world.nowMs + this.#links.delayMs(this.#link, sizeBytes));
     this.#lastAtMs = atMs;
     this.#sent += 1;
-    const life = this.#receiver.life;
-    world.after(atMs - world.nowMs, life, what, () => this.#arriveOrPark(arrive));
+    const incarnation = this.#receiver.incarnation;
+    world.after(atMs - world.nowMs, incarnation, what, () => this.#arriveOrPark(arrive));
   }
 
   /** Of what is under way the share `part` still arrives. */
   stop(part: number): void {
-    const underWay = this.#sent - this.#arrived;
-    this.#stopAfter = Math.min(this.#stopAfter, this.#arrived + Math.floor(part * (underWay + 1)));
+    const inFlight = this.#sent - this.#arrived;
+    this.#stopAfter = Math.min(this.#stopAfter, this.#arrived + Math.floor(part * (inFlight + 1)));
   }
 
   /** TCP sends again after a while what had to wait. */
@@ -39,7 +39,7 @@ export class Lane {
     if (this.#parked.length === 0 || this.#isBlocked || this.#isFlushing) return;
     this.#isFlushing = true;
     const againMs = 1 + this.#links.between01() * 100;
-    this.#links.world.after(againMs, this.#receiver.life, 'resend', () => {
+    this.#links.world.after(againMs, this.#receiver.incarnation, 'resend', () => {
       this.#isFlushing = false;
       if (this.#isBlocked) return;
       const parked = this.#parked;

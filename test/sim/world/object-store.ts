@@ -33,20 +33,20 @@ export class SimObjectStore {
       process !== null && this.spell === spell && this.#chance.chance(share);
     const call = <T>(act: () => Promise<T>): Promise<T> =>
       new Promise((resolve, reject) => {
-        const life = process?.life ?? null;
+        const incarnation = process?.incarnation ?? null;
         const delayMs = this.#chance.heavyTailed(isNow('slow', 1) ? 100 : 1, LATE_MS);
         const isAway = isNow('away', 1);
         if (isAway || isNow('failing', 0.3)) {
           if (!isAway)
             this.#world.after(this.#chance.between(0, LATE_MS), null, 'late store', () => void act());
-          this.#world.after(delayMs, life, 'store fails', () =>
+          this.#world.after(delayMs, incarnation, 'store fails', () =>
             reject(new TidemarkError('UNAVAILABLE', 'the store fails')),
           );
           return;
         }
         this.#world.after(delayMs, null, 'store', () => {
           const result = act();
-          this.#world.after(1, life, 'store answers', () => resolve(result));
+          this.#world.after(1, incarnation, 'store answers', () => resolve(result));
         });
       });
     return {
@@ -60,8 +60,8 @@ export class SimObjectStore {
       list: (folder) =>
         call(async () => {
           const { objects, folders } = await content.list(folder);
-          const isTold = (): boolean => !isNow('forgetful', 0.3);
-          return { objects: objects.filter(isTold), folders: folders.filter(isTold) };
+          const isReported = (): boolean => !isNow('forgetful', 0.3);
+          return { objects: objects.filter(isReported), folders: folders.filter(isReported) };
         }),
       delete: (key) => call(() => content.delete(key)),
       close: () => {},

@@ -4,7 +4,7 @@
  * has ended is found out by whoever sends to it.
  */
 import type { PeerChannel } from '../../../compute-node/peers/messages.ts';
-import type { Life } from './event-queue.ts';
+import type { Incarnation } from './event-queue.ts';
 import { Lane } from './lane.ts';
 import type { Links, Watcher } from './links.ts';
 import type { SimProcess } from './process.ts';
@@ -13,7 +13,7 @@ const MESSAGE_BYTES = 100;
 /** What an orderly end waits for the other side. */
 const CLOSE_MS = 1_000;
 /** Lanes that belong to no life: what arrives for one that is over is answered. */
-const NOBODY = { life: null };
+const NO_LISTENER_CODES = { incarnation: null };
 
 export interface ChannelEnds<ToServer, ToCaller> {
   readonly caller: PeerChannel<ToServer, ToCaller>;
@@ -29,8 +29,8 @@ export function connectPeers<ToServer, ToCaller>(
   server: SimProcess,
   weight: number,
 ): ChannelEnds<ToServer, ToCaller> {
-  const there = new Lane(links, links.between(caller.name, server.name), NOBODY);
-  const back = new Lane(links, links.between(server.name, caller.name), NOBODY);
+  const there = new Lane(links, links.between(caller.name, server.name), NO_LISTENER_CODES);
+  const back = new Lane(links, links.between(server.name, caller.name), NO_LISTENER_CODES);
   const one = new ChannelEnd<ToServer, ToCaller>(caller, there, weight);
   const other = new ChannelEnd<ToCaller, ToServer>(server, back, weight);
   one.join(other);
@@ -48,8 +48,8 @@ export function connectPeers<ToServer, ToCaller>(
     onStopped() {},
     onEnded() {
       // Its machine says so, where that can arrive.
-      one.tellIfDead();
-      other.tellIfDead();
+      one.reportIfDead();
+      other.reportIfDead();
     },
     onReset(first, second) {
       const names = [caller.name, server.name];
@@ -63,7 +63,7 @@ export function connectPeers<ToServer, ToCaller>(
 class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
   onClosed: (why: string) => void = () => {};
   readonly #process: SimProcess;
-  readonly #life: Life | null;
+  readonly #incarnation: Incarnation | null;
   readonly #lane: Lane;
   readonly #weight: number;
   #other!: ChannelEnd<Received, Sent>;
@@ -77,7 +77,7 @@ class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
 
   constructor(process: SimProcess, lane: Lane, weight: number) {
     this.#process = process;
-    this.#life = process.life;
+    this.#incarnation = process.incarnation;
     this.#lane = lane;
     this.#weight = weight;
   }
@@ -96,7 +96,7 @@ class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
   }
 
   get isOver(): boolean {
-    return this.#isClosed || this.#life?.isOver !== false;
+    return this.#isClosed || this.#incarnation?.isOver !== false;
   }
 
   send(message: Sent): void {
@@ -118,8 +118,8 @@ class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
     if (!this.isOver) this.#process.later(0, 'peer-lost', () => this.#end('the connection broke'));
   }
 
-  tellIfDead(): void {
-    if (this.#life?.isOver === true && !this.#other.isOver)
+  reportIfDead(): void {
+    if (this.#incarnation?.isOver === true && !this.#other.isOver)
       this.#lane.send(MESSAGE_BYTES, 'peer-reset', () => this.#other.lose());
   }
 

@@ -7,7 +7,7 @@
  * stands still.
  */
 import type { Clock, Now, Timer, Timers } from '../../../src/env/env.ts';
-import type { Life } from './event-queue.ts';
+import type { Incarnation } from './event-queue.ts';
 import type { World } from './world.ts';
 
 const EPOCH_MICROS = 1_750_000_000_000_000;
@@ -18,7 +18,7 @@ export class SimProcess implements Clock, Timers {
   readonly name: string;
   readonly world: World;
   /** Of the current life; null while it is down. */
-  life: Life | null = null;
+  incarnation: Incarnation | null = null;
   lives = 0;
   wallSkewMs = 0;
   /** It has run, without being stopped, since this world time. */
@@ -41,43 +41,43 @@ export class SimProcess implements Clock, Timers {
   }
 
   get isUp(): boolean {
-    return this.life !== null;
+    return this.incarnation !== null;
   }
 
   get isStopped(): boolean {
-    return this.life !== null && this.life.waiting !== null;
+    return this.incarnation !== null && this.incarnation.waiting !== null;
   }
 
-  begin(): Life {
+  begin(): Incarnation {
     this.lives += 1;
     this.steadySinceMs = this.world.nowMs;
     this.#monotonicFromMs = this.#machineNowMs();
-    this.life = { name: `${this.name}#${this.lives}`, isOver: false, waiting: null };
-    return this.life;
+    this.incarnation = { name: `${this.name}#${this.lives}`, isOver: false, waiting: null };
+    return this.incarnation;
   }
 
   /** SIGKILL: nothing of this life happens any more. */
   end(): void {
-    if (this.life === null) return;
-    this.life.isOver = true;
-    this.life = null;
+    if (this.incarnation === null) return;
+    this.incarnation.isOver = true;
+    this.incarnation = null;
     this.onEnded();
   }
 
   /** SIGSTOP; `isSuspended`: the whole machine, whose monotonic clock then stands still. */
   stop(isSuspended: boolean): void {
-    if (this.life === null || this.life.waiting !== null) return;
-    this.life.waiting = [];
+    if (this.incarnation === null || this.incarnation.waiting !== null) return;
+    this.incarnation.waiting = [];
     this.#stoppedAtMs = this.#machineNowMs();
     this.#isSuspended = isSuspended;
     this.onStopped();
   }
 
   goOn(): void {
-    const { life } = this;
-    if (life === null || life.waiting === null) return;
-    const { waiting } = life;
-    life.waiting = null;
+    const { incarnation } = this;
+    if (incarnation === null || incarnation.waiting === null) return;
+    const { waiting } = incarnation;
+    incarnation.waiting = null;
     this.steadySinceMs = this.world.nowMs;
     if (this.#isSuspended) this.#monotonicFromMs += this.#machineNowMs() - this.#stoppedAtMs;
     this.world.release(waiting);
@@ -127,13 +127,13 @@ export class SimProcess implements Clock, Timers {
 
   /** For whatever comes from outside to this process. */
   later(delayMs: number, what: string, run: () => void): void {
-    if (this.life !== null) this.world.after(delayMs, this.life, what, run);
+    if (this.incarnation !== null) this.world.after(delayMs, this.incarnation, what, run);
   }
 
   #plan(delayMs: number, what: string, run: () => void): Timer {
-    const event = this.world.after(delayMs / this.#rate, this.life, what, run);
+    const event = this.world.after(delayMs / this.#rate, this.incarnation, what, run);
     // Killed in the middle of a step. Without a life the event would be the world's, and happen.
-    event.isCancelled = this.life === null && this.lives > 0;
+    event.isCancelled = this.incarnation === null && this.lives > 0;
     return {
       cancel: () => {
         event.isCancelled = true;

@@ -171,7 +171,7 @@ class Connection implements AppendSource, Watcher {
     const { links, outward, inward, host, caller, server } = place;
     this.#toServer = new Lane(links, outward, host.process);
     // To this life of the caller: an answer that is sent after its death must not wake it.
-    this.#toClient = new Lane(links, inward, { life: caller.life });
+    this.#toClient = new Lane(links, inward, { incarnation: caller.incarnation });
     links.watchers.add(this);
     server.joinAppends(this);
     this.#forgetServer = server.onClosed(() => this.#breakAtClient(links.delayMs(inward, 0)));

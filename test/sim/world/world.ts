@@ -9,7 +9,7 @@
  *    it.
  */
 import { type Chance, derive, hashText } from './random.ts';
-import { EventQueue, type Life, type PlannedEvent } from './event-queue.ts';
+import { EventQueue, type Incarnation, type PlannedEvent } from './event-queue.ts';
 
 /**
  * Runs all microtasks that are waiting, now. Node runs this after each of its own callbacks; without it every
@@ -53,11 +53,11 @@ export class World {
     return derive(this.seed, name);
   }
 
-  after(delayMs: number, life: Life | null, what: string, run: () => void): PlannedEvent {
+  after(delayMs: number, incarnation: Incarnation | null, what: string, run: () => void): PlannedEvent {
     const event = {
       atMs: this.nowMs + Math.max(0, delayMs),
       order: this.#order++,
-      life,
+      incarnation,
       what,
       run,
       isCancelled: false,
@@ -107,11 +107,11 @@ export class World {
 
   #happen(event: PlannedEvent): void {
     if (event.isCancelled) return;
-    const { life } = event;
-    if (life !== null) {
-      if (life.isOver) return;
-      if (life.waiting !== null) {
-        life.waiting.push(event);
+    const { incarnation } = event;
+    if (incarnation !== null) {
+      if (incarnation.isOver) return;
+      if (incarnation.waiting !== null) {
+        incarnation.waiting.push(event);
         return;
       }
     }
@@ -124,7 +124,7 @@ export class World {
       drainMicrotasks();
       this.afterEvent();
     } catch (error) {
-      this.fail(`in '${event.what}' of ${life?.name ?? 'the world'}`, error);
+      this.fail(`in '${event.what}' of ${incarnation?.name ?? 'the world'}`, error);
     }
   }
 

@@ -16,7 +16,7 @@ export async function quickDirectory(): Promise<string> {
 }
 
 /** How many steps there are up to each that is worth a look: not between two writes to one file. */
-export function* momentsIn(steps: readonly DiskStep[], from = 0): Generator<number> {
+export function* pointsInTimeIn(steps: readonly DiskStep[], from = 0): Generator<number> {
   for (const [index, { kind, path }] of steps.entries()) {
     const next = steps[index + 1];
     const isWritingOn = kind === 'write' && next?.kind === 'write' && next.path === path;
@@ -36,13 +36,13 @@ export async function cutPowerAtEach(
   const disk = new VolatileDisk();
   const checked = new Set<string>();
   let applied = 0;
-  for (const taken of momentsIn(steps, from)) {
+  for (const taken of pointsInTimeIn(steps, from)) {
     for (const step of steps.slice(applied, taken)) disk.apply(step);
     applied = taken;
     for (const [name, image] of disk.images()) {
-      const asked = `${name} ${phaseOf(taken)}`;
-      if (checked.has(asked)) continue;
-      checked.add(asked);
+      const requested = `${name} ${phaseOf(taken)}`;
+      if (checked.has(requested)) continue;
+      checked.add(requested);
       await check(image, taken);
     }
   }

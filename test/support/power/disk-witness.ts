@@ -121,13 +121,13 @@ export class DiskWitness {
     const seen = async <Result>(
       path: unknown,
       act: () => Promise<Result>,
-      tell: (at: string, result: Result) => void,
+      notify: (at: string, result: Result) => void,
     ): Promise<Result> => {
       const at = this.#pathOf(path);
       if (at === null) return act();
       this.look();
       const result = await act();
-      tell(at, result);
+      notify(at, result);
       return result;
     };
     Object.assign(promises, {

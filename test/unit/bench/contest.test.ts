@@ -23,14 +23,14 @@ async function run(
 
 describe('a contest', () => {
   it('estimates the time left, and skips a round that would end after the deadline', async () => {
-    const said: string[] = [];
+    const output: string[] = [];
     const { rounds } = await run([100, 100, 100], 4_000, {
       deadlineMs: performance.now() + 11_000,
       afterwardsMs: 2_000,
-      say: (text) => said.push(text),
+      say: (text) => output.push(text),
     });
     expect(rounds).toHaveLength(2);
-    expect(said).toEqual([
+    expect(output).toEqual([
       'Round 1 of 3, about 14 s left: Tidemark, in process, 1 client…',
       'Round 2 of 3, about 10 s left: Tidemark, in process, 1 client…',
       'Stopping after round 2 of 3 to end on time; --rounds 3 runs them all.',

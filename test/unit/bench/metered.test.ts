@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { measure } from '../../../bench/contest.ts';
 import { Metered } from '../../../bench/metered.ts';
-import { processorTimeMs } from '../../../bench/process-io.ts';
+import { cpuTimeMs } from '../../../bench/process-io.ts';
 
 describe.runIf(process.platform === 'linux')('processor time', () => {
   it('is that of what processes have started, too', async () => {
@@ -10,7 +10,7 @@ describe.runIf(process.platform === 'linux')('processor time', () => {
     const shell = spawn('sh', ['-c', 'while :; do :; done & wait'], { detached: true, stdio: 'ignore' });
     try {
       const pids = [shell.pid!];
-      await expect.poll(() => processorTimeMs(pids), { timeout: 10_000 }).toBeGreaterThan(100);
+      await expect.poll(() => cpuTimeMs(pids), { timeout: 10_000 }).toBeGreaterThan(100);
     } finally {
       process.kill(-shell.pid!, 'SIGKILL');
     }

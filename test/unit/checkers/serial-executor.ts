@@ -81,13 +81,13 @@ interface Plan {
   /** When it takes effect, or reads; an unknown one may do so after its client gave up. */
   readonly at: number;
   /** Its reads, unanswered as yet, and its writes. */
-  readonly wish: readonly Wish[];
+  readonly selection: readonly Spec[];
   readonly happens: boolean;
   /** It takes effect after its client gave up, who read nothing then. */
   readonly isLate: boolean;
 }
 
-type Wish =
+type Spec =
   | Extract<MicroOperation, { kind: 'append' | 'write' | 'transfer' }>
   | { readonly kind: 'read-list'; readonly key: string }
   | { readonly kind: 'read-register'; readonly key: string }
@@ -99,12 +99,12 @@ export function serialHistory(options: SerialOptions): History {
   const sessions = new Map<string, number>();
   const done = new Map<Plan, Transaction>();
   for (const one of [...plans].sort((a, b) => a.at - b.at)) {
-    const { process, isolation, outcome, invokedAt, completedAt, wish, happens, isLate } = one;
+    const { process, isolation, outcome, invokedAt, completedAt, selection, happens, isLate } = one;
     const { random } = options;
-    const writes = wish.filter((each) => !each.kind.startsWith('read')) as MicroOperation[];
+    const writes = selection.filter((each) => !each.kind.startsWith('read')) as MicroOperation[];
     const least = { strong: store.lsn, session: sessions.get(process) ?? 0, snapshot: 0 }[isolation];
     const readLsn = writes.length > 0 ? store.lsn : least + random.below(store.lsn - least + 1);
-    const operations = perform(wish, store, readLsn);
+    const operations = perform(selection, store, readLsn);
     const isWriter = writes.length > 0 && outcome !== 'failed';
     const lsn = isWriter && happens ? store.lsn + 1 + random.below(3) : readLsn;
     if (isWriter && happens) store.apply(writes, lsn);
@@ -126,10 +126,10 @@ export function serialHistory(options: SerialOptions): History {
   }
   const settledAt =
     Math.max(0, ...plans.flatMap(({ at, completedAt }) => [at, completedAt]).filter(Number.isFinite)) + 1;
-  const written = plans.flatMap(({ wish }) => wish);
+  const written = plans.flatMap(({ selection }) => selection);
   const lists = new Set(written.flatMap((each) => (each.kind === 'append' ? [each.key] : [])));
   const registers = new Set(written.flatMap((each) => (each.kind === 'write' ? [each.key] : [])));
-  const look: Wish[] = [
+  const look: Spec[] = [
     ...[...lists].map((key) => ({ kind: 'read-list', key }) as const),
     ...[...registers].map((key) => ({ kind: 'read-register', key }) as const),
     { kind: 'read-accounts' },
@@ -152,9 +152,9 @@ export function serialHistory(options: SerialOptions): History {
   };
 }
 
-function perform(wish: readonly Wish[], store: VersionedStore, lsn: number): MicroOperation[] {
+function perform(spec: readonly Spec[], store: VersionedStore, lsn: number): MicroOperation[] {
   const operations: MicroOperation[] = [];
-  for (const each of wish) {
+  for (const each of spec) {
     if (each.kind === 'read-list') {
       const own = operations.flatMap((before) =>
         before.kind === 'append' && before.key === each.key ? [before.element] : [],
@@ -188,7 +188,7 @@ function plan({ random, transactions, processes, ...options }: SerialOptions): P
     const completedAt = invokedAt + 1 + random.below(random.chance(0.1) ? 60 : 12);
     freeAt[process] = completedAt + 1;
     const era = Math.floor(index / (options.keysLive ?? 60));
-    const wish: Wish[] = [];
+    const selection: Spec[] = [];
     const mayWrite = random.chance(0.6);
     for (let part = 0; part < 1 + random.below(4); part += 1) {
       const unique = index * 10 + part;
@@ -196,15 +196,15 @@ function plan({ random, transactions, processes, ...options }: SerialOptions): P
       const isWrite = mayWrite && random.chance(0.6);
       if (object === 'lists') {
         const key = `list-${era}-${random.below(3)}`;
-        wish.push(isWrite ? { kind: 'append', key, element: unique } : { kind: 'read-list', key });
+        selection.push(isWrite ? { kind: 'append', key, element: unique } : { kind: 'read-list', key });
       } else if (object === 'registers') {
         const key = `register-${random.below(options.registers ?? 3)}`;
-        wish.push(isWrite ? { kind: 'write', key, value: unique } : { kind: 'read-register', key });
+        selection.push(isWrite ? { kind: 'write', key, value: unique } : { kind: 'read-register', key });
       } else if (isWrite) {
         const [from, to] = [random.pick(ACCOUNTS), random.pick(ACCOUNTS)];
-        wish.push({ kind: 'transfer', from, to, amount: 1 + random.below(9) });
-        wish.push({ kind: 'append', key: `list-${era}-0`, element: unique });
-      } else wish.push({ kind: 'read-accounts' });
+        selection.push({ kind: 'transfer', from, to, amount: 1 + random.below(9) });
+        selection.push({ kind: 'append', key: `list-${era}-0`, element: unique });
+      } else selection.push({ kind: 'read-accounts' });
     }
     const outcome = random.chance(0.85) ? 'ok' : random.pick(['failed', 'unknown'] as const);
     const isLate = outcome === 'unknown' && random.chance(0.3);
@@ -219,7 +219,7 @@ function plan({ random, transactions, processes, ...options }: SerialOptions): P
         (isLate ? completedAt + random.below(40) : invokedAt + random.below(completedAt - invokedAt)) +
         0.1 +
         random.next() * 0.8,
-      wish,
+      selection,
       isLate,
       happens: outcome === 'ok' || (outcome === 'unknown' && random.chance(0.5)),
     });

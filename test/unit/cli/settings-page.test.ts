@@ -143,16 +143,16 @@ it('tells defaults that the code has', () => {
     pgPages: DEFAULT_PG_PAGES,
     journalBytes: DEFAULT_JOURNAL_BYTES,
   };
-  const told = [addComputeNodeCommand, addStorageNodeCommand].flatMap((add) =>
+  const reported = [addComputeNodeCommand, addStorageNodeCommand].flatMap((add) =>
     commandOf(add).options.flatMap((option) => {
       const key = option.attributeName();
       const [, figure] = /default (\d+(?:MiB)?)\b/.exec(option.description) ?? [];
       return figure === undefined || defaults[key] === undefined ? [] : [[key, byteCount()(figure)] as const];
     }),
   );
-  expect(told.length).toBeGreaterThan(8);
-  expect(Object.fromEntries(told)).toEqual(
-    Object.fromEntries(told.map(([key]) => [key, defaults[key]] as const)),
+  expect(reported.length).toBeGreaterThan(8);
+  expect(Object.fromEntries(reported)).toEqual(
+    Object.fromEntries(reported.map(([key]) => [key, defaults[key]] as const)),
   );
 });
 

@@ -39,7 +39,7 @@ describe('an address', () => {
   it('that says nothing shows the tables of main', () => {
     expect(parsePlace('')).toEqual({
       volume: 'main',
-      moment: null,
+      pointInTime: null,
       screen: 'data',
       subject: null,
       query: {},
@@ -47,7 +47,7 @@ describe('an address', () => {
   });
 
   it('may be a moment alone, as browsers are sent here', () => {
-    expect(parsePlace('#/dev@-15m')).toMatchObject({ volume: 'dev', moment: '-15m' });
+    expect(parsePlace('#/dev@-15m')).toMatchObject({ volume: 'dev', pointInTime: '-15m' });
   });
 });
 

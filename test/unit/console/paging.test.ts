@@ -15,7 +15,7 @@ import {
 } from '../../../console/screens/data/paging.ts';
 import { type Shape, shapeOf } from '../../../console/screens/data/shape.ts';
 import type { Table } from '../../../console/state/schema.ts';
-import { openPlainDatabase, type PlainAnswers } from '../../support/plain-sqlite.ts';
+import { openPlainDatabase, type PlainResponses } from '../../support/plain-sqlite.ts';
 
 const column = (name: string, type: string, keyPlace = 0) => ({
   name,
@@ -41,7 +41,7 @@ const BY_KEY: Table = {
 
 const ROWS = 1_037;
 
-let sqlite: PlainAnswers;
+let sqlite: PlainResponses;
 const run: Run = async ({ sql, args = [] }) => {
   let next = 0;
   const whole = sql.replace(/\?/g, () => valueSql(args[next++]!));

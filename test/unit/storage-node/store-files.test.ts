@@ -19,7 +19,7 @@ const { manifest } = new SegmentKeys('vol00000' as VolumeId, 0 as PgIndex);
 const opened = (freeBytes: number) =>
   StoreFiles.open({
     directory,
-    sealer: null,
+    encryptor: null,
     isExpected: false,
     logger: silentLogger,
     clock: nodeClock,

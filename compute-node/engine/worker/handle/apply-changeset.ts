@@ -11,7 +11,7 @@ import { decodeExactText } from '../../exact-text.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 const CONFLICT = { data: 1, notFound: 2, conflict: 3, constraint: 4, foreignKey: 5 } as const;
-const ANSWER = { omit: 0, replace: 1 } as const;
+const RESPONSE = { omit: 0, replace: 1 } as const;
 const OPERATION = { delete: 9, insert: 18, update: 23 } as const;
 /**
  * Disables foreign key actions. The changeset already contains their effects, and any further effect is a
@@ -22,7 +22,7 @@ const VALUE_TYPE = { integer: 1, real: 2, text: 3, blob: 4 } as const;
 const DBCONFIG_ENABLE_TRIGGER = 1003;
 const DBCONFIG_DEFENSIVE = 1010;
 /** At most this many conflicts are reported in detail. The rest are only counted. */
-const MAX_TOLD = 1_000;
+const MAX_REPORTED = 1_000;
 
 export interface AppliedChangeset {
   readonly code: number;
@@ -85,7 +85,7 @@ export class ChangesetApplier {
     if (applying === null)
       throw new TidemarkError('INTERNAL', 'a conflict was reported while no changeset was being applied');
     if (kind === CONFLICT.foreignKey) {
-      this.#tell(applying, {
+      this.#report(applying, {
         kind: 'foreign-key',
         table: null,
         operation: null,
@@ -93,10 +93,10 @@ export class ChangesetApplier {
         ours: null,
         theirs: null,
       });
-      return ANSWER.omit;
+      return RESPONSE.omit;
     }
     const { operation, table, columns, isKey } = this.#read(change);
-    if (kind === CONFLICT.notFound && operation === OPERATION.delete) return ANSWER.omit;
+    if (kind === CONFLICT.notFound && operation === OPERATION.delete) return RESPONSE.omit;
     const ofEach = (read: (index: number) => SqlValue | undefined): (SqlValue | undefined)[] =>
       Array.from({ length: columns }, (_, index) => read(index));
     const { c } = this.#lib;
@@ -114,9 +114,9 @@ export class ChangesetApplier {
       ours !== null &&
       operation !== OPERATION.delete &&
       after.every((value, index) => value === undefined || isSame(value, ours[index]));
-    if (isThere) return ANSWER.omit;
+    if (isThere) return RESPONSE.omit;
     const row = operation === OPERATION.insert ? after : before;
-    this.#tell(applying, {
+    this.#report(applying, {
       kind: NAME_OF[kind as keyof typeof NAME_OF] ?? 'constraint',
       table,
       operation: NAME_OF_OPERATION[operation as keyof typeof NAME_OF_OPERATION] ?? 'update',
@@ -125,12 +125,12 @@ export class ChangesetApplier {
       theirs:
         operation === OPERATION.delete ? null : after.map((value, index) => value ?? ours?.[index] ?? null),
     });
-    return hasRow && applying.policy === 'theirs' ? ANSWER.replace : ANSWER.omit;
+    return hasRow && applying.policy === 'theirs' ? RESPONSE.replace : RESPONSE.omit;
   }
 
-  #tell(applying: Applying, conflict: ChangesetConflict): void {
+  #report(applying: Applying, conflict: ChangesetConflict): void {
     applying.count += 1;
-    if (applying.conflicts.length < MAX_TOLD) applying.conflicts.push(conflict);
+    if (applying.conflicts.length < MAX_REPORTED) applying.conflicts.push(conflict);
   }
 
   #read(change: Pointer): {

@@ -11,7 +11,7 @@ import { setSchemaWritable } from './open-connection.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { failure } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PragmaAnswer } from '../sqlite/pragmas.ts';
+import type { PragmaResult } from '../sqlite/pragmas.ts';
 
 const TEXT = "'((?:[^']|'')*)'";
 const ENTRY = new RegExp(
@@ -20,7 +20,7 @@ const ENTRY = new RegExp(
   'i',
 );
 /** A name that no user's object is likely to have. */
-const NEWS = '"tidemark: the schema has changed"';
+const UPDATES = '"tidemark: the schema has changed"';
 
 /** The operations needed from the handle that loads the dump. */
 export interface DumpReader {
@@ -34,7 +34,7 @@ export class DumpedTables {
   readonly #reader: DumpReader;
   #isOn = false;
   /** True if sqlite_schema has tables that this SQLite connection has not loaded yet. */
-  #hasNews = false;
+  #hasUpdates = false;
   #isWriting = false;
 
   constructor(lib: SqliteLibrary, reader: DumpReader) {
@@ -43,16 +43,16 @@ export class DumpedTables {
   }
 
   /** Emulates `PRAGMA writable_schema`. */
-  pragma(argument: string | null): PragmaAnswer {
+  pragma(argument: string | null): PragmaResult {
     if (argument === null) return { kind: 'value', column: 'writable_schema', value: this.#isOn ? 1 : 0 };
     this.#isOn = /^(?:on|yes|true|[1-9]\d*)$/i.test(argument.trim());
     return { kind: 'value', column: 'writable_schema', value: null };
   }
 
   /** Returns true, once, if SQLite must reload the schema. Call it before preparing a statement. */
-  takeNews(): boolean {
-    if (this.#isOn || !this.#hasNews) return false;
-    this.#hasNews = false;
+  takeUpdates(): boolean {
+    if (this.#isOn || !this.#hasUpdates) return false;
+    this.#hasUpdates = false;
     return true;
   }
 
@@ -71,8 +71,8 @@ export class DumpedTables {
   /** Finishes a written entry, and changes the schema version so that other connections reload the schema. */
   entryIsWritten(): void {
     this.endEntry();
-    this.#hasNews = true;
-    this.#reader.execute(`CREATE VIEW ${NEWS} AS SELECT 1; DROP VIEW ${NEWS}`);
+    this.#hasUpdates = true;
+    this.#reader.execute(`CREATE VIEW ${UPDATES} AS SELECT 1; DROP VIEW ${UPDATES}`);
   }
 
   endEntry(): void {

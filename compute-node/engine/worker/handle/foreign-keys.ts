@@ -5,7 +5,7 @@
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 
 const DBCONFIG_ENABLE_FKEY = 1002;
-const ASK = -1;
+const QUERY = -1;
 
 export class ForeignKeys {
   readonly #lib: SqliteLibrary;
@@ -39,7 +39,7 @@ export class ForeignKeys {
 
   /** Records the value that the client has just set. Call it outside a transaction. */
   noteSet(database: Pointer): void {
-    this.#config(database, ASK);
+    this.#config(database, QUERY);
     this.#isOn = this.#lib.view.getInt32(this.#lib.out, true) !== 0;
     this.#own = this.#isOn;
   }

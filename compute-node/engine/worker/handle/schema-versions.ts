@@ -13,9 +13,9 @@ import type { Lsn } from '../../../../src/log/lsn.ts';
 export type SchemaVersion = number;
 
 /** This exceeds the number of concurrent reads in one thread. */
-const MAX_TOLD = 1_000;
+const MAX_REPORTED = 1_000;
 /** Stands for an unknown version. A connection that has it cached reloads the schema. */
-const UNTOLD: SchemaVersion = -1;
+const UNREPORTED: SchemaVersion = -1;
 
 export interface SchemaHistory {
   /** The version common to all read points that can be taken now, or null if they may differ. */
@@ -53,29 +53,29 @@ export class SchemaVersions implements SchemaHistory {
 }
 
 /** The schema history in a reader thread, which receives the version with each offloaded read point. */
-export class ToldSchemaVersions implements SchemaHistory {
+export class ReportedSchemaVersions implements SchemaHistory {
   readonly only = null;
   /** The received versions by read point, oldest first. */
-  readonly #told = new Map<Lsn, SchemaVersion>();
+  readonly #reported = new Map<Lsn, SchemaVersion>();
 
-  tell(readPoint: Lsn, version: SchemaVersion): void {
-    this.#told.set(readPoint, version);
-    const oldest = this.#told.keys().next();
-    if (this.#told.size > MAX_TOLD && oldest.done !== true) this.#told.delete(oldest.value);
+  report(readPoint: Lsn, version: SchemaVersion): void {
+    this.#reported.set(readPoint, version);
+    const oldest = this.#reported.keys().next();
+    if (this.#reported.size > MAX_REPORTED && oldest.done !== true) this.#reported.delete(oldest.value);
   }
 
   at(readPoint: Lsn): SchemaVersion {
-    return this.#told.get(readPoint) ?? UNTOLD;
+    return this.#reported.get(readPoint) ?? UNREPORTED;
   }
 }
 
 /** Tracks which schema version one SQLite connection has cached. */
-export class RememberedSchema {
+export class CachedSchema {
   readonly #versions: SchemaHistory;
   /** The version at the most recent read point. */
   #read: SchemaVersion = 0;
   /** The cached version: 'none' if nothing is cached yet, 'unknown' if it could be one of several. */
-  #remembered: SchemaVersion | 'none' | 'unknown' = 'none';
+  #cached: SchemaVersion | 'none' | 'unknown' = 'none';
 
   constructor(versions: SchemaHistory) {
     this.#versions = versions;
@@ -89,14 +89,14 @@ export class RememberedSchema {
   /** Records a new read point, at which SQLite may or may not load the schema. */
   readFrom(readPoint: Lsn): void {
     this.#read = this.#versions.only ?? this.#versions.at(readPoint);
-    if (this.#remembered === 'none') this.#remembered = this.#read;
-    else if (this.#remembered !== this.#read) this.#remembered = 'unknown';
+    if (this.#cached === 'none') this.#cached = this.#read;
+    else if (this.#cached !== this.#read) this.#cached = 'unknown';
   }
 
   /** Records the connection's own commit, whose schema changes SQLite already knows. */
   committed(cpl: Lsn): void {
     this.#read = this.#versions.at(cpl);
-    if (this.#remembered !== 'unknown') this.#remembered = this.#read;
+    if (this.#cached !== 'unknown') this.#cached = this.#read;
   }
 
   /**
@@ -108,11 +108,11 @@ export class RememberedSchema {
     const { only } = this.#versions;
     if (!isReading && only === null) takeReadPoint();
     const wanted = isReading ? this.#read : (only ?? this.#read);
-    return this.#remembered !== wanted && this.#remembered !== 'none';
+    return this.#cached !== wanted && this.#cached !== 'none';
   }
 
   /** Records that SQLite has dropped its cached schema and will reload it before the next prepare. */
   forgotten(isReading: boolean): void {
-    this.#remembered = isReading ? this.#read : 'none';
+    this.#cached = isReading ? this.#read : 'none';
   }
 }

@@ -28,14 +28,14 @@ import {
 } from './open-connection.ts';
 import { authorize, isJudged, PRAGMA, READ, roleFailure, STATEMENTS_TABLE } from './policy.ts';
 import {
-  answeringSql,
-  answerPragma,
-  type PragmaAnswer,
+  resultSql,
+  evaluatePragma,
+  type PragmaResult,
   type PragmaSettings,
   UNKNOWN_PRAGMA,
 } from '../sqlite/pragmas.ts';
 import { PreparedStatements } from './prepared-statements.ts';
-import { RememberedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
+import { CachedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
 import { CODE_NO_MEMORY, failure } from '../sqlite/sql-errors.ts';
 import { kindOf, type StatementKind } from '../../sql/text.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
@@ -95,7 +95,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   readonly settings: PragmaSettings;
   readonly #env: HandleEnvironment;
   readonly #reasons: FailureReasons;
-  readonly #schema: RememberedSchema;
+  readonly #schema: CachedSchema;
   readonly #statements = new PreparedStatements();
   readonly #foreignKeys: ForeignKeys;
   readonly #dumpedTables: DumpedTables;
@@ -112,7 +112,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #writtenRecords = 0;
   #leavesTrace = false;
   /** The engine's answer to the PRAGMA that was prepared most recently. */
-  #pragmaAnswer: PragmaAnswer | null = null;
+  #pragmaResult: PragmaResult | null = null;
   #isForeignKeysSet = false;
   /** True if the statement being prepared or run reads `STATEMENTS_TABLE`. */
   #showsStatements = false;
@@ -122,12 +122,12 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #isVacuuming = false;
   #isRollingBack = false;
   /** True if the client's current statement uses a PRAGMA. */
-  #asksPragma = false;
+  #queriesPragma = false;
 
   private constructor(env: HandleEnvironment, id: number, { readonly, role }: HandleKind) {
     this.#env = env;
     this.#reasons = new FailureReasons(env.lib, env.readonlyReason, env.limits.maxRowBytes, role);
-    this.#schema = new RememberedSchema(env.schemas);
+    this.#schema = new CachedSchema(env.schemas);
     this.#foreignKeys = new ForeignKeys(env.lib, () => env.enforcesForeignKeys());
     this.id = id;
     this.readonly = readonly;
@@ -242,7 +242,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    */
   get shownLsn(): Lsn {
     const { newestVersion } = this.file;
-    return this.#asksPragma || newestVersion >= this.#seenLsn ? this.#seenLsn : toLsn(newestVersion);
+    return this.#queriesPragma || newestVersion >= this.#seenLsn ? this.#seenLsn : toLsn(newestVersion);
   }
 
   /** The CPL of the newest MTR made on this handle. */
@@ -275,14 +275,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#followSchema();
     const kept = this.#statements.take(sql);
     if (kept !== null) return kept;
-    const statement = this.prepareAnew(sql);
+    const statement = this.prepareAgain(sql);
     if (isWorthKeeping(statement.kind) && statement !== this.#dumpedEntry && !this.#showsStatements)
       this.#statements.keep(sql, statement);
     return statement;
   }
 
   /** Prepares without the cache, because a cached statement may still report outdated columns. */
-  prepareAnew(sql: string): PreparedStatement {
+  prepareAgain(sql: string): PreparedStatement {
     this.#followSchema();
     const { lib } = this.#env;
     const { statement, restBytes } = lib.withString(sql, (at, length) => {
@@ -298,7 +298,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       statement.finalize();
       throw failure('SQL_MANY_STATEMENTS', 'the SQL text contains more than one statement');
     }
-    const answering = statement.kind === 'pragma' ? this.#prepareAnswer(sql) : null;
+    const answering = statement.kind === 'pragma' ? this.#prepareResult(sql) : null;
     if (answering !== null) statement.finalize();
     this.#statements.use(answering ?? statement);
     return answering ?? statement;
@@ -314,8 +314,8 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   finish(statement: PreparedStatement): void {
     this.#statements.finish(statement);
-    if (this.#asksPragma) this.file.noteVersion(this.#seenLsn);
-    this.#asksPragma = false;
+    if (this.#queriesPragma) this.file.noteVersion(this.#seenLsn);
+    this.#queriesPragma = false;
     this.#showsStatements = false;
     if (statement !== this.#dumpedEntry) return;
     this.#dumpedEntry = null;
@@ -406,7 +406,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /** Runs one of the engine's own queries and returns all rows. */
   queryRows(sql: string, args: readonly SqlValue[] = []): SqlValue[][] {
-    const statement = this.prepareAnew(sql);
+    const statement = this.prepareAgain(sql);
     const rows: SqlValue[][] = [];
     try {
       statement.bind({ args, namedArgs: [] });
@@ -485,7 +485,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   onAuthorize(action: number, first: Pointer, second: Pointer): number {
     if (action === READ) return this.#onRead(first);
     if (this.#isOurs || !isJudged(action, this.role)) return 0;
-    this.#asksPragma ||= action === PRAGMA;
+    this.#queriesPragma ||= action === PRAGMA;
     const { lib } = this.#env;
     const verdict = authorize(action, lib.string(first), lib.string(second), {
       isVacuuming: this.#isVacuuming,
@@ -537,16 +537,16 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.#reasons.storage = error;
   }
 
-  pragma(name: string, argument: string | null): PragmaAnswer | null {
+  pragma(name: string, argument: string | null): PragmaResult | null {
     if (this.#isOurs) return null;
     // Applications send this on close. It may run ANALYZE, which requires the schema role.
     if (name === 'optimize' && this.role !== 'schema') return { kind: 'value', column: '', value: null };
     this.#isForeignKeysSet ||= name === 'foreign_keys' && argument !== null;
-    this.#pragmaAnswer =
+    this.#pragmaResult =
       name === 'writable_schema'
         ? this.#dumpedTables.pragma(argument)
-        : answerPragma(name, argument, this.settings);
-    return this.#pragmaAnswer;
+        : evaluatePragma(name, argument, this.settings);
+    return this.#pragmaResult;
   }
 
   #open(): void {
@@ -564,7 +564,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     sql: string | null,
   ): { readonly statement: PreparedStatement | null; readonly tail: Pointer } {
     this.#reasons.clear();
-    this.#pragmaAnswer = null;
+    this.#pragmaResult = null;
     this.#showsStatements = false;
     const { lib } = this.#env;
     // Include the NUL. Otherwise SQLite copies the rest of a script for each statement, and applies its
@@ -628,10 +628,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   }
 
   /** Prepares the engine's answer to the PRAGMA just prepared, or returns null if SQLite handles it. */
-  #prepareAnswer(sql: string): PreparedStatement | null {
-    const answer = DATA_VERSION.test(sql) ? this.#dataVersion() : this.#pragmaAnswer;
-    if (answer?.kind !== 'value') return null;
-    return this.#env.lib.withString(answeringSql(answer), (at, length) => this.#prepareAt(at, length, sql))
+  #prepareResult(sql: string): PreparedStatement | null {
+    const response = DATA_VERSION.test(sql) ? this.#dataVersion() : this.#pragmaResult;
+    if (response?.kind !== 'value') return null;
+    return this.#env.lib.withString(resultSql(response), (at, length) => this.#prepareAt(at, length, sql))
       .statement;
   }
 
@@ -639,7 +639,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    * Returns a data_version that changes with other clients' commits but not with this client's. SQLite's own
    * counter belongs to the handle, whichever client uses it, whereas LSNs are the same on every handle.
    */
-  #dataVersion(): PragmaAnswer {
+  #dataVersion(): PragmaResult {
     const readPoint = this.file.lock === LOCK.none ? this.nextReadPoint() : this.file.readPoint;
     return { kind: 'value', column: 'data_version', value: readPoint - this.#writtenRecords };
   }
@@ -651,7 +651,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #followSchema(): void {
     const isReading = this.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.nextReadPoint());
-    if (!this.#dumpedTables.takeNews() && !isStale) return;
+    if (!this.#dumpedTables.takeUpdates() && !isStale) return;
     this.#statements.forgetAll();
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#asOurs(() => this.execute('PRAGMA writable_schema=RESET'));

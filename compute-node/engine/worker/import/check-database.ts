@@ -11,17 +11,17 @@ import type { Patches } from '../../database-file/patches.ts';
 import { quoted } from '../../sql/names.ts';
 import type { CheckResult, CheckSetup } from '../../worker-messages.ts';
 import {
-  absentModules,
-  absentTokenizers,
+  missingModules,
+  missingTokenizers,
   leaveOut,
   StandIns,
-  tellAbsentParts,
+  reportMissingExtensions,
 } from './missing-extensions.ts';
 import { checkIntegrity } from './integrity-check.ts';
 import { NewFile } from './new-file.ts';
 import type { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
-import { openSettled } from './recovered-file.ts';
+import { openRecovered } from './recovered-file.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
 import { installVfs, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
@@ -85,18 +85,18 @@ class Check {
     const utf16 = takeForUtf8(file);
     const rebuilt = utf16 === null || convertTo === null ? null : new NewFile(convertTo.path, convertTo.key);
     try {
-      const told = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
+      const reported = rebuilt === null || utf16 === null ? [] : this.#rebuild(file, utf16, rebuilt);
       const db = this.#open(rebuilt ?? file);
       try {
         this.#refuseUnread(db);
-        const notes = [...told, ...this.#leaveOutModules(db), ...tellAbsentParts(db)];
-        const unsearched = absentTokenizers(db);
+        const notes = [...reported, ...this.#leaveOutModules(db), ...reportMissingExtensions(db)];
+        const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
         const standIns = new StandIns(this.#lib, db);
         const rowWarnings = this.#refuseUnsound(db, standIns, new Set(unsearched.map(({ table }) => table)));
         notes.push(...rowWarnings);
-        notes.push(...(this.#setup.isReadWhole ? tellBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
+        notes.push(...(this.#setup.isReadWhole ? reportBrokenKeys(db, standIns) : [NOT_READ_WHOLE]));
         const isConverted = convertTo !== null && rebuilt === null;
         const pages = isConverted
           ? this.#convert(db, standIns, convertTo)
@@ -114,7 +114,7 @@ class Check {
 
   #settled(path: string): PatchedFile {
     try {
-      return openSettled(this.#lib, this.#vfs, path, this.#setup.scratch);
+      return openRecovered(this.#lib, this.#vfs, path, this.#setup.scratch);
     } catch (error) {
       if (!isAboutFile(error)) throw error;
       throw new Refused('CORRUPT', `cannot be opened by SQLite: ${error.message}`, RECOVER);
@@ -170,7 +170,7 @@ class Check {
   }
 
   #leaveOutModules(db: PlainDatabase): readonly string[] {
-    const absent = absentModules(db);
+    const absent = missingModules(db);
     if (absent.length === 0) return [];
     if (this.#setup.isPartial) return leaveOut(db, absent);
     const list = absent.map(({ table, because }) => `${table} (${because})`).join(', ');
@@ -234,13 +234,13 @@ class Check {
 }
 
 /** Returns notes on rows that violate foreign keys. Enforcement after the import leaves them unchanged. */
-function tellBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
-  const ask = (): SqlValue[][] =>
+function reportBrokenKeys(db: PlainDatabase, standIns: StandIns): readonly string[] {
+  const request = (): SqlValue[][] =>
     db.query(
       'SELECT "table", parent, count(*), min(rowid) FROM pragma_foreign_key_check GROUP BY 1, 2 ORDER BY 1, 2',
     );
   try {
-    return standIns.during(ask).map(([table, parent, count, rowid]) => {
+    return standIns.during(request).map(([table, parent, count, rowid]) => {
       const first = rowid === null ? '' : `, the first at rowid ${rowid}`;
       return `foreign keys of table ${table} refer to missing rows of ${parent}: ${count} in total${first}`;
     });
@@ -262,10 +262,10 @@ function isAboutFile(error: unknown): error is SqlFailure {
   return error instanceof SqlFailure && !isOutOfMemory(error);
 }
 
-/** Returns the result of `ask`, or SQLite's error message if the file makes it fail. */
-function said(ask: () => string): string {
+/** Returns the result of `request`, or SQLite's error message if the file makes it fail. */
+function said(request: () => string): string {
   try {
-    return ask();
+    return request();
   } catch (error) {
     if (isAboutFile(error)) return error.message;
     throw error;

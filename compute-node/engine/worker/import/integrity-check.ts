@@ -5,7 +5,7 @@
  */
 import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
-import { isAbsentPart } from './missing-extensions.ts';
+import { isMissingExtension } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import { affinityOf } from '../sqlite/table-layout.ts';
 
@@ -32,7 +32,7 @@ export function checkIntegrity(
     return report(db, pragma, table);
   } catch (error) {
     if (!(error instanceof SqlFailure) || error.error.code !== 'SQLITE_ERROR') throw error;
-    if (isAbsentPart(error)) throw error;
+    if (isMissingExtension(error)) throw error;
     // The expression of a CHECK can fail on a row that was never checked, for example on malformed JSON.
     db.execute('PRAGMA ignore_check_constraints=ON');
     try {

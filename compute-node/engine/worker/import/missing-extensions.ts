@@ -22,14 +22,14 @@ const VECTOR_INDEXES = 'libsql_vector_meta_shadow';
 /** The FTS3 and FTS4 shadow tables that hold only the index. The text is in `_content`. */
 const FTS4_INDEX_TABLES = ['segments', 'segdir', 'docsize', 'stat'];
 
-export interface AbsentModule {
+export interface MissingModule {
   readonly table: string;
   /** SQLite's error message. */
   readonly because: string;
 }
 
 /** Returns the virtual tables that cannot be used at all, or even dropped. */
-export function absentModules(db: PlainDatabase): readonly AbsentModule[] {
+export function missingModules(db: PlainDatabase): readonly MissingModule[] {
   const tables = db.query(
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY rowid",
   );
@@ -41,7 +41,7 @@ export function absentModules(db: PlainDatabase): readonly AbsentModule[] {
 }
 
 /** Returns the full-text tables with an application-defined tokenizer. They can be read and dropped. */
-export function absentTokenizers(db: PlainDatabase): readonly AbsentModule[] {
+export function missingTokenizers(db: PlainDatabase): readonly MissingModule[] {
   const tables = db.query(
     "SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%using%fts5%' ORDER BY rowid",
   );
@@ -61,7 +61,7 @@ export function absentTokenizers(db: PlainDatabase): readonly AbsentModule[] {
  * Removes the virtual tables from the schema and returns notes for the user. The shadow tables that hold
  * their text remain as ordinary tables.
  */
-export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): readonly string[] {
+export function leaveOut(db: PlainDatabase, modules: readonly MissingModule[]): readonly string[] {
   const notes = modules.map(({ table, because }) => `virtual table ${table} was skipped: ${because}`);
   db.execute('PRAGMA writable_schema=ON');
   for (const { table } of modules) {
@@ -97,7 +97,7 @@ export function leaveOut(db: PlainDatabase, modules: readonly AbsentModule[]): r
  * Returns notes on what will not work, table by table. Drops non-unique indexes that cannot be maintained
  * here: they only speed up queries, and would make their tables unwritable.
  */
-export function tellAbsentParts(db: PlainDatabase): readonly string[] {
+export function reportMissingExtensions(db: PlainDatabase): readonly string[] {
   const notes: string[] = [];
   const indexes = db.query(
     `SELECT s.name, s.tbl_name FROM sqlite_schema AS s, pragma_index_list(s.tbl_name) AS l
@@ -121,7 +121,7 @@ export function tellAbsentParts(db: PlainDatabase): readonly string[] {
 }
 
 /** Returns true if a statement failed for lack of a function, collation, module or tokenizer. */
-export function isAbsentPart({ message }: SqlFailure): boolean {
+export function isMissingExtension({ message }: SqlFailure): boolean {
   return ABSENT.test(message);
 }
 
@@ -182,7 +182,7 @@ export class StandIns {
   readonly #db: PlainDatabase;
   readonly #known = new Set<string>();
   readonly #compare: Pointer;
-  readonly #answer: Pointer;
+  readonly #response: Pointer;
   /**
    * The number of calls that needed the real implementation: any function call, and any comparison of rows
    * that are not already sorted.
@@ -198,7 +198,7 @@ export class StandIns {
       if (!this.isOrdered) this.asked += 1;
       return -1;
     });
-    this.#answer = lib.callback('v(pip)', () => {
+    this.#response = lib.callback('v(pip)', () => {
       this.asked += 1;
       return 0;
     });
@@ -228,7 +228,7 @@ export class StandIns {
     const flags = UTF8 | DETERMINISTIC | INNOCUOUS;
     const rc = this.#lib.withString(name, (at) =>
       kind === 'function'
-        ? c.sqlite3_create_function_v2(pointer, at, -1, flags, 0, this.#answer, 0, 0, 0)
+        ? c.sqlite3_create_function_v2(pointer, at, -1, flags, 0, this.#response, 0, 0, 0)
         : c.sqlite3_create_collation_v2(pointer, at, UTF8, 0, this.#compare, 0),
     );
     return rc === 0;

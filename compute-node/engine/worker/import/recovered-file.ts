@@ -16,7 +16,7 @@ import { type Companions, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.
 const MAX_COMPANION_BYTES = 512 * MIB;
 
 /** Opens and recovers a file, which the caller must close. Throws SqlFailure if SQLite cannot read it. */
-export function openSettled(
+export function openRecovered(
   lib: SqliteLibrary,
   vfs: Vfs,
   path: string,

@@ -4,7 +4,7 @@
  * value returns the current one.
  */
 
-export type PragmaAnswer =
+export type PragmaResult =
   | {
       readonly kind: 'value';
       /** The column name that SQLite would use. */
@@ -19,28 +19,28 @@ export interface PragmaSettings {
   readonly maxBusyTimeoutMs: number;
 }
 
-const NOTHING: PragmaAnswer = { kind: 'value', column: '', value: null };
+const NOTHING: PragmaResult = { kind: 'value', column: '', value: null };
 /** A no-op statement: SQLite ignores an unknown PRAGMA and returns no columns. */
 export const UNKNOWN_PRAGMA = 'PRAGMA tidemark_nothing';
 
 /** Answers a PRAGMA, or returns null if SQLite should handle it. `argument` is null for a query. */
-export function answerPragma(
+export function evaluatePragma(
   name: string,
   argument: string | null,
   settings: PragmaSettings,
-): PragmaAnswer | null {
-  const asked = (value: string | number): PragmaAnswer => ({ kind: 'value', column: name, value });
+): PragmaResult | null {
+  const requested = (value: string | number): PragmaResult => ({ kind: 'value', column: name, value });
   switch (name) {
     case 'journal_mode':
-      return asked('memory');
+      return requested('memory');
     case 'locking_mode':
-      return asked('normal');
+      return requested('normal');
     case 'mmap_size':
-      return asked(0);
+      return requested(0);
     case 'synchronous':
-      return argument === null ? asked(2) : NOTHING;
+      return argument === null ? requested(2) : NOTHING;
     case 'encoding':
-      return argument === null ? asked('UTF-8') : NOTHING;
+      return argument === null ? requested('UTF-8') : NOTHING;
     case 'page_size':
       if (argument === null || argument.trim() === '4096') return null;
       return { kind: 'refused', message: 'page_size is fixed at 4096' };
@@ -67,7 +67,7 @@ export function answerPragma(
  * Returns a statement that produces the answer. If the VFS answered, SQLite would return the value as text
  * and name the column after it, so applications that read `row.journal_mode` would find nothing.
  */
-export function answeringSql({ column, value }: Extract<PragmaAnswer, { readonly kind: 'value' }>): string {
+export function resultSql({ column, value }: Extract<PragmaResult, { readonly kind: 'value' }>): string {
   if (value === null) return UNKNOWN_PRAGMA;
   return `SELECT ${typeof value === 'number' ? value : `'${value}'`} AS ${column}`;
 }

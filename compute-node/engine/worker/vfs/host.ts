@@ -2,7 +2,7 @@
  * The services that the SQL core needs from its thread. main.ts provides the real implementation. Unit tests
  * provide an in-memory one, so that they can drive the whole core in one thread.
  */
-import type { FromWorker, PageAnswer } from '../../worker-messages.ts';
+import type { FromWorker, PageResponse } from '../../worker-messages.ts';
 
 export interface Host {
   /** Returns the time of a monotonic clock. */
@@ -13,7 +13,7 @@ export interface Host {
   /** Returns the total bytes of posted MTRs that the volume has accepted. */
   mtrBytesTaken(): number;
   /** Requests a `news` message once VDL, mtrBytesTaken or writability has changed. */
-  wantNews(): void;
+  wantUpdates(): void;
   isInterrupted(slot: number, run: number): boolean;
   /** Buffers a message, in order, until the next flush. */
   post(message: FromWorker): void;
@@ -24,5 +24,5 @@ export interface Host {
    * Returns the next response on the page port, blocking for up to `timeoutMs`. Throws UNAVAILABLE if the
    * engine was closed in the meantime.
    */
-  nextPageAnswer(timeoutMs: number): PageAnswer | null;
+  nextPageResponse(timeoutMs: number): PageResponse | null;
 }

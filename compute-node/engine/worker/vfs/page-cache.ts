@@ -33,7 +33,7 @@ export class PageCache {
   /** The versions above the last known VDL, by page. Each list is oldest first and never empty. */
   readonly #written = new Map<number, WrittenVersion[]>();
   /** The page and LSN of those versions, in submission order. */
-  #handedOver: { readonly page: number; readonly lsn: number }[] = [];
+  #submitted: { readonly page: number; readonly lsn: number }[] = [];
   #durable = 0;
   /** All versions above this LSN are in `#written`. It is Infinity if this thread is not the writer. */
   #knownFrom: number;
@@ -84,7 +84,7 @@ export class PageCache {
     return this.#writtenAt(page, at) !== null || this.#shared.has(page, at);
   }
 
-  /** Returns a frame with undefined content, to be passed to `putHandedOver` or `giveFrame`. */
+  /** Returns a frame with undefined content, to be passed to `putSubmitted` or `giveFrame`. */
   takeFrame(): Uint8Array {
     return this.#freeFrames.pop() ?? new Uint8Array(PAGE_SIZE_BYTES);
   }
@@ -97,11 +97,11 @@ export class PageCache {
    * Adds a version that this engine has just written, the newest of its page, and takes ownership of `frame`.
    * It must be called before any thread can request that version from storage.
    */
-  putHandedOver(page: number, lsn: number, frame: Uint8Array): void {
+  putSubmitted(page: number, lsn: number, frame: Uint8Array): void {
     const versions = this.#written.get(page);
     if (versions === undefined) this.#written.set(page, [{ lsn, data: frame }]);
     else versions.push({ lsn, data: frame });
-    this.#handedOver.push({ page, lsn });
+    this.#submitted.push({ page, lsn });
     this.#shared.supersede(page, lsn);
   }
 
@@ -120,13 +120,13 @@ export class PageCache {
   advance(vdl: number, isSeen: IsSeen): void {
     if (vdl > this.#knownFrom) this.#knownFrom = vdl;
     for (;;) {
-      const next = this.#handedOver[this.#durable];
+      const next = this.#submitted[this.#durable];
       if (next === undefined || next.lsn > vdl) break;
       this.#durable += 1;
       this.#becameDurable(next.page, vdl, isSeen);
     }
-    if (this.#durable * 2 <= this.#handedOver.length) return;
-    this.#handedOver = this.#handedOver.slice(this.#durable);
+    if (this.#durable * 2 <= this.#submitted.length) return;
+    this.#submitted = this.#submitted.slice(this.#durable);
     this.#durable = 0;
   }
 
@@ -136,14 +136,14 @@ export class PageCache {
    */
   clear(lsn: number): void {
     this.#written.clear();
-    this.#handedOver = [];
+    this.#submitted = [];
     this.#durable = 0;
     this.#knownFrom = Math.max(this.#knownFrom, lsn);
     this.#shared.clear(lsn);
   }
 
   get #writtenBytes(): number {
-    return (this.#handedOver.length - this.#durable) * PAGE_SIZE_BYTES;
+    return (this.#submitted.length - this.#durable) * PAGE_SIZE_BYTES;
   }
 
   #becameDurable(page: number, vdl: number, isSeen: IsSeen): void {

@@ -10,7 +10,7 @@
 import { type ErrorCode, TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import type { PageAnswer } from '../../worker-messages.ts';
+import type { PageResponse } from '../../worker-messages.ts';
 import { isInteriorPage } from './btree-page.ts';
 import type { Host } from './host.ts';
 import type { PageCache } from './page-cache.ts';
@@ -21,7 +21,7 @@ import type { PagesTaken } from './use-meter.ts';
  * Storage reads hedge and time out on their own, with a better error. This timeout only guards against a bug
  * or a stalled main thread.
  */
-const ANSWER_TIMEOUT_MS = 60_000;
+const RESPONSE_TIMEOUT_MS = 60_000;
 /** How often a blocked statement checks for an interrupt or a timeout. */
 const INTERRUPT_CHECK_MS = 10;
 /** Prefetching pauses while more than this many pages (1 MiB) are in flight. */
@@ -85,19 +85,19 @@ export class PageSource {
   }
 
   /** Processes the responses that have arrived. This is cheap if there are none. */
-  takeAnswers(): void {
+  takeResponses(): void {
     if (this.#requests.size === 0) return;
     for (;;) {
-      const answer = this.#host.nextPageAnswer(0);
-      if (answer === null) return;
-      this.#take(answer);
+      const response = this.#host.nextPageResponse(0);
+      if (response === null) return;
+      this.#take(response);
     }
   }
 
   #fetch(page: number, at: Lsn, reader: Reader): Uint8Array {
     reader.taken.fetched += 1;
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      this.takeAnswers();
+      this.takeResponses();
       const arrived = this.#cache.peek(page, at);
       if (arrived !== null) return arrived;
       const pending = this.#pending.get(page);
@@ -121,8 +121,8 @@ export class PageSource {
     const plan = this.#plan(page, at, reader);
     const last = reader.knownSizePages;
     const wanted = plan.now.filter((p) => p === page || (p >= 2 && p <= last && this.#isWanted(p, at)));
-    const request = this.#ask(wanted, at, false);
-    if (plan.stream !== null) this.#askAhead(plan, at, reader);
+    const request = this.#request(wanted, at, false);
+    if (plan.stream !== null) this.#prefetch(plan, at, reader);
     this.#await(request, reader);
     const failure = this.#failures.get(request);
     if (failure === undefined) return;
@@ -137,7 +137,7 @@ export class PageSource {
   }
 
   /** Prefetches the stream's next window. Reading that window's first page prefetches the one after it. */
-  #askAhead(plan: Plan, at: Lsn, reader: Reader): void {
+  #prefetch(plan: Plan, at: Lsn, reader: Reader): void {
     const { stream } = plan;
     if (stream === null || this.#pending.size > MAX_AHEAD_PAGES) return;
     const last = reader.knownSizePages;
@@ -147,27 +147,27 @@ export class PageSource {
       const pages = window.filter((page) => page >= 2 && page <= last && this.#isWanted(page, at));
       if (pages.length === 0) continue;
       // A later reader may have another read point; its reads are checked against that one.
-      this.#markers.set(pages[0] as number, () => this.#askAhead(plan, at, reader));
+      this.#markers.set(pages[0] as number, () => this.#prefetch(plan, at, reader));
       const oldest = this.#markers.keys().next();
       if (this.#markers.size > MAX_MARKERS && oldest.done !== true) this.#markers.delete(oldest.value);
-      this.#ask(pages, at, true);
+      this.#request(pages, at, true);
       return;
     }
   }
 
   #passMarker(page: number): void {
     if (this.#markers.size === 0) return;
-    const askNext = this.#markers.get(page);
-    if (askNext === undefined) return;
+    const requestNext = this.#markers.get(page);
+    if (requestNext === undefined) return;
     this.#markers.delete(page);
-    askNext();
+    requestNext();
   }
 
   #isWanted(page: number, at: Lsn): boolean {
     return !this.#pending.has(page) && !this.#cache.has(page, at);
   }
 
-  #ask(pages: readonly number[], at: Lsn, isAhead: boolean): number {
+  #request(pages: readonly number[], at: Lsn, isAhead: boolean): number {
     this.#lastRequest += 1;
     const request = this.#lastRequest;
     this.#requests.set(request, { pages, isAhead });
@@ -180,57 +180,57 @@ export class PageSource {
   #await(request: number, reader: Reader): void {
     this.#host.flush();
     let sinceMs = this.#host.nowMs();
-    const deadlineMs = sinceMs + ANSWER_TIMEOUT_MS;
+    const deadlineMs = sinceMs + RESPONSE_TIMEOUT_MS;
     while (this.#requests.has(request)) {
-      const answer = this.#host.nextPageAnswer(INTERRUPT_CHECK_MS);
+      const response = this.#host.nextPageResponse(INTERRUPT_CHECK_MS);
       const nowMs = this.#host.nowMs();
       this.#waitedMs += nowMs - sinceMs;
       reader.taken.waitedMs += nowMs - sinceMs;
       sinceMs = nowMs;
-      if (answer !== null) {
-        this.#take(answer);
+      if (response !== null) {
+        this.#take(response);
         continue;
       }
       const isLate = nowMs > deadlineMs;
       if (!isLate && !reader.isInterrupted()) continue;
       const left = this.#requests.get(request);
       if (left !== undefined) left.isAhead = true;
-      if (isLate) throw new TidemarkError('TIMEOUT', `a page read timed out after ${ANSWER_TIMEOUT_MS} ms`);
+      if (isLate) throw new TidemarkError('TIMEOUT', `a page read timed out after ${RESPONSE_TIMEOUT_MS} ms`);
       throw new TidemarkError('INTERRUPTED', 'interrupted while reading a page');
     }
   }
 
-  #take(answer: PageAnswer): void {
-    const request = this.#requests.get(answer.request);
+  #take(response: PageResponse): void {
+    const request = this.#requests.get(response.request);
     if (request === undefined) return;
-    this.#requests.delete(answer.request);
+    this.#requests.delete(response.request);
     for (const page of request.pages) {
-      if (this.#pending.get(page) === answer.request) this.#pending.delete(page);
+      if (this.#pending.get(page) === response.request) this.#pending.delete(page);
     }
-    if (answer.error !== null) {
-      if (!request.isAhead) this.#failures.set(answer.request, failureOf(answer.error));
+    if (response.error !== null) {
+      if (!request.isAhead) this.#failures.set(response.request, failureOf(response.error));
       return;
     }
     try {
-      this.#store(request, answer);
+      this.#store(request, response);
     } catch (error) {
       if (!(error instanceof TidemarkError)) throw error;
-      if (!request.isAhead) this.#failures.set(answer.request, error);
+      if (!request.isAhead) this.#failures.set(response.request, error);
     }
   }
 
-  #store(request: Request, answer: Extract<PageAnswer, { readonly error: null }>): void {
+  #store(request: Request, response: Extract<PageResponse, { readonly error: null }>): void {
     // Store in reverse order: the first page is the one that missed, and the others must not evict it.
-    let end = answer.data.length;
-    for (let i = answer.pages.length - 1; i >= 0; i -= 1) {
-      const page = answer.pages[i] as number;
-      const lsn = answer.lsns[i] as number;
+    let end = response.data.length;
+    for (let i = response.pages.length - 1; i >= 0; i -= 1) {
+      const page = response.pages[i] as number;
+      const lsn = response.lsns[i] as number;
       let data: Uint8Array | null = null;
       if (lsn !== 0) {
-        data = answer.data.subarray(end - PAGE_SIZE_BYTES, end);
+        data = response.data.subarray(end - PAGE_SIZE_BYTES, end);
         end -= PAGE_SIZE_BYTES;
       }
-      this.#cache.putFetched(page, lsn, answer.at, data, request.isAhead || i > 0);
+      this.#cache.putFetched(page, lsn, response.at, data, request.isAhead || i > 0);
     }
   }
 }

@@ -12,8 +12,8 @@ import { childrenOf } from './btree-page.ts';
 /** The largest window: 256 KiB, the most that one response from a storage node carries. */
 const MAX_WINDOW_PAGES = 64;
 const FIRST_WINDOW_PAGES = 4;
-const REMEMBERED_READS = 8;
-const REMEMBERED_INTERIORS = 8;
+const CACHED_READS = 8;
+const CACHED_INTERIORS = 8;
 const MAX_STREAMS = 4;
 
 /** A sequence of pages in their predicted read order. */
@@ -50,12 +50,12 @@ export class ReadAhead {
     if (isInterior) {
       const known = this.#interiors.indexOf(page);
       if (known >= 0) this.#interiors.splice(known, 1);
-      else if (this.#interiors.length === REMEMBERED_INTERIORS) this.#interiors.pop();
+      else if (this.#interiors.length === CACHED_INTERIORS) this.#interiors.pop();
       this.#interiors.unshift(page);
       return;
     }
     this.#reads[this.#readAt] = page;
-    this.#readAt = (this.#readAt + 1) % REMEMBERED_READS;
+    this.#readAt = (this.#readAt + 1) % CACHED_READS;
   }
 
   /**

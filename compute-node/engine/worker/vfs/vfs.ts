@@ -8,7 +8,7 @@
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { MemoryFile } from './memory-file.ts';
-import type { PragmaAnswer } from '../sqlite/pragmas.ts';
+import type { PragmaResult } from '../sqlite/pragmas.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { VolumeFile } from './volume-file.ts';
 
@@ -39,7 +39,7 @@ export interface VfsClient {
   /** Records the cause of the error code that SQLite is about to report. */
   noteFailure(error: TidemarkError): void;
   /** Answers a PRAGMA, or returns null to let SQLite handle it. */
-  pragma(name: string, argument: string | null): PragmaAnswer | null;
+  pragma(name: string, argument: string | null): PragmaResult | null;
 }
 
 /** A file that is not a volume: a temporary file, or a database that is being checked for import. */
@@ -150,11 +150,11 @@ export function installVfs(lib: SqliteLibrary, onBug: (error: unknown) => void):
 
   const pragma = (client: VfsClient, argv: Pointer): number => {
     const name = lib.string(lib.pointer(argv + 4)) ?? '';
-    const answer = client.pragma(name.toLowerCase(), lib.string(lib.pointer(argv + 8)));
-    if (answer === null) return NOTFOUND;
-    const text = answer.kind === 'value' ? answer.value : answer.message;
+    const response = client.pragma(name.toLowerCase(), lib.string(lib.pointer(argv + 8)));
+    if (response === null) return NOTFOUND;
+    const text = response.kind === 'value' ? response.value : response.message;
     if (text !== null) lib.view.setUint32(argv, lib.ownedString(String(text)), true);
-    return answer.kind === 'value' ? OK : 1;
+    return response.kind === 'value' ? OK : 1;
   };
 
   const io = {

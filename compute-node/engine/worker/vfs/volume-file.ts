@@ -46,7 +46,7 @@ export interface VolumeView {
   head(): Lsn;
   vdl(): Lsn;
   /** Submits a finished MTR and returns its CPL, the new head. Takes ownership of the frames. */
-  handOver(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn;
+  submit(changes: readonly PageChange[], frames: readonly Uint8Array[]): Lsn;
   /** Records that the newest MTR, at `cpl`, changed the schema. */
   schemaChanged(cpl: Lsn): void;
   /** These two record that a connection has taken or released a read point. */
@@ -252,7 +252,7 @@ export class VolumeFile implements Reader {
     }
     this.#overlay.clear();
     this.#ownSizePages = null;
-    if (changes.length > 0) this.#readPoint = this.#view.handOver(changes, frames);
+    if (changes.length > 0) this.#readPoint = this.#view.submit(changes, frames);
     this.#changeCounter.committed(this.#readPoint, writtenCounter);
     // Do this even if nothing changed: the written data already existed and is durable only with this LSN.
     this.noteVersion(this.#readPoint);

@@ -7,14 +7,14 @@ import type { Lsn, PageNumber, PgIndex } from '../../../../src/log/lsn.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import type { ManifestValue, PgConfig } from '../../../../src/register/values.ts';
 import type { LsnStretch } from '../../../../src/timeline/ancestry.ts';
-import { type AskOptions, askSegment } from './segment-request.ts';
+import { type RequestOptions, querySegment } from './segment-request.ts';
 
 /**
  * `requiredScl` gives the SCL that a segment needs to hold all of its PG's records in a range. A value at or
  * below the start of the range means the PG has none. Rejects with NO_QUORUM if no segment of a PG responds.
  */
 export async function changedPages(
-  options: AskOptions,
+  options: RequestOptions,
   { pgs }: Pick<ManifestValue, 'pgs'>,
   stretches: readonly LsnStretch[],
   requiredScl: (pg: PgIndex, stretch: LsnStretch) => Lsn,
@@ -24,15 +24,15 @@ export async function changedPages(
   const questions = stretches.flatMap((stretch) =>
     pgs.flatMap((config) => {
       const scl = requiredScl(config.pg, stretch);
-      return scl <= stretch.afterLsn ? [] : [askPg(options, config, stretch, scl, abovePage, pages)];
+      return scl <= stretch.afterLsn ? [] : [queryPg(options, config, stretch, scl, abovePage, pages)];
     }),
   );
   await Promise.all(questions);
   return pages;
 }
 
-async function askPg(
-  options: AskOptions,
+async function queryPg(
+  options: RequestOptions,
   config: PgConfig,
   { volume, afterLsn, throughLsn }: LsnStretch,
   requiredScl: Lsn,
@@ -44,7 +44,7 @@ async function askPg(
   for (;;) {
     const range = { volume, pg: config.pg, afterLsn, throughLsn, requiredScl, afterPage };
     const request = { clusterId: options.clusterId, ...range };
-    const reply = await askSegment(options, nodes, 'changedPages', request, 'the changed pages');
+    const reply = await querySegment(options, nodes, 'changedPages', request, 'the changed pages');
     for (const page of reply.pages) pages.add(page);
     const last = reply.pages[reply.pages.length - 1];
     if (reply.done || last === undefined) return;

@@ -10,7 +10,7 @@ import type { ManifestValue } from '../../../../src/register/values.ts';
 import { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 import { foundPoint, planTime } from '../../../../src/timeline/resolve-point-in-time.ts';
 import { closingTail, runById } from '../../../../src/timeline/visibility.ts';
-import { type AskOptions, askSegment } from './segment-request.ts';
+import { type RequestOptions, querySegment } from './segment-request.ts';
 
 export interface FoundCommit {
   readonly lsn: Lsn;
@@ -29,7 +29,7 @@ export interface CommitBounds {
  * with NO_QUORUM if no segment of a PG responds.
  */
 export async function findCommit(
-  options: AskOptions,
+  options: RequestOptions,
   manifest: ManifestValue,
   bounds: CommitBounds,
   tailOf: (pg: PgIndex) => Lsn = () => bounds.throughLsn,
@@ -49,7 +49,7 @@ export async function findCommit(
         fromLsn: run.firstLsn,
         requiredScl,
       };
-      return askPg(options, QuorumSet.of(config).nodes, request);
+      return queryPg(options, QuorumSet.of(config).nodes, request);
     }),
   );
   return found.reduce((newest, commit) => {
@@ -63,7 +63,7 @@ export async function findCommit(
  * was the head. Returns null if the volume did not exist yet.
  */
 export async function stateAt(
-  options: AskOptions,
+  options: RequestOptions,
   manifest: ManifestValue,
   durableLsn: Lsn,
   micros: number,
@@ -76,11 +76,11 @@ export async function stateAt(
   return commit ?? { lsn: foundPoint(manifest, bounds, null).lsn, micros: openedAtMicros };
 }
 
-async function askPg(
-  options: AskOptions,
+async function queryPg(
+  options: RequestOptions,
   nodes: readonly NodeId[],
   request: FindCommitRequest,
 ): Promise<FoundCommit | null> {
-  const reply = await askSegment(options, nodes, 'findCommit', request, 'the commit times');
+  const reply = await querySegment(options, nodes, 'findCommit', request, 'the commit times');
   return reply.lsn === NO_LSN ? null : { lsn: reply.lsn, micros: reply.commitTimeMicros };
 }

@@ -15,7 +15,7 @@ const HEDGE_MS = 50;
 const RETRY_PAUSE_MS = 50;
 const DEFAULT_TIMEOUT_MS = 5_000;
 
-export interface AskOptions {
+export interface RequestOptions {
   readonly clients: StorageNodeClients;
   readonly clusterId: string;
   readonly clock: Clock;
@@ -23,17 +23,17 @@ export interface AskOptions {
   readonly timeoutMs?: number;
 }
 
-export type SegmentQuestion = 'findCommit' | 'changedPages';
+export type SegmentRequest = 'findCommit' | 'changedPages';
 
-interface Round<M extends SegmentQuestion> {
+interface Round<M extends SegmentRequest> {
   /** The first successful reply, or null if every node failed. */
   readonly reply: StorageNodeMethods[M]['reply'] | null;
   readonly problems: readonly string[];
 }
 
 /** Rejects with NO_QUORUM if no segment responds in time. `what` describes the request in that error. */
-export async function askSegment<M extends SegmentQuestion>(
-  options: AskOptions,
+export async function querySegment<M extends SegmentRequest>(
+  options: RequestOptions,
   nodes: readonly NodeId[],
   method: M,
   request: StorageNodeMethods[M]['request'],
@@ -42,7 +42,7 @@ export async function askSegment<M extends SegmentQuestion>(
   const { clock, timers, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   const deadlineMs = clock.now().monotonicMs + timeoutMs;
   for (;;) {
-    const { reply, problems } = await askInTurn(options, nodes, method, request);
+    const { reply, problems } = await requestInOrder(options, nodes, method, request);
     if (reply !== null) return reply;
     if (clock.now().monotonicMs >= deadlineMs) {
       throw new TidemarkError(
@@ -56,8 +56,8 @@ export async function askSegment<M extends SegmentQuestion>(
 }
 
 /** Tries each node once, and moves to the next as soon as one fails or is late. */
-function askInTurn<M extends SegmentQuestion>(
-  { clients, timers }: AskOptions,
+function requestInOrder<M extends SegmentRequest>(
+  { clients, timers }: RequestOptions,
   nodes: readonly NodeId[],
   method: M,
   request: StorageNodeMethods[M]['request'],

@@ -32,24 +32,24 @@ import { ServedSegments } from '../../read/served-segments.ts';
 import type { OthersChanges, SubmittedMtr, VolumeLog, VolumeLogStatus } from '../../volume-log.ts';
 
 /** A replica reports its read point more often than the primary expires it (floor-keeper.ts). */
-const TELL_READ_POINT_MS = 5_000;
+const REPORT_READ_POINT_MS = 5_000;
 
 /** The state that a read replica starts from. */
-export interface FollowedStart {
+export interface ReplicaStart {
   readonly manifest: ManifestValue;
   readonly vdl: Lsn;
   /** For each PG, the SCL that a segment needs to serve reads at `vdl`. */
   readonly requiredScls: readonly Lsn[];
 }
 
-export interface FollowedLogOptions {
+export interface ReplicaLogOptions {
   readonly name: string;
-  readonly start: FollowedStart;
+  readonly start: ReplicaStart;
   readonly links: StorageLinks;
   readonly clock: Clock;
   readonly timers: Timers;
   /** Reports the lowest read point to the primary, which keeps the history from there on. */
-  readonly tellReadPoint: (lsn: Lsn) => void;
+  readonly reportReadPoint: (lsn: Lsn) => void;
   /** Called once, when the log is closed. */
   readonly onClosed: () => void;
 }
@@ -59,16 +59,16 @@ interface Waiter {
   readonly settle: (hasCome: boolean) => void;
 }
 
-export class FollowedLog implements VolumeLog, OthersChanges {
+export class ReplicaLog implements VolumeLog, OthersChanges {
   readonly volume: VolumeId;
   readonly name: string;
   readonly epoch: Epoch;
   readonly writable = false;
-  readonly #options: FollowedLogOptions;
+  readonly #options: ReplicaLogOptions;
   readonly #reader: PageReader;
   readonly #segments: ServedSegments;
   readonly #requiredScls: Lsn[];
-  readonly #telling: Timer;
+  readonly #reporting: Timer;
   readonly #changeListeners = new Set<(changed: PagesChanged) => void>();
   readonly #vdlListeners = new Set<(vdl: Lsn) => void>();
   readonly #endListeners = new Set<(reason: Error) => void>();
@@ -79,7 +79,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
   #ended: TidemarkError | null = null;
   #isClosed = false;
 
-  constructor(options: FollowedLogOptions) {
+  constructor(options: ReplicaLogOptions) {
     const { name, start, links, clock, timers } = options;
     const { manifest, vdl, requiredScls } = start;
     this.#options = options;
@@ -109,7 +109,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
       clock,
       timers,
     });
-    this.#telling = timers.every(TELL_READ_POINT_MS, () => this.#tellReadPoint());
+    this.#reporting = timers.every(REPORT_READ_POINT_MS, () => this.#reportReadPoint());
   }
 
   get vdl(): Lsn {
@@ -151,7 +151,7 @@ export class FollowedLog implements VolumeLog, OthersChanges {
   end(reason: TidemarkError): void {
     if (this.#ended !== null) return;
     this.#ended = reason;
-    this.#telling.cancel();
+    this.#reporting.cancel();
     this.#reader.stop(reason);
     for (const waiter of [...this.#waiters]) waiter.settle(false);
     for (const listener of [...this.#endListeners]) listener(reason);
@@ -233,8 +233,8 @@ export class FollowedLog implements VolumeLog, OthersChanges {
     return Math.min(at, this.#requiredScls[pg] ?? at) as Lsn;
   }
 
-  #tellReadPoint(): void {
-    this.#options.tellReadPoint(this.#lowest);
+  #reportReadPoint(): void {
+    this.#options.reportReadPoint(this.#lowest);
   }
 
   #writtenElsewhere(): TidemarkError {

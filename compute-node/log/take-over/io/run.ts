@@ -14,16 +14,16 @@ import type { VolumeId } from '../../../../src/log/lsn.ts';
 import type { Logger } from '../../../../src/adapters/logger.ts';
 import type { ClusterValue, NameValue } from '../../../../src/register/values.ts';
 import { TakeOver, type TakeOverEffect, type TakeOverEvent } from '../take-over.ts';
-import { type NewTerm, originManifest } from '../../../cluster/manifests.ts';
+import { type NewEpoch, originManifest } from '../../../cluster/manifests.ts';
 import type { VolumeLog } from '../../volume-log.ts';
 import type { TakenOver } from '../taken-over.ts';
 import { pause } from '../../../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../../../cluster/io/registers.ts';
 import { TakeOverCalls } from './send-calls.ts';
 import {
-  HOLDER_GONE_AFTER_MS,
+  PRIMARY_GONE_AFTER_MS,
   VolumeHeld,
-  type VolumeHolder,
+  type VolumePrimary,
   type VolumeSurvey,
   surveyVolume,
 } from '../../../cluster/io/primary-survey.ts';
@@ -60,9 +60,9 @@ export interface TakeOverVolumeOptions {
   /**
    * Probes whether the primary's address is dead or belongs to another process. Absent if there is no probe.
    */
-  readonly hasEnded?: (holder: VolumeHolder) => Promise<boolean>;
+  readonly hasEnded?: (primary: VolumePrimary) => Promise<boolean>;
   /** How long to wait for a rival that may not send heartbeats yet. Ignored with `force` or `awaits`. */
-  readonly patienceMs?: number;
+  readonly rivalWaitMs?: number;
   /** Takes the volume even from a live primary, for a requested failover. */
   readonly force: boolean;
   /**
@@ -72,7 +72,7 @@ export interface TakeOverVolumeOptions {
    */
   readonly ownLastEpoch?: Epoch | null;
   /** The target of a backtrack. See TakeOverOptions. */
-  readonly rewindTo?: NewTerm['rewindTo'];
+  readonly rewindTo?: NewEpoch['rewindTo'];
   readonly random: Random;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -104,7 +104,7 @@ export async function takeOverVolume(options: TakeOverVolumeOptions): Promise<Ta
   let lostRaces = 0;
   let awaitedMs = 0;
   const isOrdered = options.force || options.awaits !== undefined;
-  let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.patienceMs ?? 0));
+  let rivalUntilMs = startedMs + (isOrdered ? 0 : (options.rivalWaitMs ?? 0));
   for (let isFirst = true; ; isFirst = false) {
     if (!isFirst || ownLastEpoch === null) {
       const survey = await surveyVolume({ ...options, name: options.name, deadlineMs });
@@ -177,25 +177,25 @@ function pauseBefore(error: TidemarkError, random: Random): number | null {
  * Probing its address is not enough: another process may have that address while the primary is still
  * reachable another way.
  */
-async function missingSilence(options: Options, { holder }: VolumeSurvey): Promise<number> {
+async function missingSilence(options: Options, { holder: primary }: VolumeSurvey): Promise<number> {
   const { name, computeId, awaits } = options;
-  if (holder === null || holder.computeId === computeId) return 0;
-  if (holder.computeId === awaits) return RELEASE_LOOK_MS;
-  const hasEnded = await lookAtAddress(options, holder);
+  if (primary === null || primary.computeId === computeId) return 0;
+  if (primary.computeId === awaits) return RELEASE_LOOK_MS;
+  const hasEnded = await lookAtAddress(options, primary);
   if (hasEnded === null) return RIVAL_LOOK_MS;
-  if (!hasEnded) throw new VolumeHeld(name.name, holder);
-  return Math.max(0, ENDED_AFTER_MS - holder.ageMs);
+  if (!hasEnded) throw new VolumeHeld(name.name, primary);
+  return Math.max(0, ENDED_AFTER_MS - primary.ageMs);
 }
 
 /**
  * Probes whether the primary has ended. Returns null if the probe takes so long that the heartbeats may have
  * expired meanwhile, in which case the storage nodes give a quicker answer.
  */
-function lookAtAddress({ hasEnded, timers }: Options, holder: VolumeHolder): Promise<boolean | null> {
+function lookAtAddress({ hasEnded, timers }: Options, primary: VolumePrimary): Promise<boolean | null> {
   if (hasEnded === undefined) return Promise.resolve(false);
   return new Promise((resolve, reject) => {
-    const timer = timers.after(HOLDER_GONE_AFTER_MS - holder.ageMs, () => resolve(null));
-    hasEnded(holder)
+    const timer = timers.after(PRIMARY_GONE_AFTER_MS - primary.ageMs, () => resolve(null));
+    hasEnded(primary)
       .finally(() => timer.cancel())
       .then(resolve, reject);
   });

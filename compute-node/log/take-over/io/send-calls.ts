@@ -46,10 +46,10 @@ export class TakeOverCalls {
   send(call: OutgoingCall): void {
     const client = this.#clients.get(call.node);
     const onBody = (body: StorageNodeMethods[TakeOverMethod]['reply']) =>
-      this.#answer({ kind: 'answered', token: call.token, body });
+      this.#respond({ kind: 'answered', token: call.token, body });
     const onProblem = (problem: unknown) => {
       const message = problem instanceof Error ? problem.message : String(problem);
-      this.#answer({ kind: 'unanswered', token: call.token, message });
+      this.#respond({ kind: 'unanswered', token: call.token, message });
     };
     if (client === undefined) {
       queueMicrotask(() => onProblem('it is not among the configured storage nodes'));
@@ -66,7 +66,7 @@ export class TakeOverCalls {
     this.#lanes.clear();
   }
 
-  #answer(event: CallEvent): void {
+  #respond(event: CallEvent): void {
     if (!this.#isClosed) this.#onEvent(event);
   }
 

@@ -49,9 +49,9 @@ export class FloorKeeper {
   #retention: RetentionValue;
   #bytes: Uint8Array | null = null;
   /** The nodes that have answered a heartbeat that carried the current retention value. */
-  #told = new Set<NodeId>();
+  #reported = new Set<NodeId>();
   /** For each node, the sequence number of the first heartbeat that carried the current value. */
-  #tellingSince = new Map<NodeId, number>();
+  #reportingSince = new Map<NodeId, number>();
   #dueAtMs: number;
   #isRaising = false;
 
@@ -121,14 +121,14 @@ export class FloorKeeper {
 
   /** Returns the retention value to send in heartbeat `sequence`, or no bytes if the node is up to date. */
   retentionFor(node: NodeId, sequence: number): Uint8Array {
-    if (this.#bytes === null || this.#told.has(node)) return NOTHING_NEW;
-    if (!this.#tellingSince.has(node)) this.#tellingSince.set(node, sequence);
+    if (this.#bytes === null || this.#reported.has(node)) return NOTHING_NEW;
+    if (!this.#reportingSince.has(node)) this.#reportingSince.set(node, sequence);
     return this.#bytes;
   }
 
-  onHeartbeatAnswered(node: NodeId, sequence: number): void {
-    const since = this.#tellingSince.get(node);
-    if (since !== undefined && sequence >= since) this.#told.add(node);
+  onHeartbeatResponse(node: NodeId, sequence: number): void {
+    const since = this.#reportingSince.get(node);
+    if (since !== undefined && sequence >= since) this.#reported.add(node);
   }
 
   /** Raises the GC horizon if an attempt is due and the window allows it. */
@@ -187,8 +187,8 @@ export class FloorKeeper {
     if (content.value === null) return;
     this.#retention = decodeRetention(content.value);
     this.#bytes = content.value;
-    this.#told = new Set();
-    this.#tellingSince = new Map();
+    this.#reported = new Set();
+    this.#reportingSince = new Map();
     this.#onCommitted(content.value);
     this.#logger.log('debug', 'advanced the GC horizon', { name, floor: this.#retention.floor });
   }

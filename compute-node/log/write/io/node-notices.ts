@@ -18,7 +18,7 @@ const POLL_MS = 5;
 
 type Has = (node: NodeId) => boolean;
 
-export interface ToldNodesOptions {
+export interface NodeNoticesOptions {
   readonly epoch: Epoch;
   readonly heartbeats: Heartbeats;
   readonly clock: Clock;
@@ -30,8 +30,8 @@ export interface ToldNodesOptions {
   readonly hasEnded: () => boolean;
 }
 
-export class ToldNodes {
-  readonly #options: ToldNodesOptions;
+export class NodeNotices {
+  readonly #options: NodeNoticesOptions;
   /** The newest heartbeat that each node has answered without a refusal. */
   readonly #answered = new Map<NodeId, number>();
   /** The nodes that have answered a heartbeat that released their promise. */
@@ -40,7 +40,7 @@ export class ToldNodes {
   #announcements = 0;
   #firstRelease: number | null = null;
 
-  constructor(options: ToldNodesOptions) {
+  constructor(options: NodeNoticesOptions) {
     this.#options = options;
   }
 
@@ -54,7 +54,7 @@ export class ToldNodes {
     return this.isReleasing || this.#announcements > 0;
   }
 
-  onAnswer(node: NodeId, sequence: number, refusal: Refusal | null): void {
+  onResponse(node: NodeId, sequence: number, refusal: Refusal | null): void {
     if (refusal === null) this.#answered.set(node, sequence);
     if (this.#firstRelease === null) return;
     const hasReleased =

@@ -32,7 +32,7 @@ import { readPointAt } from '../../read-point.ts';
 import type { WriteObstacle } from '../../write-obstacle.ts';
 import type { TakenOver } from '../../take-over/taken-over.ts';
 import { VolumeWriter } from '../writer.ts';
-import { deposedError, isEndOfTerm, unknownAtClose, volumeClosed, volumeDropped } from '../writer-errors.ts';
+import { deposedError, isEndOfEpoch, unknownAtClose, volumeClosed, volumeDropped } from '../writer-errors.ts';
 import type { WriterEffect, WriterEvent, WriterLimits } from '../writer-types.ts';
 import { readClocks } from '../../../cluster/clock-readings.ts';
 import { DurabilityWaiters } from './durability-waiters.ts';
@@ -42,7 +42,7 @@ import { PageReader } from '../../read/io/page-reader.ts';
 import { ReadConfirmation } from './read-confirmation.ts';
 import { Registers } from '../../../cluster/io/registers.ts';
 import type { StorageLinks } from '../../../cluster/io/storage-links.ts';
-import { ToldNodes } from './node-notices.ts';
+import { NodeNotices } from './node-notices.ts';
 import { WritableWaiters } from './writable-waiters.ts';
 import { WriterCalls } from './writer-calls.ts';
 import { WrittenMembers } from './written-members.ts';
@@ -91,7 +91,7 @@ class WrittenLog implements AdministeredLog {
   readonly #deposedListeners = new Set<(reason: Error) => void>();
   readonly #endListeners = new Set<(reason: TidemarkError) => void>();
   readonly #writableWaiters = new WritableWaiters();
-  readonly #told: ToldNodes;
+  readonly #reported: NodeNotices;
   readonly #shortNodes = new Set<NodeId>();
   #isFlushDue = false;
   #laterFlush: Timer | null = null;
@@ -143,7 +143,7 @@ class WrittenLog implements AdministeredLog {
       timeoutMs: CONFIRM_TIMEOUT_MS,
     });
     this.#durability = new DurabilityWaiters(options.commitTimeoutMs ?? DEFAULT_COMMIT_TIMEOUT_MS);
-    this.#told = new ToldNodes({
+    this.#reported = new NodeNotices({
       epoch: this.epoch,
       heartbeats: links.heartbeats,
       clock,
@@ -169,7 +169,7 @@ class WrittenLog implements AdministeredLog {
     this.past = new WrittenPast({
       writer: this.#writer,
       floor: this.#floor,
-      told: this.#told,
+      told: this.#reported,
       openedAt: placeOf(name),
       links,
       clock,
@@ -280,7 +280,7 @@ class WrittenLog implements AdministeredLog {
   onDeposed(listener: (reason: Error) => void): () => void {
     const reason = this.#ended;
     if (reason !== null) {
-      if (isEndOfTerm(reason)) queueMicrotask(() => listener(reason));
+      if (isEndOfEpoch(reason)) queueMicrotask(() => listener(reason));
       return () => {};
     }
     this.#deposedListeners.add(listener);
@@ -342,7 +342,7 @@ class WrittenLog implements AdministeredLog {
 
   async #giveBackPromises(): Promise<void> {
     this.#confirmation.end(volumeClosed(this.name));
-    await this.#told.release();
+    await this.#reported.release();
   }
 
   #connectedNodes(): NodeId[] {
@@ -356,7 +356,7 @@ class WrittenLog implements AdministeredLog {
     this.#ended = reason;
     this.#confirmation.end(reason);
     this.#reader.stop(reason);
-    this.#durability.rejectAll(isEndOfTerm(reason) ? reason : unknownAtClose(this.name));
+    this.#durability.rejectAll(isEndOfEpoch(reason) ? reason : unknownAtClose(this.name));
     this.#writableWaiters.rejectAll(reason);
     this.#writer.step({ kind: 'close' }, this.#options.clock.now());
     for (const leave of this.#leave) leave();
@@ -365,7 +365,7 @@ class WrittenLog implements AdministeredLog {
     this.#vdlListeners.clear();
     const listeners = [...this.#deposedListeners];
     this.#deposedListeners.clear();
-    if (isEndOfTerm(reason)) for (const listener of listeners) listener(reason);
+    if (isEndOfEpoch(reason)) for (const listener of listeners) listener(reason);
     const ended = [...this.#endListeners];
     this.#endListeners.clear();
     for (const listener of ended) listener(reason);
@@ -424,13 +424,13 @@ class WrittenLog implements AdministeredLog {
 
   #heartbeatFor(node: NodeId, sequence: number): HeartbeatVolume | null {
     const retention = this.#floor.retentionFor(node, sequence);
-    return this.#writer.heartbeatFor(node, this.#told.isReleasing, retention, this.#told.saysAll);
+    return this.#writer.heartbeatFor(node, this.#reported.isReleasing, retention, this.#reported.saysAll);
   }
 
   #onGrant(node: NodeId, sent: SentHeartbeat, incarnation: string, grant: HeartbeatGrant): void {
     if (!sameEpoch(grant.epoch, this.epoch)) return;
-    this.#told.onAnswer(node, sent.sequence, grant.refusal);
-    if (grant.refusal === null) this.#floor.onHeartbeatAnswered(node, sent.sequence);
+    this.#reported.onResponse(node, sent.sequence, grant.refusal);
+    if (grant.refusal === null) this.#floor.onHeartbeatResponse(node, sent.sequence);
     this.#confirmation.onGrant(node, sent, grant);
     this.#step({ kind: 'heartbeat-reply', node, incarnation, grant });
   }

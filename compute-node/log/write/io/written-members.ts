@@ -46,11 +46,11 @@ export class WrittenMembers implements VolumeMembers {
   }
 
   propose(pg: PgIndex, proposed: readonly NodeId[]): void {
-    this.#ask((writer) => writer.proposeMembers(pg, proposed));
+    this.#request((writer) => writer.proposeMembers(pg, proposed));
   }
 
   revert(pg: PgIndex): void {
-    this.#ask((writer) => writer.revertMembers(pg));
+    this.#request((writer) => writer.revertMembers(pg));
   }
 
   async moveRegisters(members: readonly NodeId[]): Promise<RegisterPlace> {
@@ -64,7 +64,7 @@ export class WrittenMembers implements VolumeMembers {
           checkIsOpen();
           return writer.registerPlace;
         },
-        moveManifest: (to) => this.#ask(() => writer.moveRegister(to)),
+        moveManifest: (to) => this.#request(() => writer.moveRegister(to)),
         clock,
         timers,
       },
@@ -74,7 +74,7 @@ export class WrittenMembers implements VolumeMembers {
     return place;
   }
 
-  #ask(change: (writer: VolumeWriter) => void): void {
+  #request(change: (writer: VolumeWriter) => void): void {
     this.#options.checkIsOpen();
     change(this.#options.writer);
     this.#options.flush();

@@ -9,12 +9,12 @@ import { type FoundCommit, stateAt } from '../../read/io/find-commit.ts';
 import type { StampsAhead, VolumePast } from '../../volume-log.ts';
 import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
-import type { ToldNodes } from './node-notices.ts';
+import type { NodeNotices } from './node-notices.ts';
 
 export interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
-  readonly told: ToldNodes;
+  readonly told: NodeNotices;
   /** The location of the volume's registers at opening. */
   readonly openedAt: RegisterPlace;
   readonly links: StorageLinks;

@@ -7,9 +7,9 @@ import type { DiskSpace } from '../../../../src/messages/status.ts';
 import type { QuorumSet } from '../../../../src/quorum/quorum-set.ts';
 
 /** This time spans two or three readings of the disk (storage-node/driver/gauges.ts). */
-const LASTING_MS = 5_000;
+const PERSISTENT_AFTER_MS = 5_000;
 
-export class Room {
+export class FreeSpace {
   readonly shortages = new Map<NodeId, DiskSpace>();
   #outSinceMs: number | null = null;
   #isForLong = false;
@@ -27,7 +27,7 @@ export class Room {
   update(quorums: Iterable<QuorumSet>, nowMs: number): void {
     const isOut = this.shortages.size > 0 && this.#isBlocked(quorums);
     this.#outSinceMs = isOut ? (this.#outSinceMs ?? nowMs) : null;
-    this.#isForLong = this.#outSinceMs !== null && nowMs - this.#outSinceMs >= LASTING_MS;
+    this.#isForLong = this.#outSinceMs !== null && nowMs - this.#outSinceMs >= PERSISTENT_AFTER_MS;
   }
 
   get isOut(): boolean {

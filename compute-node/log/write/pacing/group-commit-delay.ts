@@ -8,16 +8,16 @@
  * or for a single client, and the wait for a slow transaction is bounded by the usual lock time.
  */
 /** Above this average lock time, the group-commit delay is skipped, because appends are already rare. */
-const LONGEST_TURN_MS = 50;
+const LONGEST_LOCK_HOLD_MS = 50;
 /** The weight of the newest lock time in the average. */
 const STEP = 1 / 8;
 /** A commit waits at most this many average lock times for the next one. */
-const LATE_AFTER_TURNS = 2;
+const LATE_AFTER_LOCK_HOLDS = 2;
 
-export class LockTurns {
+export class GroupCommitDelay {
   #inLine = 0;
   #committedAtMs = 0;
-  #turnMs = LONGEST_TURN_MS;
+  #lockHoldMs = LONGEST_LOCK_HOLD_MS;
 
   /** True if transactions were queued at the last commit, so one of them holds the writer lock now. */
   get isTaken(): boolean {
@@ -26,8 +26,8 @@ export class LockTurns {
 
   onCommit(inLine: number, nowMs: number): void {
     if (this.isTaken) {
-      const turnMs = Math.min(nowMs - this.#committedAtMs, 2 * LONGEST_TURN_MS);
-      this.#turnMs += (turnMs - this.#turnMs) * STEP;
+      const lockHoldMs = Math.min(nowMs - this.#committedAtMs, 2 * LONGEST_LOCK_HOLD_MS);
+      this.#lockHoldMs += (lockHoldMs - this.#lockHoldMs) * STEP;
     }
     this.#inLine = inLine;
     this.#committedAtMs = nowMs;
@@ -35,8 +35,8 @@ export class LockTurns {
 
   /** Returns how much longer `pending` commits should wait for the next one, or 0 to send them now. */
   leftMs(pending: number, delayMs: number, nowMs: number): number {
-    if (pending === 0 || this.#turnMs >= LONGEST_TURN_MS) return 0;
-    if (pending * this.#turnMs >= this.#inLine * delayMs) return 0;
-    return Math.max(0, this.#committedAtMs + LATE_AFTER_TURNS * this.#turnMs - nowMs);
+    if (pending === 0 || this.#lockHoldMs >= LONGEST_LOCK_HOLD_MS) return 0;
+    if (pending * this.#lockHoldMs >= this.#inLine * delayMs) return 0;
+    return Math.max(0, this.#committedAtMs + LATE_AFTER_LOCK_HOLDS * this.#lockHoldMs - nowMs);
   }
 }

@@ -8,14 +8,14 @@
  * contention or for a single client. Clients may return to any PG, so the count covers the whole volume.
  * PostgreSQL's `commit_delay` and `commit_siblings` do the same with fixed numbers.
  */
-export class Gathering {
+export class GroupCommit {
   #expected = 0;
   #untilMs = 0;
 
   /** Starts a wait after `answered` commits have reached a quorum while `pending` commits are queued. */
-  begin(answered: number, pending: number, patienceMs: number, nowMs: number): void {
+  begin(answered: number, pending: number, timeoutMs: number, nowMs: number): void {
     this.#expected = answered + pending;
-    this.#untilMs = nowMs + patienceMs;
+    this.#untilMs = nowMs + timeoutMs;
   }
 
   /**

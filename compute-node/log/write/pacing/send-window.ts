@@ -22,7 +22,7 @@ const MOST_DELAY_MS = 10;
 /** The minimum latency is measured again after this many boxcars, because the network may have changed. */
 const QUICKEST_OF = 4_096;
 
-export class BoxcarWindow {
+export class SendWindow {
   readonly #most: number;
   #size: number;
   #quickestMs = Number.POSITIVE_INFINITY;

@@ -6,7 +6,7 @@
  */
 import type { PgIndex } from '../../../../src/log/lsn.ts';
 
-export class Pace {
+export class Throttle {
   readonly #bytesPerSecond: number;
   /** The PGs in which no write quorum keeps up. */
   readonly #behind = new Set<PgIndex>();

@@ -1,7 +1,7 @@
 /** Hrana 3's Protobuf encoding, which follows the schema in the specification. */
 import type { Column, SqlValue, StepEnd } from '../../../engine/api.ts';
 import { type ErrorReport, messageWithNextStep, reportSqlError } from '../../../session/errors.ts';
-import type { Answer, Encoding, ResultWriter } from '../encoding.ts';
+import type { Reply, Encoding, ResultWriter } from '../encoding.ts';
 import { ListedEntries } from '../waiting-entries.ts';
 import { readClientMessage, readCursorRequest, readPipeline } from './requests.ts';
 import {
@@ -16,7 +16,7 @@ import {
 } from './writer.ts';
 
 /** Each response's field number in `StreamResponse` and in `ResponseOkMsg`, or 0 if it has none. */
-const ANSWERS: Readonly<Record<Answer<MessageBytes>['type'], readonly [http: number, ws: number]>> = {
+const RESPONSES: Readonly<Record<Reply<MessageBytes>['type'], readonly [http: number, ws: number]>> = {
   close: [1, 0],
   open_stream: [0, 2],
   close_stream: [0, 3],
@@ -97,18 +97,18 @@ function ofStep(number: number, step: number, message: MessageBytes): MessageByt
   return field(number, together([new MessageWriter(8).uint32(1, step).take(), field(2, message)]));
 }
 
-function encodeAnswer(answer: Answer<MessageBytes>): MessageBytes {
-  switch (answer.type) {
+function encodeResponse(response: Reply<MessageBytes>): MessageBytes {
+  switch (response.type) {
     case 'execute':
     case 'batch':
     case 'describe':
-      return field(1, answer.result);
+      return field(1, response.result);
     case 'get_autocommit':
-      return new MessageWriter(8).bool(1, answer.isAutocommit).take();
+      return new MessageWriter(8).bool(1, response.isAutocommit).take();
     case 'fetch_cursor':
       return together([
-        ...answer.entries.map((entry) => field(1, entry)),
-        new MessageWriter(8).bool(2, answer.done).take(),
+        ...response.entries.map((entry) => field(1, entry)),
+        new MessageWriter(8).bool(2, response.done).take(),
       ]);
     default:
       return EMPTY;
@@ -169,7 +169,7 @@ export const PROTOBUF_ENCODING: Encoding<MessageBytes> = {
   cursorType: 'application/octet-stream',
   readPipeline,
   readCursorRequest,
-  answered: (answer) => field(1, field(ANSWERS[answer.type][0], encodeAnswer(answer))),
+  answered: (response) => field(1, field(RESPONSES[response.type][0], encodeResponse(response))),
   failed: (error) => field(2, encodeError(error)),
   pipeline: (baton, results) =>
     sendable(together([optionalText(1, baton), ...results.map((result) => field(3, result))])),
@@ -180,7 +180,9 @@ export const PROTOBUF_ENCODING: Encoding<MessageBytes> = {
   readMessage: readClientMessage,
   helloOk: () => join(field(1, EMPTY)),
   helloError: (error) => join(field(2, field(1, encodeError(error)))),
-  responseOk: (id, answer) =>
-    sendable(field(3, together([requestId(id), field(ANSWERS[answer.type][1], encodeAnswer(answer))]))),
+  responseOk: (id, response) =>
+    sendable(
+      field(3, together([requestId(id), field(RESPONSES[response.type][1], encodeResponse(response))])),
+    ),
   responseError: (id, error) => join(field(4, together([requestId(id), field(2, encodeError(error))]))),
 };

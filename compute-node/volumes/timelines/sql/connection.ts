@@ -15,7 +15,7 @@ import { type Lsn, NO_LSN } from '../../../../src/log/lsn.ts';
 import type {
   Column,
   EngineConnection,
-  ProgramResult,
+  BatchResult,
   RunOptions,
   SqlValue,
   Statement,
@@ -99,7 +99,7 @@ export class TimelineConnection implements EngineConnection {
     await this.#giveUp();
   }
 
-  run(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  run(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const isPlain = steps.every(({ statement }) => timelineStatementKind(statement.sql) === null);
     if (isPlain && this.#inner !== null && !this.#isReplaced) return this.#inner.run(steps, options);
     return isPlain
@@ -107,7 +107,7 @@ export class TimelineConnection implements EngineConnection {
       : this.#runInPieces(steps, options);
   }
 
-  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<ProgramResult> {
+  async runScript(sql: string, options: Omit<RunOptions, 'onEvent'>): Promise<BatchResult> {
     const parts = splitScript(sql);
     if (parts === null) return (await this.#connected(options)).runScript(sql, options);
     let lsn: Lsn = NO_LSN;
@@ -133,7 +133,7 @@ export class TimelineConnection implements EngineConnection {
     };
   }
 
-  async #runInPieces(steps: readonly Step[], options: RunOptions): Promise<ProgramResult> {
+  async #runInPieces(steps: readonly Step[], options: RunOptions): Promise<BatchResult> {
     const outcomes: StepOutcome[] = [];
     try {
       return await this.#runPieces(steps, outcomes, options);
@@ -149,7 +149,7 @@ export class TimelineConnection implements EngineConnection {
     steps: readonly Step[],
     outcomes: StepOutcome[],
     options: RunOptions,
-  ): Promise<ProgramResult> {
+  ): Promise<BatchResult> {
     let lsn: Lsn = NO_LSN;
     for (let from = 0; from < steps.length; from = outcomes.length) {
       if (options.signal?.aborted === true) throw new TidemarkError('INTERRUPTED', 'interrupted');
@@ -170,7 +170,7 @@ export class TimelineConnection implements EngineConnection {
     from: number,
     outcomes: StepOutcome[],
     options: RunOptions,
-  ): Promise<ProgramResult> {
+  ): Promise<BatchResult> {
     const next = steps.findIndex(
       ({ statement }, i) => i > from && timelineStatementKind(statement.sql) !== null,
     );
@@ -289,8 +289,8 @@ function wordsOf({ kind }: TimelineStatement): string {
 }
 
 /** Returns true if the statement backtracks or drops the connection's own live volume (invariant 3). */
-function endsVolumeAsItWas(statement: TimelineStatement, { volume, moment }: StatementContext): boolean {
-  if (moment !== null) return false;
+function endsVolumeAsItWas(statement: TimelineStatement, { volume, pointInTime }: StatementContext): boolean {
+  if (pointInTime !== null) return false;
   if (statement.kind === 'backtrack') return (statement.volume ?? volume) === volume;
   return statement.kind === 'drop-volume' && statement.name === volume;
 }

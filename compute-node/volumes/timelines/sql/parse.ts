@@ -89,7 +89,7 @@ class Parser {
       case 'backtrack': {
         const volume = this.#isWord('TO') ? null : this.#name('the name of a volume, or TO');
         if (!this.#word('TO')) throw this.#expected('TO');
-        return { kind, volume, to: this.#moment() };
+        return { kind, volume, to: this.#pointInTime() };
       }
       case 'show-volumes':
         return { kind };
@@ -110,7 +110,7 @@ class Parser {
   }
 
   #at(): string | null {
-    return this.#word('AT') ? this.#moment() : null;
+    return this.#word('AT') ? this.#pointInTime() : null;
   }
 
   #name(what: string): string {
@@ -125,7 +125,7 @@ class Parser {
     return token.kind === 'parameter' ? this.#bind(token.text) : token.text;
   }
 
-  #moment(): string {
+  #pointInTime(): string {
     const token = this.#peek();
     if (token.kind !== 'word' && token.kind !== 'quoted' && token.kind !== 'parameter') {
       throw this.#expected("a quoted point in time, like '-15m', '2026-11-21T10:00:00Z' or 'lsn:123456',");

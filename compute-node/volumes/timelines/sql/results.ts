@@ -7,14 +7,14 @@ import { covers, type Grant, roleAt } from '../../../../src/access/roles.ts';
 import { assertNever } from '../../../../src/base/assert.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import {
-  formatMoment,
+  formatPointInTime,
   formatTime,
-  type Moment,
-  parseMoment,
+  type PointInTime,
+  parsePointInTime,
 } from '../../../../src/timeline/point-in-time.ts';
 import type { Column, SqlValue } from '../../../engine/api.ts';
 import { noRole } from '../../../session/errors.ts';
-import type { ResolvedMoment, Snapshot, Timelines } from '../api.ts';
+import type { ResolvedPointInTime, Snapshot, Timelines } from '../api.ts';
 import { readableVolumes } from '../volume-tree.ts';
 import { sqlFailure } from './errors.ts';
 import type { TimelineStatement } from './statement.ts';
@@ -23,7 +23,7 @@ export interface StatementContext {
   readonly timelines: Timelines;
   /** The connection's volume, and its point in time unless it reads the present. */
   readonly volume: string;
-  readonly moment: Moment | null;
+  readonly pointInTime: PointInTime | null;
   /** The client's roles, and the volumes that they apply to. */
   readonly grants: readonly Grant[];
 }
@@ -75,8 +75,8 @@ export async function runTimelineStatement(
       return [[name, ...pointRow(from)]];
     }
     case 'create-snapshot': {
-      const { name, moment } = sourceOf(statement.of, statement.at, context);
-      return [snapshotRow(await timelines.createSnapshot(name, statement.name, moment))];
+      const { name, pointInTime } = sourceOf(statement.of, statement.at, context);
+      return [snapshotRow(await timelines.createSnapshot(name, statement.name, pointInTime))];
     }
     case 'alter-volume': {
       const { foreignKeys } = statement;
@@ -88,16 +88,16 @@ export async function runTimelineStatement(
     case 'drop-snapshot':
       return [snapshotRow(await timelines.dropSnapshot(statement.of ?? volume, statement.name))];
     case 'backtrack': {
-      if (statement.volume === null && context.moment !== null) {
+      if (statement.volume === null && context.pointInTime !== null) {
         throw new TidemarkError(
           'BAD_REQUEST',
-          `${volume}@${formatMoment(context.moment)} is a read-only point in time and cannot be backtracked`,
+          `${volume}@${formatPointInTime(context.pointInTime)} is a read-only point in time and cannot be backtracked`,
           { nextStep: `Specify the volume to backtrack: BACKTRACK ${volume} TO '…'.` },
         );
       }
       const { name, to, undo } = await timelines.backtrack(
         statement.volume ?? volume,
-        parseMoment(statement.to),
+        parsePointInTime(statement.to),
       );
       return [
         [name, BigInt(to.point.lsn), timeText(to.committedAtMicros), undo, forwardStatement(name, undo)],
@@ -140,17 +140,19 @@ function checkRoles(statement: TimelineStatement, { volume, grants }: StatementC
 function sourceOf(
   name: string | null,
   at: string | null,
-  { volume, moment }: StatementContext,
-): { readonly name: string; readonly moment: Moment | null } {
-  const asked = at === null ? null : parseMoment(at);
-  return name === null ? { name: volume, moment: asked ?? moment } : { name, moment: asked };
+  { volume, pointInTime }: StatementContext,
+): { readonly name: string; readonly pointInTime: PointInTime | null } {
+  const requested = at === null ? null : parsePointInTime(at);
+  return name === null
+    ? { name: volume, pointInTime: requested ?? pointInTime }
+    : { name, pointInTime: requested };
 }
 
 function forwardStatement(volume: string, undo: string): string {
   return `BACKTRACK ${volume} TO '${undo}'`;
 }
 
-function pointRow({ name, point, committedAtMicros }: ResolvedMoment): Row {
+function pointRow({ name, point, committedAtMicros }: ResolvedPointInTime): Row {
   return [name, BigInt(point.lsn), timeText(committedAtMicros)];
 }
 

@@ -4,12 +4,12 @@
  * lives.
  */
 import { type Role, roleAt } from '../../../../src/access/roles.ts';
-import { splitMoment } from '../../../../src/timeline/point-in-time.ts';
+import { splitPointInTime } from '../../../../src/timeline/point-in-time.ts';
 import type { EngineConnection } from '../../../engine/api.ts';
 import { ANYHOW, type HowToConnect, type VolumeSessions } from '../../../session/volume-sessions.ts';
 import { noRole } from '../../../session/errors.ts';
 import { volumeDropped } from '../../../log/write/writer-errors.ts';
-import type { OpenedMoment } from '../api.ts';
+import type { OpenedPointInTime } from '../api.ts';
 import { TimelineConnection } from './connection.ts';
 import type { TimelinesOnNode } from '../timelines.ts';
 
@@ -24,19 +24,19 @@ export async function sessionsOf(
   text: string,
   { isNearby, grants }: HowToConnect = ANYHOW,
 ): Promise<VolumeSessions> {
-  const { name, moment } = splitMoment(text);
+  const { name, pointInTime } = splitPointInTime(text);
   const { timelines } = node;
   const role = roleAt(grants, name);
   if (role === null) throw noRole('read', name, null);
-  if (moment === null) {
+  if (pointInTime === null) {
     // Each connection looks up the volume again, because a backtrack replaces its engine.
     const connect = () => node.connect(name, { isNearby, role });
     return {
       name,
-      connect: () => TimelineConnection.open(connect, { timelines, volume: name, moment, grants }),
+      connect: () => TimelineConnection.open(connect, { timelines, volume: name, pointInTime, grants }),
     };
   }
-  let held: OpenedMoment | null = await timelines.open(name, moment);
+  let held: OpenedPointInTime | null = await timelines.open(name, pointInTime);
   const { point } = held;
   const resolved = { kind: 'lsn', lsn: point.lsn } as const;
   const connectHere = async (): Promise<EngineConnection> => {
@@ -52,6 +52,7 @@ export async function sessionsOf(
   const connect = () => node.reconnecting(name, connectHere);
   return {
     name: `${name}@lsn:${point.lsn}`,
-    connect: () => TimelineConnection.open(connect, { timelines, volume: name, moment: resolved, grants }),
+    connect: () =>
+      TimelineConnection.open(connect, { timelines, volume: name, pointInTime: resolved, grants }),
   };
 }

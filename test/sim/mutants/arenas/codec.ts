@@ -5,8 +5,8 @@
  */
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
-import { openEnvelope, sealEnvelope } from '../../../../src/base/envelope.ts';
-import { decodeBoxcar, encodeBoxcar, recordContext, sealRecord } from '../../../../src/log/codec.ts';
+import { openEnvelope, encodeEnvelope } from '../../../../src/base/envelope.ts';
+import { decodeBoxcar, encodeBoxcar, recordContext, checksumRecord } from '../../../../src/log/codec.ts';
 import { type Lsn, type PageNumber, type PgIndex, toLsn, type VolumeId } from '../../../../src/log/lsn.ts';
 import type { Boxcar, RedoRecord } from '../../../../src/log/record.ts';
 import { SegmentKeys } from '../../../../storage-node/core/api/keys.ts';
@@ -95,7 +95,7 @@ function movedValues(random: SeededRandom, refuses: Refuses): void {
 
 function flippedAndMistaken(random: SeededRandom, refuses: Refuses): void {
   const format = { what: 'test value', tag: 1 + random.below(200), version: 1 };
-  const sealed = sealEnvelope(format, [random.below(1000), 'text', bytesOf(random, 30)], nodeCrc32);
+  const sealed = encodeEnvelope(format, [random.below(1000), 'text', bytesOf(random, 30)], nodeCrc32);
   refuses('a flipped value', () => openEnvelope(format, flipped(random, sealed), nodeCrc32));
   const other = { ...format, tag: format.tag + 1 };
   refuses('a value of another kind', () => openEnvelope(other, sealed, nodeCrc32));
@@ -109,7 +109,7 @@ function randomBoxcar(random: SeededRandom): Boxcar {
   const records = Array.from({ length: 1 + random.below(6) }, () => {
     const lsn = toLsn(prevLsn + 1 + random.below(3));
     const isCpl = random.chance(0.4);
-    const record = sealRecord(
+    const record = checksumRecord(
       {
         lsn,
         prevLsn,

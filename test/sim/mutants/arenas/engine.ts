@@ -4,7 +4,7 @@
  * its write through, and answers that leave early are true whatever is lost (test/support/early-answers.ts).
  */
 import { CoreHarness } from '../../../support/core-harness.ts';
-import { checkEarlyAnswers } from '../../../support/early-answers.ts';
+import { checkEarlyResponses } from '../../../support/early-answers.ts';
 import { compareWithPlainSqlite } from '../../../support/random-sql.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import type { Arena } from './arena.ts';
@@ -15,7 +15,7 @@ const ROUNDS = 60;
 export const engine: Arena = {
   async runSeed(seed) {
     await compareWithPlainSqlite(seed);
-    await checkEarlyAnswers(seed);
+    await checkEarlyResponses(seed);
     return lostUpdates(seed);
   },
 };

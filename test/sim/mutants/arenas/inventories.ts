@@ -21,10 +21,10 @@ const WRITE_QUORUM = 4;
 const MAX_HURT = 2;
 const SPARES = ['az1-c', 'az2-c'] as NodeId[];
 
-type Answers = 'not' | 'its promise' | 'all';
+type Responses = 'not' | 'its promise' | 'all';
 /** Those that have the newest are slower to tell: then it matters most whose word counts. */
-const SLOW: readonly Answers[] = ['not', 'its promise', 'its promise', 'all'];
-const QUICK: readonly Answers[] = ['not', 'all', 'all', 'all', 'all'];
+const SLOW: readonly Responses[] = ['not', 'its promise', 'its promise', 'all'];
+const QUICK: readonly Responses[] = ['not', 'all', 'all', 'all', 'all'];
 
 interface Segment {
   /** Holds all up to here, and acknowledged it. */
@@ -34,7 +34,7 @@ interface Segment {
   readonly stray: number | null;
   /** A newcomer that does not have the past yet. */
   readonly isBlank: boolean;
-  readonly answers: Answers;
+  readonly answers: Responses;
   /** The VDL that it was told. */
   vdl: number;
 }
@@ -86,8 +86,8 @@ class Try {
     const context = { clusterId: 'c', epoch: epoch(2), calls, onDeposed: () => {} };
     const fencing = new Fencing(context, this.#manifest);
     fencing.decide();
-    for (let asked = calls.takeOutgoing(); asked.length > 0; asked = calls.takeOutgoing())
-      for (const call of asked) this.#answer(calls, call);
+    for (let requested = calls.takeOutgoing(); requested.length > 0; requested = calls.takeOutgoing())
+      for (const call of requested) this.#respond(calls, call);
     const verdict = computeDurable(this.#manifest, fencing.reports());
     if (verdict.kind === 'durable') {
       return verdict.vdl >= this.#durable ? null : `cut at ${verdict.vdl}, acknowledged was ${this.#durable}`;
@@ -133,7 +133,7 @@ class Try {
     }
   }
 
-  #answer(calls: Calls, { token, node, method }: OutgoingCall): void {
+  #respond(calls: Calls, { token, node, method }: OutgoingCall): void {
     const segment = this.#segments.get(node) as Segment;
     if (segment.answers === 'not') calls.deliver({ kind: 'unanswered', token, message: 'not reached' });
     else if (method === 'fence') calls.deliver({ kind: 'answered', token, body: this.#promise(segment) });

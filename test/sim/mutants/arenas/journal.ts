@@ -2,7 +2,7 @@
  * The journal beside its store, over disks that are cut off, torn and damaged. See
  * test/sim/disk/journal-scenario.ts.
  */
-import { JournalLife } from '../../disk/journal-scenario.ts';
+import { JournalScenario } from '../../disk/journal-scenario.ts';
 import { inMacrotask } from '../../cli/macrotask.ts';
 import type { Arena } from './arena.ts';
 
@@ -13,9 +13,9 @@ export const journal: Arena = {
     inMacrotask(() => {
       const faults: string[] = [];
       for (let disk = 0; disk < DISKS && faults.length === 0; disk += 1) {
-        const life = new JournalLife(seed * DISKS + disk);
-        life.run();
-        faults.push(...life.faults);
+        const scenario = new JournalScenario(seed * DISKS + disk);
+        scenario.run();
+        faults.push(...scenario.faults);
       }
       return faults;
     }),

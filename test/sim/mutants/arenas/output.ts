@@ -1,11 +1,11 @@
 /**
- * What a program says, and when it is given out: random pieces go through Output and ProgramRun over a volume
+ * What a program says, and when it is given out: random pieces go through Output and BatchRun over a volume
  * whose VDL and confirmations come late. Nothing may be given out before VDL covers it, nor (what no later
  * MTR of the program covers) before a confirmation that began after it was said.
  */
 import type { FromWorker } from '../../../../compute-node/engine/worker-messages.ts';
-import type { ProgramEvent } from '../../../../compute-node/engine/api.ts';
-import { ProgramRun } from '../../../../compute-node/engine/batch-run.ts';
+import type { BatchEvent } from '../../../../compute-node/engine/api.ts';
+import { BatchRun } from '../../../../compute-node/engine/batch-run.ts';
 import { Output } from '../../../../compute-node/engine/worker/output.ts';
 import { type Lsn, NO_LSN, toLsn } from '../../../../src/log/lsn.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
@@ -52,7 +52,7 @@ class Play {
 
   async run(): Promise<void> {
     const isStrong = this.random.chance(0.7);
-    const run = new ProgramRun({
+    const run = new BatchRun({
       volume: this.volume,
       isStrong,
       onEvent: (event) => this.onGiven(event, isStrong),
@@ -82,8 +82,8 @@ class Play {
       this.sawLsn = this.commit();
       out.cover();
       for (const mark of this.unposted) {
-        const said = this.said.get(mark);
-        if (said !== undefined) this.said.set(mark, { ...said, isCovered: true });
+        const output = this.said.get(mark);
+        if (output !== undefined) this.said.set(mark, { ...output, isCovered: true });
       }
     } else if (dice < 0.6) {
       // Somebody else's commit, which the program sees.
@@ -107,9 +107,9 @@ class Play {
 
   private post(out: Output, isLast: boolean): void {
     for (const mark of this.unposted) {
-      const said = this.said.get(mark);
-      if (said !== undefined) {
-        this.said.set(mark, { ...said, lsn: this.sawLsn, confirmationsBefore: this.confirmations });
+      const output = this.said.get(mark);
+      if (output !== undefined) {
+        this.said.set(mark, { ...output, lsn: this.sawLsn, confirmationsBefore: this.confirmations });
       }
     }
     this.unposted = [];
@@ -143,15 +143,15 @@ class Play {
     });
   }
 
-  private onGiven(event: ProgramEvent, isStrong: boolean): void {
+  private onGiven(event: BatchEvent, isStrong: boolean): void {
     if (event.kind !== 'step-begin') return;
-    const said = this.said.get(event.step);
-    if (said === undefined) return;
-    if (said.lsn > this.volume.vdl) {
-      this.violations.push(`given out at VDL ${this.volume.vdl}, although it depends on ${said.lsn}`);
+    const output = this.said.get(event.step);
+    if (output === undefined) return;
+    if (output.lsn > this.volume.vdl) {
+      this.violations.push(`given out at VDL ${this.volume.vdl}, although it depends on ${output.lsn}`);
     }
-    if (!isStrong || said.isCovered) return;
-    const isConfirmed = [...this.confirmed].some((number) => number > said.confirmationsBefore);
+    if (!isStrong || output.isCovered) return;
+    const isConfirmed = [...this.confirmed].some((number) => number > output.confirmationsBefore);
     if (!isConfirmed) this.violations.push('a read was given out unconfirmed');
   }
 }

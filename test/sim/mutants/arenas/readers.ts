@@ -1,13 +1,13 @@
 /** Reads that a volume's other thread runs, while others commit. See test/support/reader-scenario.ts. */
-import { ReaderLife } from '../../../support/reader-scenario.ts';
+import { ReaderScenario } from '../../../support/reader-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;
 
 export const readers: Arena = {
   async runSeed(seed) {
-    const life = await ReaderLife.create(seed);
-    for (let i = 0; i < STEPS; i += 1) life.step();
+    const scenario = await ReaderScenario.create(seed);
+    for (let i = 0; i < STEPS; i += 1) scenario.step();
     return [];
   },
 };

@@ -2,9 +2,9 @@
  * Reads with a maximum staleness at a follower, whose holder commits once a millisecond and whose answers are
  * slow: each read must be given all that was committed so long before it came.
  */
-import type { FollowedLog } from '../../../../compute-node/log/replica/io/replica-log.ts';
-import type { FollowedFeed } from '../../../../compute-node/peers/link.ts';
-import { FollowedVolume } from '../../../../compute-node/volumes/routing/read-replicas.ts';
+import type { ReplicaLog } from '../../../../compute-node/log/replica/io/replica-log.ts';
+import type { ReplicaFeed } from '../../../../compute-node/peers/link.ts';
+import { ReadReplica } from '../../../../compute-node/volumes/routing/read-replicas.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
@@ -21,19 +21,19 @@ export const staleness: Arena = {
     const timers = new ManualTimers();
     const committed = (): Lsn => toLsn(clock.now().monotonicMs);
     const travel = () => new Promise<void>((resolve) => timers.after(random.below(LONGEST_WAY_MS), resolve));
-    const askNewest = async (): Promise<Lsn | null> => {
+    const requestNewest = async (): Promise<Lsn | null> => {
       await travel();
-      const answer = random.chance(0.2) ? null : committed();
+      const response = random.chance(0.2) ? null : committed();
       await travel();
-      return answer;
+      return response;
     };
-    const feed = { askNewest } as FollowedFeed;
-    const volume = new FollowedVolume({} as FollowedLog, feed, () => Promise.reject(), clock);
+    const feed = { requestNewest } as ReplicaFeed;
+    const volume = new ReadReplica({} as ReplicaLog, feed, () => Promise.reject(), clock);
     const violations: string[] = [];
     for (let i = 0; i < READS; i += 1) {
       const maxMs = random.below(3 * LONGEST_WAY_MS);
       const newest = committed();
-      void volume.askRecent(maxMs).then((lsn) => {
+      void volume.requestRecent(maxMs).then((lsn) => {
         if (lsn !== null && newest - lsn > maxMs)
           violations.push(`a read that may be ${maxMs} ms old is ${newest - lsn} ms old`);
       });

@@ -3,18 +3,18 @@
  * looks at one rule more, which mutants of `take-over` break to reach what stands behind it; `losses` has more
  * nodes that lose what they acknowledged.
  */
-import { TakeOverLife } from '../../../support/takeover-scenario.ts';
+import { TakeOverScenario } from '../../../support/takeover-scenario.ts';
 import type { Arena } from './arena.ts';
 
 const STEPS = 60;
 
-function arenaWith(options: ConstructorParameters<typeof TakeOverLife>[1]): Arena {
+function arenaWith(options: ConstructorParameters<typeof TakeOverScenario>[1]): Arena {
   return {
     async runSeed(seed) {
-      const life = new TakeOverLife(seed, options);
-      for (let i = 0; i < STEPS && life.faults.length === 0; i += 1) life.step();
-      life.finish();
-      return life.faults;
+      const scenario = new TakeOverScenario(seed, options);
+      for (let i = 0; i < STEPS && scenario.faults.length === 0; i += 1) scenario.step();
+      scenario.finish();
+      return scenario.faults;
     },
   };
 }

@@ -115,13 +115,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   mutant(
     'base-ends-with-the-database',
     'A base has the pages beyond the end of the database, too.',
-    bias({}, { fillings: { fillings: 3, maxPages: 8 } }),
+    bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 8 } }),
     [`${UPLOAD}/page-copies.ts`, 'await this.#changed(NO_LSN, point, lastPage)', ''],
   ),
   mutant(
     'base-without-parents',
     "A clone's base has those that its parents wrote.",
-    bias({}, { fillings: { fillings: 3, maxPages: 14 }, timelines: { ...OPERATORS, maxVolumes: 7 } }),
+    bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 14 }, timelines: { ...OPERATORS, maxVolumes: 7 } }),
     [`${UPLOAD}/page-copies.ts`, 'for (const page of inherited) pages.add(page);', ''],
   ),
   mutant(
@@ -137,7 +137,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     [
       `${UPLOAD}/maintenance.ts`,
       'const { from, level } = group[0]',
-      'await holdings.delete(group); const { from, level } = group[0]',
+      'await inventory.delete(group); const { from, level } = group[0]',
     ],
   ),
   mutant(
@@ -152,7 +152,11 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
       },
     ),
     ['compute-node/volumes/timelines/drops.ts', 'await backups?.beforeDrop(name);', ''],
-    [`${UPLOAD}/volume-backup.ts`, 'this.#tending.stop();', 'this.#tending.stop(); this.#shipping.stop();'],
+    [
+      `${UPLOAD}/volume-backup.ts`,
+      'this.#maintaining.stop();',
+      'this.#maintaining.stop(); this.#shipping.stop();',
+    ],
   ),
   mutant(
     'backup-goes-with-its-volume',

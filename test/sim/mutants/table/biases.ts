@@ -102,13 +102,13 @@ const MANY_NODES = {
 } as const;
 
 /** Three compute nodes read one volume that one of them writes to; nothing goes wrong, and history is short. */
-export const FOLLOWERS_IN_PEACE: SeedBias = {
+export const REPLICAS_IN_PEACE: SeedBias = {
   faultCount: 0,
   scenario: { ...MANY_NODES, windowMs: 400, workload: { clients: 10, pauseMs: 6, writes: 0.4 } },
 };
 
 /** The same while holders die, sleep, and are cut off from some of the others. */
-export const FOLLOWERS: SeedBias = {
+export const REPLICAS: SeedBias = {
   faultCount: 10,
   weights: {
     'holders-killed-in-a-row': 200,
@@ -124,7 +124,7 @@ export const FOLLOWERS: SeedBias = {
 };
 
 /** … and are deposed while they live. */
-export const RIVALS: SeedBias = { ...FOLLOWERS, weights: { failover: 10_000 } };
+export const RIVALS: SeedBias = { ...REPLICAS, weights: { failover: 10_000 } };
 
 /** … and compute nodes come back that know nobody. */
 export const NEWCOMERS: SeedBias = {

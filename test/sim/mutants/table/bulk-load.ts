@@ -17,7 +17,7 @@ const UNDER_FAULTS: SeedBias = {
   },
   scenario: {
     volumes: 1,
-    fillings: { fillings: 6, maxPages: 14 },
+    bulkLoads: { bulkLoads: 6, maxPages: 14 },
     timelines: QUIET,
     workload: { clients: 3, pauseMs: 200, writes: 0.5 },
   },
@@ -29,15 +29,15 @@ const AMONG_SWEEPS: SeedBias = {
   scenario: {
     volumes: 1,
     computeNodes: 2,
-    fillings: { fillings: 8, maxPages: 14, pauseMs: 700 },
+    bulkLoads: { bulkLoads: 8, maxPages: 14, pauseMs: 700 },
     timelines: { operators: 3, pauseMs: 60, kills: 0, maxVolumes: 2, backMs: 300 },
     workload: { clients: 3, pauseMs: 200, writes: 0.5 },
   },
 };
 
-export const FILLING_MUTANTS: readonly Mutant[] = [
+export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   {
-    name: 'filled-to-three',
+    name: 'bulk-loaded-to-three',
     rule: 'A volume that is filled appears only when four of six copies of every PG have all its pages.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
@@ -50,7 +50,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'filled-pages-not-made-to-last',
+    name: 'bulk-loaded-pages-not-flushed',
     rule: 'The pages are on the disks before their segment is called whole: no log has them.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
@@ -63,7 +63,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'filled-volume-of-the-first-configuration',
+    name: 'bulk-loaded-volume-of-the-first-configuration',
     rule: 'The PGs of a filled volume are of a later configuration than their first: who missed the filling copies it.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
@@ -76,7 +76,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'filled-and-not-installed',
+    name: 'bulk-loaded-and-not-installed',
     rule: 'The name is given once four segments of every PG are whole by the install of the first manifest.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
@@ -89,7 +89,7 @@ export const FILLING_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'filling-taken-for-an-orphan',
+    name: 'bulk-load-taken-for-an-orphan',
     rule: 'A volume without a name is left alone as long as somebody shows to be at work on it.',
     arena: 'cluster',
     hint: AMONG_SWEEPS,

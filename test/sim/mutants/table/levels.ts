@@ -49,7 +49,7 @@ export const LEVELS: readonly Mutant[] = [
     edits: [{ file: STREAM, find: 'if (level > this.#level.inForce) {', replace: 'if (level < 0) {' }],
   },
   {
-    name: 'level-not-told',
+    name: 'level-not-reported',
     rule: 'Whoever acts at a level says so with the first message that it sends since.',
     arena: 'levels',
     edits: [{ file: STREAM, find: 'return { ...message, level: inForce };', replace: 'return message;' }],

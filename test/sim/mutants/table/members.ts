@@ -20,13 +20,13 @@ export const MEMBERS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'asked-back-and-believed',
+    name: 'requested-back-and-believed',
     rule: 'Who is to follow again, and has missed that it left, is as new as any other.',
     arena: 'members',
     edits: [
       {
         file: MEMBERSHIP,
-        find: 'const ops = isNewcomer ? comeAnew(ctx, segment, config.configVersion) : [];',
+        find: 'const ops = isNewcomer ? rejoin(ctx, segment, config.configVersion) : [];',
         replace: 'const ops: DurableOp[] = [];',
       },
     ],

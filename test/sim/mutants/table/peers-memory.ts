@@ -1,8 +1,8 @@
 /** What storage nodes remember of each other: nodes put back to old images of their disks. */
 import type { Mutant } from '../mutant.ts';
 
-const RECALL = 'storage-node/core/recovery/rollback-detection.ts';
-const DOUBT = 'storage-node/core/recovery/suspect-node.ts';
+const ROLLBACK_DETECTION = 'storage-node/core/recovery/rollback-detection.ts';
+const SUSPECT_NODE = 'storage-node/core/recovery/suspect-node.ts';
 const MEMORY = 'storage-node/core/recovery/peer-memory.ts';
 const ITEMS = 'storage-node/core/registers/memory-items.ts';
 const EXCHANGE = 'storage-node/core/recovery/memory-exchange.ts';
@@ -12,24 +12,24 @@ const RECOVERY = 'storage-node/core/recovery/recovery.ts';
 
 export const PEERS_MEMORY: readonly Mutant[] = [
   {
-    name: 'peers-not-asked-after-restart',
+    name: 'peers-not-queried-after-restart',
     rule: 'A node that starts votes and acknowledges only when its peers have answered what it may have forgotten.',
     arena: 'memory',
     edits: [
       {
-        file: RECALL,
+        file: ROLLBACK_DETECTION,
         find: 'if (this.isSettled || !this.#isAnswered(ctx)) return false;',
         replace: 'if (this.isSettled) return false;',
       },
     ],
   },
   {
-    name: 'votes-while-peers-are-asked',
+    name: 'votes-while-peers-are-queried',
     rule: 'While a node asks its peers it neither promises nor acknowledges.',
     arena: 'memory',
     edits: [
       {
-        file: RECALL,
+        file: ROLLBACK_DETECTION,
         find: 'if (!this.isSettled) return unsure(`storage node ${ctx.options.nodeId}`);',
         replace: '',
       },
@@ -41,7 +41,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     arena: 'memory',
     edits: [
       {
-        file: RECALL,
+        file: ROLLBACK_DETECTION,
         find: 'if (lapses.length > 0 || isOldImage) {',
         replace: 'if (lapses.length < 0) {',
       },
@@ -64,7 +64,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     rule: 'An acceptor put back to an old image votes only when three others have told it what they hold.',
     arena: 'memory',
     edits: [
-      { file: DOUBT, find: 'this.#registers.isTrusted = false;', replace: '' },
+      { file: SUSPECT_NODE, find: 'this.#registers.isTrusted = false;', replace: '' },
       {
         file: REGISTERS,
         find: 'this.#lost.set(key, { acceptedBallot, acceptedVersion });',
@@ -82,16 +82,22 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     name: 'rolled-back-segment-takes-appends',
     rule: 'A segment put back to an old image is in quarantine until it holds what it had acknowledged.',
     arena: 'memory',
-    edits: [{ file: DOUBT, find: 'for (const segment of ctx.segments.all()) segment.doubt();', replace: '' }],
+    edits: [
+      {
+        file: SUSPECT_NODE,
+        find: 'for (const segment of ctx.segments.all()) segment.markSuspect();',
+        replace: '',
+      },
+    ],
   },
   {
-    name: 'doubt-forgotten-at-restart',
+    name: 'suspect-state-lost-at-restart',
     rule: 'A node that forgot something remembers that it did until it is made good, over restarts.',
     arena: 'memory',
     edits: [
       {
-        file: DOUBT,
-        find: "return [{ kind: 'guard', key: GUARD.doubt, value: encodeText(why) }];",
+        file: SUSPECT_NODE,
+        find: "return [{ kind: 'guard', key: HARD_STATE.markSuspect, value: encodeText(why) }];",
         replace: 'return [];',
       },
     ],
@@ -115,14 +121,18 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: EXCHANGE,
-        find: 'const news = isSettled ? this.#newsFor(ctx, link) : { items: [], through: 0 };',
-        replace: 'this.#own.refresh(ctx, this.#registers); const news = this.#newsFor(ctx, link);',
+        find: 'const updates = isSettled ? this.#updatesFor(ctx, link) : { items: [], through: 0 };',
+        replace: 'this.#own.refresh(ctx, this.#registers); const updates = this.#updatesFor(ctx, link);',
       },
-      { file: ITEMS, find: 'if (known === undefined) return told;', replace: 'if (true) return told;' },
+      {
+        file: ITEMS,
+        find: 'if (known === undefined) return reported;',
+        replace: 'if (true) return reported;',
+      },
     ],
   },
   {
-    name: 'told-before-durable',
+    name: 'reported-before-durable',
     rule: 'What a node tells of itself is durable: a crash must not make it look forgetful.',
     arena: 'memory',
     edits: [{ file: EXCHANGE, find: '{ isBehindDisk: isSettled },', replace: '{ isBehindDisk: false },' }],
@@ -133,7 +143,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     arena: 'memory',
     edits: [
       {
-        file: RECALL,
+        file: ROLLBACK_DETECTION,
         find: 'return runs === undefined ? claim : { ...claim, watermark: clampToRuns(runs, pg, claim.watermark) };',
         replace: 'return claim;',
       },
@@ -145,7 +155,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     arena: 'memory',
     edits: [
       {
-        file: RECALL,
+        file: ROLLBACK_DETECTION,
         find: 'const counter = Math.max(this.#lastCounter, this.#highestCounter) + 1;',
         replace: 'const counter = this.#lastCounter + 1;',
       },
@@ -158,11 +168,15 @@ export const PEERS_MEMORY: readonly Mutant[] = [
     edits: [
       {
         file: RECOVERY,
-        find: 'const promise = read(guards.promise, decodeEpoch) ?? NO_EPOCH;',
+        find: 'const promise = read(hardStates.promise, decodeEpoch) ?? NO_EPOCH;',
         replace: 'const promise = NO_EPOCH;',
       },
       // What the peers remember would make up for it.
-      { file: RECALL, find: 'if (lapses.length > 0 || isOldImage) {', replace: 'if (lapses.length < 0) {' },
+      {
+        file: ROLLBACK_DETECTION,
+        find: 'if (lapses.length > 0 || isOldImage) {',
+        replace: 'if (lapses.length < 0) {',
+      },
     ],
   },
 ];

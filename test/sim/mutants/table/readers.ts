@@ -1,7 +1,7 @@
 /** What reads in a thread of their own rely on. */
 import type { Mutant } from '../mutant.ts';
 
-const PROGRAM = 'compute-node/engine/worker/batch-execution.ts';
+const BATCH = 'compute-node/engine/worker/batch-execution.ts';
 const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 
 export const READERS: readonly Mutant[] = [
@@ -10,7 +10,7 @@ export const READERS: readonly Mutant[] = [
     rule: 'The read point of a read that another thread runs is held until that has ended: the volume keeps its history.',
     arena: 'readers',
     edits: [
-      { file: 'compute-node/engine/worker/offloading.ts', find: '  underWay.add(away);\n', replace: '' },
+      { file: 'compute-node/engine/worker/offloading.ts', find: '  inFlight.add(away);\n', replace: '' },
     ],
   },
   {
@@ -79,7 +79,7 @@ export const READERS: readonly Mutant[] = [
     arena: 'readers',
     edits: [
       {
-        file: PROGRAM,
+        file: BATCH,
         find: 'if (this.output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;',
         replace: 'if (this.output.isPieceFull) yield* this.#postPiece(handle);',
       },

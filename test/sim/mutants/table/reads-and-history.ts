@@ -9,7 +9,7 @@ const FLOOR_KEEPER = 'compute-node/log/write/io/floor-keeper.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
 const PAGE_CACHE = 'compute-node/engine/worker/vfs/page-cache.ts';
 const VOLUME_FILE = 'compute-node/engine/worker/vfs/volume-file.ts';
-const PROGRAM_RUN = 'compute-node/engine/batch-run.ts';
+const BATCH_RUN = 'compute-node/engine/batch-run.ts';
 const OUTPUT = 'compute-node/engine/worker/output.ts';
 
 export const READS_AND_HISTORY: readonly Mutant[] = [
@@ -155,7 +155,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
         file: FLOOR_KEEPER,
         find: 'return encodeRetention({ ...current, floor });',
         replace:
-          'this.#bytes = encodeRetention({ ...current, floor });\n      this.#told = new Set();\n      this.#tellingSince = new Map();\n      return this.#bytes;',
+          'this.#bytes = encodeRetention({ ...current, floor });\n      this.#reported = new Set();\n      this.#reportingSince = new Map();\n      return this.#bytes;',
       },
     ],
   },
@@ -217,7 +217,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     arena: 'output',
     edits: [
       {
-        file: PROGRAM_RUN,
+        file: BATCH_RUN,
         find: 'await volume.whenDurable(message.lsn, isPatient);',
         replace: '',
       },
@@ -227,7 +227,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
     name: 'strong-result-released-unconfirmed',
     rule: 'A strong result with no MTR of its own behind it is confirmed after it was computed.',
     arena: 'output',
-    edits: [{ file: PROGRAM_RUN, find: 'if (confirmation !== null) await confirmation;', replace: '' }],
+    edits: [{ file: BATCH_RUN, find: 'if (confirmation !== null) await confirmation;', replace: '' }],
   },
   {
     name: 'rows-before-a-commit-unconfirmed',

@@ -21,7 +21,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
     edits: [
       {
         file: NODE_REGISTERS,
-        find: "ops.push({ kind: 'guard', key: `${GUARD.registerPrefix}${key}`, value: encodeAcceptor(state) });",
+        find: "ops.push({ kind: 'guard', key: `${HARD_STATE.registerPrefix}${key}`, value: encodeAcceptor(state) });",
         replace: '',
       },
     ],
@@ -130,7 +130,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
         file: NODE_TAKE_OVER,
         find: '  const segment = openSegment(ctx, volume, pg, configVersion, ops);',
         replace:
-          "  if (known?.isInTerm && ctx.leases.heldUntilMs(body.volume, body.epoch) > ctx.now.monotonicMs) {\n    refuseWith(refusal('UNAVAILABLE', 'a lease stands'));\n    return;\n  }\n  const segment = openSegment(ctx, volume, pg, configVersion, ops);",
+          "  if (known?.isInEpoch && ctx.leases.heldUntilMs(body.volume, body.epoch) > ctx.now.monotonicMs) {\n    refuseWith(refusal('UNAVAILABLE', 'a lease stands'));\n    return;\n  }\n  const segment = openSegment(ctx, volume, pg, configVersion, ops);",
       },
     ],
   },

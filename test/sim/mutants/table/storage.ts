@@ -22,7 +22,7 @@ export const STORAGE: readonly Mutant[] = [
     edits: [
       {
         file: SEGMENT,
-        find: "return [this.#guards.put('promise', encodeEpoch(epoch))];",
+        find: "return [this.#hardStates.put('promise', encodeEpoch(epoch))];",
         replace: 'return [];',
       },
     ],
@@ -35,7 +35,7 @@ export const STORAGE: readonly Mutant[] = [
     edits: [
       {
         file: SEGMENT,
-        find: "return [this.#guards.put('promise', encodeEpoch(epoch))];",
+        find: "return [this.#hardStates.put('promise', encodeEpoch(epoch))];",
         replace: "return [{ kind: 'home', key: this.keys.round(NO_LSN), value: encodeEpoch(epoch) }];",
       },
       {
@@ -113,7 +113,7 @@ export const STORAGE: readonly Mutant[] = [
     edits: [
       {
         file: JOURNAL_RECOVERY,
-        find: 'damaged: gaps.length > 0 || guard.findings.length > 0,',
+        find: 'damaged: gaps.length > 0 || hardState.findings.length > 0,',
         replace: 'damaged: false,',
       },
     ],
@@ -143,7 +143,7 @@ export const STORAGE: readonly Mutant[] = [
     edits: [
       {
         file: JOURNAL,
-        find: 'this.#ring.release(Math.min(this.#storeFlushed, this.#guardThrough));',
+        find: 'this.#ring.release(Math.min(this.#storeFlushed, this.#hardStateThrough));',
         replace: 'this.#ring.release(this.#writtenSequence);',
       },
       {
@@ -293,7 +293,7 @@ export const STORAGE: readonly Mutant[] = [
     ],
   },
   {
-    name: 'envelope-kinds-not-told-apart',
+    name: 'envelope-kinds-not-distinguished',
     rule: 'Intact bytes of one kind of value are never taken for another.',
     arena: 'codec',
     edits: [

@@ -20,7 +20,7 @@ const TRACKER = 'src/quorum/volume-tracker.ts';
 const VISIBILITY = 'src/timeline/visibility.ts';
 
 /** A sender of an older epoch is answered as if nothing newer had been promised. */
-const OLD_EPOCH_TOLD_IN_HEARTBEATS = [
+const OLD_EPOCH_REPORTED_IN_HEARTBEATS = [
   { file: HEARTBEATS, find: 'if (newer !== undefined) return refused(stale(newer));', replace: '' },
   {
     file: HEARTBEATS,
@@ -130,7 +130,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
       {
         file: APPEND,
         find: 'if (order < 0) return stale(segment);',
-        replace: 'if (order < 0 && segment.isInTerm) return stale(segment);',
+        replace: 'if (order < 0 && segment.isInEpoch) return stale(segment);',
       },
     ],
   },
@@ -140,7 +140,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
-      ...OLD_EPOCH_TOLD_IN_HEARTBEATS,
+      ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       {
         file: 'storage-node/core/api/leases.ts',
         find: 'if (known !== undefined && !sameEpoch(known.epoch, epoch) && known.untilMs > nowMs) return false;',
@@ -149,15 +149,15 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'scl-told-to-older-writer',
+    name: 'scl-reported-to-older-writer',
     rule: 'Having promised a newer epoch, a segment reports no SCL to older writers; nor does a writer believe an SCL beyond what it sent; a refusal ends its term.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
-      ...OLD_EPOCH_TOLD_IN_HEARTBEATS,
+      ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
       {
         file: 'compute-node/log/write/writer-epoch.ts',
-        find: 'if (compareEpochs(refusal.promised, this.#term.epoch) <= 0) return false;',
+        find: 'if (compareEpochs(refusal.promised, this.#writerEpoch.epoch) <= 0) return false;',
         replace: 'return false;',
       },
 
@@ -178,8 +178,8 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
     rule: 'Between promise and install nothing is admitted by gossip, and nothing told to the older writer, whose term is over.',
     arena: 'take-over',
     edits: [
-      ...OLD_EPOCH_TOLD_IN_HEARTBEATS,
-      { file: GOSSIP, find: 'if (segment.isInTerm) {', replace: 'if (true) {' },
+      ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
+      { file: GOSSIP, find: 'if (segment.isInEpoch) {', replace: 'if (true) {' },
     ],
   },
   {

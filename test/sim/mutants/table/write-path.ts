@@ -140,7 +140,7 @@ export const WRITE_PATH: readonly Mutant[] = [
     edits: [
       {
         file: 'compute-node/log/write/writer-epoch.ts',
-        find: 'if (compareEpochs(refusal.promised, this.#term.epoch) <= 0) return false;',
+        find: 'if (compareEpochs(refusal.promised, this.#writerEpoch.epoch) <= 0) return false;',
         replace: 'return false;',
       },
     ],

@@ -166,7 +166,7 @@ describe('commands', () => {
       ['z', 'orphan'],
       ['b', 'c'],
     ] as const)
-      await timelines.clone({ name: from, moment: null }, to);
+      await timelines.clone({ name: from, pointInTime: null }, to);
     await timelines.drop('z');
     await timelines.createSnapshot('a', 's', null);
     expect(await run(['volumes'])).toBe(

@@ -6,19 +6,20 @@ const shortage = { path: '/data/az1-a', freeBytes: MIB, totalBytes: 900 * MIB, n
 
 it('tells of a full disk once it has lasted, at the start at once, and when it is over', () => {
   const notices = new ClusterNotices();
-  const say = (said: typeof shortage | null) => notices.take('az1-a', { kind: 'shortage', shortage: said });
-  say(shortage);
+  const print = (output: typeof shortage | null) =>
+    notices.take('az1-a', { kind: 'shortage', shortage: output });
+  print(shortage);
   expect(notices.news()).toBeNull();
-  say(shortage);
-  say(shortage);
+  print(shortage);
+  print(shortage);
   expect(notices.news()?.text).toMatch(
     /az1-a has 1.0 MiB left on the disk of \/data\/az1-a, but 384.0 MiB are/,
   );
-  say(shortage);
+  print(shortage);
   expect(notices.news()).toBeNull();
-  say(null);
+  print(null);
   expect(notices.news()).toMatchObject({ isShort: false });
-  say(shortage);
+  print(shortage);
   expect(notices.news(true)).toMatchObject({ isShort: true });
 });
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { DiffText, mergeText, restoreText, valueText } from '../../../../cli/reports/differences-report.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
-import type { ToldMerge, ToldRestore } from '../../../../compute-node/server/admin/diff.ts';
+import type { MergeJson, RestoreJson } from '../../../../compute-node/server/admin/diff.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 
 describe('a diff as text', () => {
@@ -46,7 +46,7 @@ log (rowid)
   });
 });
 
-const MERGE: ToldMerge = {
+const MERGE: MergeJson = {
   applied: false,
   policy: 'abort',
   base: { volume: 'main', lsn: 8 as Lsn },
@@ -106,7 +106,7 @@ Nothing was merged: 3 conflicts.
 });
 
 describe('rows brought back, as text', () => {
-  const RESTORE: ToldRestore = {
+  const RESTORE: RestoreJson = {
     applied: false,
     table: 't',
     keyColumns: ['id'],

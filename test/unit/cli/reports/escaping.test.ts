@@ -5,7 +5,7 @@ import { errorText } from '../../../../cli/terminal/exit.ts';
 import { ProgressBar } from '../../../../cli/terminal/progress.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
 import { printableJson } from '../../../../cli/terminal/width.ts';
-import type { ToldMerge, ToldRestore } from '../../../../compute-node/server/admin/diff.ts';
+import type { MergeJson, RestoreJson } from '../../../../compute-node/server/admin/diff.ts';
 
 const NAME = 'x\u001b]0;\u0007\u009b\u202e\nforged';
 const number = { name: 'sequence', table: NAME, before: 1, after: 2 };
@@ -17,7 +17,7 @@ const merge = {
     { ...conflict, ours: [NAME], theirs: [1] },
     { ...conflict, parent: NAME },
   ],
-} as unknown as ToldMerge;
+} as unknown as MergeJson;
 const restore = { table: NAME, found: 1, different: 1, keyColumns: [NAME], differentKeys: [[NAME]] };
 
 function progressLine(): string {
@@ -29,8 +29,8 @@ function progressLine(): string {
 it.each([
   ['diff', () => new DiffText(PLAIN).linesOf({ kind: 'number', ...number } as never)],
   ['merge', () => mergeText(merge, 'dev', 'main', false, PLAIN)],
-  ['restore-rows, refused', () => restoreText(restore as unknown as ToldRestore, false, PLAIN)],
-  ['restore-rows', () => restoreText({ ...restore, applied: true } as unknown as ToldRestore, false, PLAIN)],
+  ['restore-rows, refused', () => restoreText(restore as unknown as RestoreJson, false, PLAIN)],
+  ['restore-rows', () => restoreText({ ...restore, applied: true } as unknown as RestoreJson, false, PLAIN)],
   ['progress', progressLine],
   ['an unexpected error', () => errorText(new Error(NAME.replace('\n', '')), PLAIN)],
   ['JSON', () => printableJson({ [NAME]: NAME }, 2)],

@@ -3,10 +3,10 @@ import { expect, it } from 'vitest';
 import { Archive } from '../../../../compute-node/backup/archive/archive.ts';
 import { objectCodec } from '../../../../compute-node/backup/archive/codec.ts';
 import { DataKeys } from '../../../../compute-node/backup/archive/data-keys.ts';
-import { tendDropped } from '../../../../compute-node/backup/dropped.ts';
+import { maintainDropped } from '../../../../compute-node/backup/dropped.ts';
 import { RetentionClock } from '../../../../compute-node/backup/retention-clock.ts';
 import type { BackupContext } from '../../../../compute-node/backup/upload/context.ts';
-import type { BackupTerm } from '../../../../compute-node/backup/upload/repair.ts';
+import type { BackupTenure } from '../../../../compute-node/backup/upload/repair.ts';
 import { deleteExpired } from '../../../../compute-node/backup/upload/maintenance.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import { DAY_MS, DEFAULT_BACKUP_LIMITS } from '../../../../src/backup/limits.ts';
@@ -37,9 +37,9 @@ class Scene {
     const backup = this.#archive.at({ name: 'main', volume: 'm' as VolumeId, generation: 1 });
     const to = { lsn: toLsn(this.day), micros: (START_MS + this.day * DAY_MS) * 1_000 };
     await backup.putCopy({ kind: 'base', from: to, to }, 'copy', []);
-    const holdings = { ...(await backup.survey()), delete: backup.deletePieces.bind(backup) };
-    const term = { context: this.#context, holdings, log: { confirmReadable: async () => {} } };
-    await deleteExpired(term as unknown as BackupTerm, { foreignKeys: true, snapshots: [] }, []);
+    const inventory = { ...(await backup.survey()), delete: backup.deletePieces.bind(backup) };
+    const term = { context: this.#context, inventory, log: { confirmReadable: async () => {} } };
+    await deleteExpired(term as unknown as BackupTenure, { foreignKeys: true, snapshots: [] }, []);
     return (await backup.survey()).catalogue.bases.map((base) => base.to.lsn);
   }
 
@@ -48,7 +48,7 @@ class Scene {
   }
 
   async isKept(): Promise<boolean> {
-    await tendDropped(this.#context, null);
+    await maintainDropped(this.#context, null);
     return (await this.#archive.names()).includes('old');
   }
 

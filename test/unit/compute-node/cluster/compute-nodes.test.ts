@@ -17,7 +17,7 @@ it('ends without its word where no storage node hears it', async () => {
     soon: () => timer,
   };
   const nodes = new ComputeNodes({
-    self: { life: 'c1.1', url: 'http://c1:8080' } as never,
+    self: { incarnation: 'c1.1', url: 'http://c1:8080' } as never,
     registers: { change: () => never, read: () => never },
     members: [],
     clock: nodeClock,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { KeyedTurns } from '../../../../compute-node/cluster/io/keyed-mutex.ts';
+import { KeyedMutex } from '../../../../compute-node/cluster/io/keyed-mutex.ts';
 
 function held() {
   let release: (error?: Error) => void = () => undefined;
@@ -11,7 +11,7 @@ function held() {
 
 describe('turns', () => {
   it('lets nothing begin before what was asked for earlier about the same is over, failed or not', async () => {
-    const turns = new KeyedTurns();
+    const turns = new KeyedMutex();
     const first = held();
     const began: string[] = [];
     const failing = turns.take('a', first.work);
@@ -25,7 +25,7 @@ describe('turns', () => {
   });
 
   it('are settled when all that was asked for is over', async () => {
-    const turns = new KeyedTurns();
+    const turns = new KeyedMutex();
     const one = held();
     let isSettled = false;
     void turns.take('a', one.work);

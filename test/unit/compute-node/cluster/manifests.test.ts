@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
-  type NewTerm,
+  type NewEpoch,
   isNewerManifest,
   isOrigin,
   nextManifest,
@@ -13,7 +13,7 @@ import { NODE_IDS, VOLUME, epoch, manifestOf, run } from '../../../support/takeo
 
 const LAL = 1_000;
 const origin = originManifest({ volume: VOLUME, epoch: epoch(1), pgPages: 4, members: NODE_IDS });
-const term = (number: number, rewindTo: NewTerm['rewindTo'] = null): NewTerm => ({
+const tenure = (number: number, rewindTo: NewEpoch['rewindTo'] = null): NewEpoch => ({
   epoch: epoch(number),
   lal: LAL,
   wallMicros: 5,
@@ -28,7 +28,7 @@ describe('a volume that nobody ever wrote to', () => {
   });
 
   it('is opened at LSN 1, by the first epoch that gets there', () => {
-    const opened = nextManifest(origin, nothing, term(7));
+    const opened = nextManifest(origin, nothing, tenure(7));
     expect(opened.epoch).toEqual(epoch(7));
     expect(opened.runs).toEqual([
       { ...run(0, 1, null), epoch: epoch(7), openedAtMicros: 5, lastCommitTimeMicros: 5 },
@@ -45,7 +45,7 @@ describe('the next term', () => {
     const next = nextManifest(
       before,
       { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 },
-      term(5),
+      tenure(5),
     );
     expect(next.runs.slice(0, 1)).toEqual(before.runs.slice(0, 1));
     expect(next.runs[1]).toEqual({ ...run(1, 1_041, 1_050, [1_050, 40]), lastCommitTimeMicros: 9 });
@@ -62,7 +62,7 @@ describe('the next term', () => {
 
   it('goes on from an older point when asked to, and only from one that exists', () => {
     const found = { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 };
-    const to = (runId: number, lsn: number) => term(5, { run: toRunId(runId), lsn: toLsn(lsn) });
+    const to = (runId: number, lsn: number) => tenure(5, { run: toRunId(runId), lsn: toLsn(lsn) });
     const next = nextManifest(before, found, to(0, 17));
     expect(next.runs[1]).toMatchObject({ lastLsn: 1_050, closingTails: [1_050, 40] });
     expect(next.runs[2]).toMatchObject({ firstLsn: 2_051, parent: { volume: VOLUME, run: 0, lsn: 17 } });
@@ -82,7 +82,7 @@ describe('the next term', () => {
     const next = nextManifest(
       before,
       { vdl: toLsn(1_040), tails: [toLsn(38), toLsn(40)], lastCommitTimeMicros: 0 },
-      term(5),
+      tenure(5),
     );
     expect(next.runs[1]).toMatchObject({ firstLsn: 1_041, lastLsn: 1_040, closingTails: [38, 40] });
     expect(decodeManifest(encodeManifest(next))).toEqual(next);
@@ -90,8 +90,8 @@ describe('the next term', () => {
 
   it('never closes below the head run, nor under an older epoch', () => {
     const found = { vdl: toLsn(1_039), tails: [toLsn(38), toLsn(40)], lastCommitTimeMicros: 0 };
-    expect(() => nextManifest(before, found, term(5))).toThrow(/precedes the head run/);
-    expect(() => nextManifest(before, { ...found, vdl: toLsn(1_040) }, term(2))).toThrow(
+    expect(() => nextManifest(before, found, tenure(5))).toThrow(/precedes the head run/);
+    expect(() => nextManifest(before, { ...found, vdl: toLsn(1_040) }, tenure(2))).toThrow(
       /cannot be followed/,
     );
   });

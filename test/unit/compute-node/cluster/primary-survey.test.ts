@@ -29,7 +29,7 @@ function reply({ holderId = '', ageMs = 0, uptimeMs = 60_000 }: Seen): StatusRep
   return { uptimeMs, segments: [segment] } as unknown as StatusReply;
 }
 
-function holderBy(...seen: readonly Seen[]): string | null {
+function primaryBy(...seen: readonly Seen[]): string | null {
   return summarizeSurvey(VOLUME, 6, seen.map(reply)).holder?.computeId ?? null;
 }
 
@@ -38,29 +38,29 @@ const deaf: Seen = { holderId: 'a', ageMs: OLD_MS };
 
 describe('the live holder of a volume', () => {
   it('is the one whose heartbeats arrive', () => {
-    expect(holderBy(hears, hears, hears)).toBe('a');
-    expect(holderBy(deaf, deaf, deaf)).toBeNull();
-    expect(holderBy({}, {}, {})).toBeNull();
+    expect(primaryBy(hears, hears, hears)).toBe('a');
+    expect(primaryBy(deaf, deaf, deaf)).toBeNull();
+    expect(primaryBy({}, {}, {})).toBeNull();
   });
 
   it('is the one heard last, when two are heard', () => {
-    expect(holderBy({ holderId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
+    expect(primaryBy({ holderId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
   });
 
   it('stays the holder as long as three nodes may hear it, those that did not answer among them', () => {
-    expect(holderBy(hears, hears, hears, deaf, deaf, deaf)).toBe('a');
-    expect(holderBy(hears, deaf, deaf)).toBe('a');
-    expect(holderBy(hears, hears, deaf, deaf)).toBe('a');
+    expect(primaryBy(hears, hears, hears, deaf, deaf, deaf)).toBe('a');
+    expect(primaryBy(hears, deaf, deaf)).toBe('a');
+    expect(primaryBy(hears, hears, deaf, deaf)).toBe('a');
   });
 
   it('is gone when four nodes of six do not hear it: it has neither lease nor write quorum', () => {
-    expect(holderBy(hears, hears, deaf, deaf, deaf, deaf)).toBeNull();
-    expect(holderBy(hears, deaf, deaf, {}, deaf)).toBeNull();
+    expect(primaryBy(hears, hears, deaf, deaf, deaf, deaf)).toBeNull();
+    expect(primaryBy(hears, deaf, deaf, {}, deaf)).toBeNull();
   });
 
   it('is not gone because nodes have just started and were not found again yet', () => {
     const started: Seen = { uptimeMs: 500 };
-    expect(holderBy(hears, started, started, started, started, started)).toBe('a');
+    expect(primaryBy(hears, started, started, started, started, started)).toBe('a');
   });
 
   it('has the highest epoch told beside it', () => {

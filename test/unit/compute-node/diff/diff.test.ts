@@ -25,10 +25,10 @@ async function eventsOf(
   return events;
 }
 
-type Told = readonly [string, string, Row, Row | null, Row | null];
+type Reported = readonly [string, string, Row, Row | null, Row | null];
 
-function rowsOf(events: readonly DiffEvent[]): readonly Told[] {
-  return events.flatMap((event): Told[] => {
+function rowsOf(events: readonly DiffEvent[]): readonly Reported[] {
+  return events.flatMap((event): Reported[] => {
     if (event.kind !== 'row') return [];
     const { kind, key, before, after } = event.change;
     return [[kind, event.table.name, key, before, after]];
@@ -231,25 +231,25 @@ describe('of a table whose rows all differ, no row is held once it is told', () 
     const left = await database.snapshot();
     database.run("UPDATE t SET v = 'w'");
     const right = await database.snapshot();
-    let asked = 0;
+    let requested = 0;
     const counting: DiffSide = {
       readPages: (pages) => right.readPages(pages),
       query: async (statements) => {
-        const answers = await right.query(statements);
+        const responses = await right.query(statements);
         if (statements[0]?.sql.includes('ORDER BY') && statements[0].sql.includes('FROM "t"'))
-          asked += answers[0]?.length ?? 0;
-        return answers;
+          requested += responses[0]?.length ?? 0;
+        return responses;
       },
     };
     const changedPages = differingPages(left.bytes, right.bytes);
     let first = -1;
-    let told = 0;
+    let reported = 0;
     for await (const event of diff({ sides: [left, counting], changedPages, table: null, maxKeys: 10 })) {
       if (event.kind !== 'row') continue;
-      if (told === 0) first = asked;
-      told += 1;
+      if (reported === 0) first = requested;
+      reported += 1;
     }
-    expect(told).toBe(900);
+    expect(reported).toBe(900);
     for (const { database: copy } of [left, right]) copy.close();
     database.close();
     return first;

@@ -9,7 +9,7 @@ import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-sid
 import { type MergeOutcome, merge } from '../../../../compute-node/diff/merge.ts';
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
-import { toldDiffEvent } from '../../../../compute-node/diff/json.ts';
+import { diffEventToJson } from '../../../../compute-node/diff/json.ts';
 import { testLimits } from '../../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../../support/engine-worker.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
@@ -214,11 +214,11 @@ describe('text that is not UTF-8', () => {
 
   it.each([0, 1_000])('is reported by a diff with its bytes (%i keys at most)', async (maxKeys) => {
     await branch(TABLE, '', `UPDATE t SET v = ${text('61e8')} WHERE k = ${text('e9')}`);
-    const told = [];
+    const reported = [];
     for await (const event of compare({ name: 'base' }, { name: 'theirs' }, maxKeys))
-      if (event.kind === 'row') told.push(toldDiffEvent(event));
+      if (event.kind === 'row') reported.push(diffEventToJson(event));
     const [key, before, after] = ['6Q==', 'Yek=', 'Yeg='].map((blob) => ({ blob, isText: true }));
-    expect(told).toEqual([
+    expect(reported).toEqual([
       { kind: 'update', table: 't', key: [key], before: [key, before], after: [key, after] },
     ]);
   });

@@ -569,17 +569,17 @@ describe('policy', () => {
 
   it('answers PRAGMAs about files with the one value there is', async () => {
     const { h, c } = await withTable();
-    const answer = (sql: string) => h.rows(c, sql)[0]?.[0];
-    expect(answer('PRAGMA journal_mode = WAL')).toBe('memory');
-    expect(answer('PRAGMA journal_mode = OFF')).toBe('memory');
-    expect(answer('PRAGMA journal_mode')).toBe('memory');
-    expect(answer('PRAGMA locking_mode = EXCLUSIVE')).toBe('normal');
-    expect(answer('PRAGMA mmap_size = 1000000')).toBe(0n);
-    expect(answer('PRAGMA synchronous = OFF')).toBe(undefined);
-    expect(answer('PRAGMA synchronous')).toBe(2n);
-    expect(answer('PRAGMA cache_size = 100000')).toBe(undefined);
+    const respond = (sql: string) => h.rows(c, sql)[0]?.[0];
+    expect(respond('PRAGMA journal_mode = WAL')).toBe('memory');
+    expect(respond('PRAGMA journal_mode = OFF')).toBe('memory');
+    expect(respond('PRAGMA journal_mode')).toBe('memory');
+    expect(respond('PRAGMA locking_mode = EXCLUSIVE')).toBe('normal');
+    expect(respond('PRAGMA mmap_size = 1000000')).toBe(0n);
+    expect(respond('PRAGMA synchronous = OFF')).toBe(undefined);
+    expect(respond('PRAGMA synchronous')).toBe(2n);
+    expect(respond('PRAGMA cache_size = 100000')).toBe(undefined);
     expect(h.errorOf(c, 'PRAGMA page_size = 1024')?.message).toContain('page_size is fixed at 4096');
-    expect(answer('PRAGMA page_size')).toBe(4096n);
+    expect(respond('PRAGMA page_size')).toBe(4096n);
   });
 
   it('hands no connection on with traces of its last client', async () => {

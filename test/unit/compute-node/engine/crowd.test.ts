@@ -1,13 +1,13 @@
 /** What others do in the middle of a statement that takes long. */
 import { describe, expect, it } from 'vitest';
-import { CrowdLife } from '../../../support/crowd-scenario.ts';
+import { CrowdScenario } from '../../../support/crowd-scenario.ts';
 
 describe('in the middle of a long statement', () => {
   for (const seed of [1, 2, 3, 4, 5, 6]) {
     it(`others do what they may, and no more (seed ${seed})`, async () => {
-      const life = await CrowdLife.create(seed);
-      for (let i = 0; i < 6; i += 1) life.step();
-      expect(life.nested).toBeGreaterThan(10);
+      const scenario = await CrowdScenario.create(seed);
+      for (let i = 0; i < 6; i += 1) scenario.step();
+      expect(scenario.nested).toBeGreaterThan(10);
     });
   }
 });

@@ -1,11 +1,11 @@
 /** An answer waits for what it saw, not for all that there is: interactive writers keep their pace. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
-import { checkEarlyAnswers } from '../../../support/early-answers.ts';
+import { checkEarlyResponses } from '../../../support/early-answers.ts';
 
 describe('an answer inside a transaction', () => {
   it.each([1, 2, 3, 4])('that leaves early is true whatever is lost (seed %i)', async (seed) => {
-    expect(await checkEarlyAnswers(seed)).toBeGreaterThan(0);
+    expect(await checkEarlyResponses(seed)).toBeGreaterThan(0);
   });
 
   it('does not wait for a commit that it saw nothing of', async () => {

@@ -71,12 +71,12 @@ describe('the next client', () => {
   function seen(): Readonly<Record<string, SqlValue[][] | string>> {
     h.ok(owner, 'DELETE FROM t', 'DELETE FROM log');
     const client = h.connect();
-    const answers = looks.map((sql) => {
+    const responses = looks.map((sql) => {
       const [result] = h.run(client, sql);
       return [sql, result?.error?.message ?? result?.rows ?? ''] as const;
     });
     h.disconnect(client);
-    return Object.fromEntries(answers);
+    return Object.fromEntries(responses);
   }
   let owner: number;
   let pragmas: readonly string[];
@@ -94,8 +94,8 @@ describe('the next client', () => {
       'CREATE TRIGGER counted AFTER INSERT ON t BEGIN INSERT INTO log VALUES (changes()); END',
     );
     pragmas = h.rows(owner, 'SELECT name FROM pragma_pragma_list').map(([name]) => String(name));
-    const asked = pragmas.filter((name) => !NOT_OF_THE_CONNECTION.has(name));
-    looks = [...LOOKS, ...asked.map((name) => `PRAGMA ${name}`)];
+    const requested = pragmas.filter((name) => !NOT_OF_THE_CONNECTION.has(name));
+    looks = [...LOOKS, ...requested.map((name) => `PRAGMA ${name}`)];
     asNew = seen();
   });
 
@@ -119,12 +119,12 @@ describe('the next client', () => {
     const client = h.connect();
     h.ok(client, 'INSERT INTO t VALUES (1), (2)', 'PRAGMA busy_timeout = 7', 'PRAGMA foreign_keys = OFF');
     h.core.accept({ kind: 'renew', connection: client });
-    const asked = [
+    const requested = [
       'SELECT changes(), total_changes(), last_insert_rowid()',
       'PRAGMA busy_timeout',
       'PRAGMA foreign_keys',
     ];
-    for (const sql of asked) expect(h.rows(client, sql), sql).toEqual(asNew[sql]);
+    for (const sql of requested) expect(h.rows(client, sql), sql).toEqual(asNew[sql]);
   });
 
   it('is told by data_version when others have committed, with whichever connection', () => {
@@ -140,7 +140,7 @@ describe('the next client', () => {
     h.disconnect(client);
     // SQLite would count anew in a new connection, and come to the same number again.
     const [first, second] = [h.connect(), h.connect()];
-    const asked = (of: number): SqlValue[][] => h.rows(of, 'PRAGMA data_version');
-    expect(asked(first)).toEqual(asked(second));
+    const requested = (of: number): SqlValue[][] => h.rows(of, 'PRAGMA data_version');
+    expect(requested(first)).toEqual(requested(second));
   });
 });

@@ -3,9 +3,9 @@
  * one has handed over.
  */
 import { describe, expect, it } from 'vitest';
-import type { ProgramEvent, Step } from '../../../../compute-node/engine/api.ts';
+import type { BatchEvent, Step } from '../../../../compute-node/engine/api.ts';
 import { ClientConnection } from '../../../../compute-node/engine/client-connection.ts';
-import { RunningPrograms } from '../../../../compute-node/engine/running-batches.ts';
+import { RunningBatches } from '../../../../compute-node/engine/running-batches.ts';
 import type { FromWorker, ToWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn } from '../../../../src/log/lsn.ts';
@@ -24,7 +24,7 @@ class Bench {
   readonly connection = new ClientConnection(
     {
       volume: this.volume,
-      running: new RunningPrograms('main'),
+      running: new RunningBatches('main'),
       send: (message) => this.sent.push(message),
       nextRun: () => ++this.#lastRun,
       interrupt: () => {},
@@ -49,7 +49,7 @@ class Bench {
   }
 
   runSteps(steps: readonly Step[]): Promise<string> {
-    const onEvent = (_: ProgramEvent): void => {};
+    const onEvent = (_: BatchEvent): void => {};
     return this.connection.run(steps, { consistency: 'strong', onEvent }).then(
       () => 'done',
       (error: TidemarkError) => error.code,

@@ -1,12 +1,12 @@
 /** Reads in another thread see what they would have seen in the writer's, whatever happens meanwhile. */
 import { describe, it } from 'vitest';
-import { ReaderLife } from '../../../support/reader-scenario.ts';
+import { ReaderScenario } from '../../../support/reader-scenario.ts';
 
 describe('reads in another thread', () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
     it(`are whole, and of their own read point (seed ${seed})`, async () => {
-      const life = await ReaderLife.create(seed);
-      for (let i = 0; i < 60; i += 1) life.step();
+      const scenario = await ReaderScenario.create(seed);
+      for (let i = 0; i < 60; i += 1) scenario.step();
     });
   }
 });

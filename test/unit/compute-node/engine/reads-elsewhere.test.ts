@@ -1,6 +1,6 @@
 /** What a statement says is the same in whichever thread it runs: events, outcome, and the LSN that it tells. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import type { ProgramEvent, SqlValue } from '../../../../compute-node/engine/api.ts';
+import type { BatchEvent, SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { AllReadsAreLong, ReaderBeside } from '../../../support/reader-beside.ts';
 
@@ -117,7 +117,7 @@ const CASES: Readonly<Record<string, readonly Statement[]>> = {
 };
 
 /** As its client gets it, whatever pieces it came in. */
-function told(events: readonly ProgramEvent[]): unknown[] {
+function reported(events: readonly BatchEvent[]): unknown[] {
   return events.flatMap((event): unknown[] => {
     if (event.kind === 'rows') return [...event.rows];
     // What it took is for insights, and depends on what each thread's SQLite has at hand.
@@ -146,7 +146,7 @@ describe('a read in another thread', () => {
         here.finish(home);
         there.finish(away);
         const [expected, actual] = [here.output(home), there.output(away)];
-        expect(told(actual.events), String(statement)).toEqual(told(expected.events));
+        expect(reported(actual.events), String(statement)).toEqual(reported(expected.events));
         expect(actual.done, String(statement)).toEqual(expected.done);
         expect(actual.lsn, String(statement)).toBeGreaterThanOrEqual(expected.lsn);
       }
@@ -171,7 +171,7 @@ describe('a read in another thread', () => {
     there.ok(writer, "INSERT INTO t (id, v) VALUES (1000, 'new')");
     const run = there.startSteps(client, 'SELECT v FROM t WHERE id = 1000');
     there.finish(run);
-    expect(told(there.output(run).events)).toContainEqual(['new']);
+    expect(reported(there.output(run).events)).toContainEqual(['new']);
     expect(there.output(run).lsn).toBe(there.volume.headLsn);
   });
 });

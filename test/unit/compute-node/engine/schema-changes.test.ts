@@ -129,31 +129,31 @@ const CHANGES: readonly Change[] = [
   },
 ];
 
-interface Answers {
+interface Responses {
   /** Columns, or why there are none. */
   readonly described: readonly unknown[];
   readonly answered: readonly unknown[];
 }
 
-function orError<T>(ask: () => T): T | { readonly error: string } {
+function orError<T>(request: () => T): T | { readonly error: string } {
   try {
-    return ask();
+    return request();
   } catch (error) {
     return { error: (error as Error).message };
   }
 }
 
 /** What plain SQLite says to each question after `script`. */
-async function rightAnswers(script: readonly string[], asked: readonly string[]): Promise<Answers> {
+async function rightResponses(script: readonly string[], requested: readonly string[]): Promise<Responses> {
   const plain = await openPlainDatabase();
   for (const sql of script) plain.run(sql);
   return {
-    described: asked.map((sql) => orError(() => plain.describe(sql))),
-    answered: asked.map((sql) => {
+    described: requested.map((sql) => orError(() => plain.describe(sql))),
+    answered: requested.map((sql) => {
       plain.run('SAVEPOINT asked');
-      const answer = orError(() => plain.query(sql));
+      const response = orError(() => plain.query(sql));
       plain.run('ROLLBACK TO asked; RELEASE asked');
-      return answer;
+      return response;
     }),
   };
 }
@@ -162,15 +162,15 @@ async function rightAnswers(script: readonly string[], asked: readonly string[])
  * Every question in a stream of its own, all open at the same time. In a transaction it goes by the newest
  * state, described by what is durable.
  */
-function answersOf(h: CoreHarness, asked: readonly string[]): Answers {
-  const clients = asked.map(() => h.connect());
-  const described = asked.map((sql, i) => {
+function responsesOf(h: CoreHarness, requested: readonly string[]): Responses {
+  const clients = requested.map(() => h.connect());
+  const described = requested.map((sql, i) => {
     const run = h.start(clients[i] as number, { kind: 'describe', sql });
     h.finish(run);
     const { done } = h.output(run);
     return done?.description?.columns.map(({ name }) => name) ?? { error: done?.error?.message };
   });
-  const answered = asked.map((sql, i) => {
+  const answered = requested.map((sql, i) => {
     const client = clients[i] as number;
     const [, result] = h.run(client, 'BEGIN', sql, 'ROLLBACK');
     const inScript = h.script(client, `BEGIN; ${sql}; ROLLBACK`);
@@ -189,18 +189,18 @@ describe('after a change of the schema', () => {
     const h = await CoreHarness.create();
     const owner = h.connect();
     h.ok(owner, ...before);
-    const old = await rightAnswers(before, asked);
-    const right = await rightAnswers([...before, ...change], asked);
+    const old = await rightResponses(before, asked);
+    const right = await rightResponses([...before, ...change], asked);
     // As many handles as there are questions learn the old schema, and how to answer by it.
-    expect(answersOf(h, asked)).toEqual(old);
+    expect(responsesOf(h, asked)).toEqual(old);
     const { handles } = h.core;
 
     h.volume.hold();
     h.ok(owner, ...change);
     h.disconnect(owner);
-    expect(answersOf(h, asked)).toEqual({ described: old.described, answered: right.answered });
+    expect(responsesOf(h, asked)).toEqual({ described: old.described, answered: right.answered });
     h.volume.release();
-    expect(answersOf(h, asked)).toEqual(right);
+    expect(responsesOf(h, asked)).toEqual(right);
     expect(h.core.handles).toBe(handles);
   });
 });

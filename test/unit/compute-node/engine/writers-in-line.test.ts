@@ -1,6 +1,6 @@
 /** What the volume is told of clients that wait for each other, so that their commits can share boxcars. */
 import { describe, expect, it } from 'vitest';
-import { ProgramRun } from '../../../../compute-node/engine/batch-run.ts';
+import { BatchRun } from '../../../../compute-node/engine/batch-run.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
@@ -29,7 +29,7 @@ describe('writers in line', () => {
   ])('are held up by %s: %s', async (_, holdsWriterLock) => {
     const volume = new MemoryVolume();
     volume.hold();
-    const run = new ProgramRun({
+    const run = new BatchRun({
       volume,
       isStrong: false,
       onEvent: null,

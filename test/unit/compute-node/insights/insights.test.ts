@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { StatementUse } from '../../../../compute-node/engine/statement-use.ts';
 import { Insights, NOT_UNDERSTOOD, OTHERS } from '../../../../compute-node/insights/insights.ts';
-import { reportOf, toldInsights } from '../../../../compute-node/insights/report.ts';
+import { reportOf, insightsToJson } from '../../../../compute-node/insights/report.ts';
 import { markInternal } from '../../../../src/base/internal-sql.ts';
 
 const MINUTE_MS = 60_000;
@@ -33,7 +33,7 @@ function setUp() {
   });
   const report = (volume: string | null = null, lastMinutes = 60) => {
     const stretch = { volume, fromMs: nowMs - lastMinutes * MINUTE_MS, toMs: nowMs + 1 };
-    return reportOf([toldInsights(insights, stretch)], stretch, nowMs + 1);
+    return reportOf([insightsToJson(insights, stretch)], stretch, nowMs + 1);
   };
   const pass = (ms: number): void => {
     nowMs += ms;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Remembered } from '../../../../compute-node/monitoring/stale-cache.ts';
+import { StaleCache } from '../../../../compute-node/monitoring/stale-cache.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
@@ -7,14 +7,14 @@ import { ManualTimers } from '../../../support/manual-timers.ts';
 it('waits for what answered soon, and tells the last answer of what did not', async () => {
   const clock = new ManualClock();
   const timers = new ManualTimers();
-  const remembered = new Remembered(clock, timers as unknown as Timers);
-  let answer: (value: string) => void = () => {};
+  const cached = new StaleCache(clock, timers as unknown as Timers);
+  let respond: (value: string) => void = () => {};
   let questions = 0;
-  const ask = (): Promise<string> =>
-    remembered.ask('node', () => {
+  const request = (): Promise<string> =>
+    cached.ask('node', () => {
       questions += 1;
       return new Promise((resolve) => {
-        answer = resolve;
+        respond = resolve;
       });
     });
   const pass = async (ms: number): Promise<void> => {
@@ -23,27 +23,27 @@ it('waits for what answered soon, and tells the last answer of what did not', as
   };
 
   // Nothing is known yet.
-  const first = ask();
+  const first = request();
   await pass(1_500);
-  answer('gone');
+  respond('gone');
   expect(await first).toBe('gone');
   // It took long: now nobody waits for it any more.
-  const second = ask();
+  const second = request();
   await pass(60);
   expect(await second).toBe('gone');
-  const third = ask();
+  const third = request();
   expect(questions).toBe(2);
   await pass(60);
   expect(await third).toBe('gone');
-  answer('back');
+  respond('back');
   await pass(0);
   // An answer that comes in time is told at once.
-  const fourth = ask();
-  answer('well');
+  const fourth = request();
+  respond('well');
   expect(await fourth).toBe('well');
   // And is waited for again.
-  const fifth = ask();
+  const fifth = request();
   await pass(100);
-  answer('busy');
+  respond('busy');
   expect(await fifth).toBe('busy');
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import {
   type ScrubProgress,
-  type ScrubWishes,
+  type ScrubOptions,
   scrubNodes,
 } from '../../../../compute-node/operations/scrub.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -25,9 +25,9 @@ it('starts the scrub on a node that missed the first request, and does not repor
     ['az1-a', storageNode(0)],
     ['az1-b', storageNode(1)],
   ]);
-  const wishes = { clusterId: 'c', nodeIds: [...clients.keys()], onlyVolume: null, clients };
+  const options = { clusterId: 'c', nodeIds: [...clients.keys()], onlyVolume: null, clients };
   let last: ScrubProgress | undefined;
-  const all = { ...wishes, clock: nodeClock, timers: nodeTimers } as unknown as ScrubWishes;
+  const all = { ...options, clock: nodeClock, timers: nodeTimers } as unknown as ScrubOptions;
   for await (const progress of scrubNodes(all, () => false)) last = progress;
   expect(last?.nodes.map(({ scrub }) => scrub?.startedMicros)).toEqual([2, 2]);
 });

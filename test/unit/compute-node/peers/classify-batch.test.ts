@@ -45,7 +45,7 @@ describe('a program that nobody can ask about any more', () => {
     ['reads', ofSteps('SELECT 1', 'WITH a AS (SELECT 1) SELECT * FROM a'), true, false],
     ['a script after a rollback', { kind: 'script', sql: 'ROLLBACK; DELETE FROM t' } as const, false, true],
     ['a script in a transaction', { kind: 'script', sql: 'DELETE FROM t' } as const, false, false],
-  ])('%s', (_, program, wasAutocommit, may) => {
-    expect(mayCommit(program, wasAutocommit)).toBe(may);
+  ])('%s', (_, batch, wasAutocommit, may) => {
+    expect(mayCommit(batch, wasAutocommit)).toBe(may);
   });
 });

@@ -7,16 +7,16 @@ import { describe, expect, it } from 'vitest';
 import type {
   Engine,
   EngineConnection,
-  ProgramEvent,
-  ProgramResult,
+  BatchEvent,
+  BatchResult,
   RunOptions,
   Step,
 } from '../../../../compute-node/engine/api.ts';
 import type { AdministeredLog } from '../../../../compute-node/log/volume-log.ts';
 import { PeerLink } from '../../../../compute-node/peers/link.ts';
-import type { FromHolder, PeerChannel, ToHolder } from '../../../../compute-node/peers/messages.ts';
+import type { FromPrimary, PeerChannel, ToPrimary } from '../../../../compute-node/peers/messages.ts';
 import { NotBegun } from '../../../../compute-node/peers/remote-connection.ts';
-import { MAX_FOLLOWERS, ServedFeeds, ServedLink } from '../../../../compute-node/peers/served-link.ts';
+import { MAX_REPLICAS, ServedFeeds, ServedLink } from '../../../../compute-node/peers/served-link.ts';
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
@@ -73,7 +73,7 @@ class FakeConnection implements EngineConnection {
   given = 0;
   closed = 0;
 
-  async run([step]: readonly Step[], { onEvent, signal }: RunOptions): Promise<ProgramResult> {
+  async run([step]: readonly Step[], { onEvent, signal }: RunOptions): Promise<BatchResult> {
     const { sql, args } = (step as Step).statement;
     this.begun += 1;
     for (const [i, value] of args.entries()) {
@@ -85,7 +85,7 @@ class FakeConnection implements EngineConnection {
     return { lsn: 7 as Lsn, isAutocommit: true };
   }
 
-  runScript(): Promise<ProgramResult> {
+  runScript(): Promise<BatchResult> {
     return Promise.resolve({ lsn: 7 as Lsn, isAutocommit: true });
   }
 
@@ -103,8 +103,8 @@ class FakeConnection implements EngineConnection {
 }
 
 class Linked {
-  readonly there = new Way<ToHolder, FromHolder>();
-  readonly back = new Way<FromHolder, ToHolder>();
+  readonly there = new Way<ToPrimary, FromPrimary>();
+  readonly back = new Way<FromPrimary, ToPrimary>();
   readonly engine = new FakeConnection();
   readonly client: EngineConnection;
   readonly intervals = new Intervals();
@@ -140,7 +140,7 @@ class Linked {
         takeFrom: () => Promise.reject(new Error('nobody asks')),
       },
       feeds: new ServedFeeds(),
-      nextHolder: () => null,
+      nextPrimary: () => null,
       timers,
       onClosed: () => undefined,
       onBug: (error) => this.bugs.push(error),
@@ -174,7 +174,7 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 3; i += 1) await new Promise((resolve) => setImmediate(resolve));
 }
 
-function program(sql: string, rows: number): readonly Step[] {
+function batch(sql: string, rows: number): readonly Step[] {
   const args = Array.from({ length: rows }, (_, i) => BigInt(i));
   return [{ statement: { sql, args, namedArgs: [], wantRows: true }, condition: null }];
 }
@@ -194,10 +194,10 @@ describe('a program at another compute node', () => {
         fc.array(carried, { maxLength: 14 }),
         async (sql, rows, schedule) => {
           const linked = new Linked();
-          const seen: ProgramEvent[] = [];
+          const seen: BatchEvent[] = [];
           const outcome = linked.client
             .run(
-              program(sql, rows),
+              batch(sql, rows),
               strong((event) => void seen.push(event)),
             )
             .then(
@@ -206,17 +206,17 @@ describe('a program at another compute node', () => {
             );
           for (const [way, count] of schedule) await linked.carry(way, count);
           await linked.break();
-          const told = await outcome;
+          const reported = await outcome;
           const values = seen.flatMap((event) =>
             event.kind === 'rows' ? event.rows.map(([value]) => value) : [],
           );
           expect(values).toEqual(values.map((_, i) => BigInt(i)));
-          if (told === 'done') expect(values).toHaveLength(rows);
-          else if (sql.startsWith('INSERT')) expect(isTidemarkError(told, 'OUTCOME_UNKNOWN')).toBe(true);
-          else expect(isTidemarkError(told, 'UNAVAILABLE')).toBe(true);
+          if (reported === 'done') expect(values).toHaveLength(rows);
+          else if (sql.startsWith('INSERT')) expect(isTidemarkError(reported, 'OUTCOME_UNKNOWN')).toBe(true);
+          else expect(isTidemarkError(reported, 'UNAVAILABLE')).toBe(true);
           await expect(
             linked.client.run(
-              program(sql, 1),
+              batch(sql, 1),
               strong(() => undefined),
             ),
           ).rejects.toThrow(NotBegun);
@@ -231,7 +231,7 @@ describe('a program at another compute node', () => {
     let take = (): void => undefined;
     let taken = 0;
     const running = linked.client.run(
-      program('SELECT 1', 200),
+      batch('SELECT 1', 200),
       strong(() => {
         taken += 1;
         return new Promise<void>((resolve) => {
@@ -255,7 +255,7 @@ describe('a program at another compute node', () => {
   it('is stopped when its client does not want it any more, and says so', async () => {
     const linked = new Linked();
     const stopper = new AbortController();
-    const running = linked.client.run(program('INSERT 1', 100), {
+    const running = linked.client.run(batch('INSERT 1', 100), {
       ...strong(() => new Promise(() => undefined)),
       signal: stopper.signal,
     });
@@ -272,7 +272,7 @@ describe('a program at another compute node', () => {
     const linked = new Linked();
     const outcome = linked.client
       .run(
-        program('SELECT 1', 100),
+        batch('SELECT 1', 100),
         strong(() => undefined),
       )
       .catch((error: unknown) => error);
@@ -291,7 +291,7 @@ describe('a program at another compute node', () => {
   ] as const)('is given up by a holder that cannot prove to be one: %s', async (sql, code) => {
     const linked = new Linked();
     const outcome = linked.client.run(
-      program(sql, 100),
+      batch(sql, 100),
       strong(() => new Promise(() => undefined)),
     );
     const refused = expect(outcome).rejects.toMatchObject({ code });
@@ -327,7 +327,7 @@ describe('a program at another compute node', () => {
   it('is not begun where the volume is not held', async () => {
     const linked = new Linked(false);
     const outcome = linked.client.run(
-      program('INSERT 1', 1),
+      batch('INSERT 1', 1),
       strong(() => undefined),
     );
     const refused = expect(outcome).rejects.toThrow(NotBegun);
@@ -340,12 +340,12 @@ describe('a program at another compute node', () => {
 describe('a holder', () => {
   it('turns the sixteenth follower away, until one has left', async () => {
     const linked = new Linked();
-    const follow = async (feed: number): Promise<readonly FromHolder[]> => {
+    const follow = async (feed: number): Promise<readonly FromPrimary[]> => {
       linked.there.send({ kind: 'follow', feed, volume: 'app' });
       await linked.carry('there', 1_000);
       return linked.back.outbox.splice(0).filter(({ kind }) => kind === 'feed-ends');
     };
-    for (let i = 0; i < MAX_FOLLOWERS; i += 1) expect(await follow(100 + i)).toEqual([]);
+    for (let i = 0; i < MAX_REPLICAS; i += 1) expect(await follow(100 + i)).toEqual([]);
     expect(await follow(200)).toMatchObject([{ feed: 200, error: { code: 'OVERLOADED' } }]);
     linked.there.send({ kind: 'unfollow', feed: 100 });
     expect(await follow(201)).toEqual([]);

@@ -49,8 +49,8 @@ it('is named as Prometheus wants it', () => {
 
 it.each(['alerts.yml', 'dashboard.json'])('has all that %s asks for', (file) => {
   const known = new Set(SOURCES.flatMap(figuresOf).map(({ name }) => name));
-  const asked = read(`docs/prometheus/${file}`).match(/\btidemark_\w+/g) ?? [];
-  expect(asked.length).toBeGreaterThan(8);
-  const unknown = asked.filter((name) => !known.has(name.replace(/_(?:bucket|sum|count)$/, '')));
+  const requested = read(`docs/prometheus/${file}`).match(/\btidemark_\w+/g) ?? [];
+  expect(requested.length).toBeGreaterThan(8);
+  const unknown = requested.filter((name) => !known.has(name.replace(/_(?:bucket|sum|count)$/, '')));
   expect(unknown).toEqual([]);
 });

@@ -3,15 +3,15 @@ import { createServer } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import { expect, it } from 'vitest';
 import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
-import { PassingOn } from '../../../../compute-node/server/peers/proxy-request.ts';
+import { RequestProxy } from '../../../../compute-node/server/peers/proxy-request.ts';
 
 it('asks nobody for a client that is gone already', async () => {
   const other = createServer(() => expect.unreachable('it was asked'));
   const entry = createServer();
   for (const server of [other, entry]) await once(server.listen(0, '127.0.0.1'), 'listening');
   const portOf = (server: typeof other): number => (server.address() as AddressInfo).port;
-  const passingOn = new PassingOn(
-    () => Promise.resolve({ life: 'one', url: '', secret: 'secret' }),
+  const requestProxy = new RequestProxy(
+    () => Promise.resolve({ incarnation: 'one', url: '', secret: 'secret' }),
     () => () => {},
   );
   const client = connect(portOf(entry), '127.0.0.1', () =>
@@ -20,12 +20,12 @@ it('asks nobody for a client that is gone already', async () => {
   const [request, response] = await once(entry, 'request');
   client.destroy();
   await once(response, 'close');
-  const to = { life: 'two', url: `http://127.0.0.1:${portOf(other)}` };
+  const to = { incarnation: 'two', url: `http://127.0.0.1:${portOf(other)}` };
   for (const body of [new Uint8Array(1), null]) {
-    await passingOn.pass({ to, client: { ...ANYBODY, from: null }, body, request, response });
+    await requestProxy.pass({ to, client: { ...ANYBODY, from: null }, body, request, response });
   }
   // What is thrown outside of the call would come by now.
   await new Promise((resolve) => setTimeout(resolve, 50));
-  passingOn.close();
+  requestProxy.close();
   for (const server of [other, entry]) await once(server.close(), 'close');
 });

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { ProgramEvent, Step } from '../../../../compute-node/engine/api.ts';
+import type { BatchEvent, Step } from '../../../../compute-node/engine/api.ts';
 import { STRONG } from '../../../../compute-node/session/consistency.ts';
 import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.ts';
 import type { SessionStream } from '../../../../compute-node/session/session-stream.ts';
@@ -46,7 +46,7 @@ async function run(stream: SessionStream, ...sqls: string[]): Promise<unknown[]>
   await stream.run({
     steps: steps(...sqls),
     consistency: STRONG,
-    onEvent: (event: ProgramEvent) => {
+    onEvent: (event: BatchEvent) => {
       if (event.kind === 'rows') values.push(...event.rows.map((row) => row[0]));
       if (event.kind === 'step-error') failure ??= new Error(`${event.error.code} ${event.error.message}`);
     },
@@ -102,8 +102,8 @@ describe('close', () => {
   });
 
   it('leaves the queue for the writer lock', async () => {
-    const holder = open();
-    await run(holder, 'begin immediate');
+    const primary = open();
+    await run(primary, 'begin immediate');
     const waiter = open();
     const waiting = run(waiter, 'insert into t values (1)').catch((error: unknown) => error);
     await timers.pass(0);
@@ -111,8 +111,8 @@ describe('close', () => {
     await waiter.close();
     expect(engine.waitingWriters).toBe(0);
     await waiting;
-    await run(holder, 'rollback');
-    expect(await run(holder, 'select count(*) from t')).toEqual([0n]);
+    await run(primary, 'rollback');
+    expect(await run(primary, 'select count(*) from t')).toEqual([0n]);
   });
 
   it('is idempotent, and frees the stream in the count once', async () => {
@@ -132,8 +132,8 @@ describe('close', () => {
       await arrived;
       return engine.connect({ readonly: false });
     });
-    const asked = run(stream, 'select 1');
-    const refused = expect(asked).rejects.toEqual(code('STREAM_CLOSED'));
+    const requested = run(stream, 'select 1');
+    const refused = expect(requested).rejects.toEqual(code('STREAM_CLOSED'));
     await stream.close();
     arrive();
     await refused;

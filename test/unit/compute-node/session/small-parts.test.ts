@@ -6,11 +6,11 @@ import { DEFAULT_SESSION_LIMITS } from '../../../../compute-node/session/limits.
 import { StoredSql } from '../../../../compute-node/session/stored-sql.ts';
 import {
   leavesTransactionOpen,
-  transactionWord,
+  transactionEffect,
 } from '../../../../compute-node/session/transaction-effect.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
 
-describe('transactionWord', () => {
+describe('transactionEffect', () => {
   it.each([
     ['BEGIN', 'begin'],
     ['begin immediate', 'begin'],
@@ -29,13 +29,13 @@ describe('transactionWord', () => {
     ['', 'other'],
     ['/* unclosed begin', 'other'],
   ])('%j is %s', (sql, word) => {
-    expect(transactionWord(sql)).toBe(word);
+    expect(transactionEffect(sql)).toBe(word);
   });
 
   // At this length a quadratic search would outlast the test's timeout.
   it('finds the word behind megabytes of comments and spaces', () => {
     const sql = `${'/* x */ -- y\n'.repeat(100_000)}${' '.repeat(2_000_000)}rollback`;
-    expect(transactionWord(sql)).toBe('rollback');
+    expect(transactionEffect(sql)).toBe('rollback');
   });
 });
 

@@ -35,12 +35,12 @@ async function twoRequests(
   let connects = 0;
   const stream = sessions.open(async () => (connects++ === 0 ? first : connectionThat(works)));
   await stream.open();
-  const ask = (...statements: readonly string[]) =>
+  const request = (...statements: readonly string[]) =>
     stream.run({ steps: statements.map((sql) => stepOf(sql)), consistency: STRONG, onEvent: () => {} }).then(
       () => 'done',
       (error: TidemarkError) => error.code,
     );
-  return [await ask(...sqls), await ask('SELECT 1'), connects];
+  return [await request(...sqls), await request('SELECT 1'), connects];
 }
 
 describe('a stream whose commit has an unknown outcome', () => {
@@ -73,8 +73,8 @@ describe('a stream whose commit has an unknown outcome', () => {
         throw new TidemarkError('OUTCOME_UNKNOWN', 'may or may not have been committed');
       }),
     );
-    const asked = stream.run({ steps: [stepOf('COMMIT')], consistency: STRONG, onEvent: () => {} });
-    await expect(asked).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    const requested = stream.run({ steps: [stepOf('COMMIT')], consistency: STRONG, onEvent: () => {} });
+    await expect(requested).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
   it('keeps the connection when the engine lives', async () => {

@@ -63,7 +63,7 @@ function computeNode(
         return engine;
       },
       openPast: async () => engine,
-      openFollowed: async () => engine,
+      openReplica: async () => engine,
       ...engines,
     },
     commitTimeoutMs: 5_000,
@@ -131,8 +131,8 @@ describe('open volumes', () => {
     const named = await holding.lookup('main');
     expect(await other.holder(named)).toBe(null);
     await commit((await holding.get('main')).log);
-    expect(await other.holderElsewhere(named)).toMatchObject({ computeId: 'c1', url: 'http://here' });
-    expect(await holding.holderElsewhere(named)).toBe(null);
+    expect(await other.primaryElsewhere(named)).toMatchObject({ computeId: 'c1', url: 'http://here' });
+    expect(await holding.primaryElsewhere(named)).toBe(null);
     await expect(other.get('main')).rejects.toMatchObject({ code: 'VOLUME_HELD' });
     await expect(other.get('nobody')).rejects.toMatchObject({ code: 'VOLUME_NOT_FOUND' });
   });

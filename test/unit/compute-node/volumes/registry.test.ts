@@ -111,7 +111,7 @@ describe('the volumes open on a compute node', () => {
     await registry.get('d');
     expect(closed).toEqual(['v@1', 'v@2']);
     expect(registry.opened().map(({ name }) => name)).toEqual(['d']);
-    expect(registry.openedPasts().map(({ name }) => name)).toEqual(['v@3']);
+    expect(registry.openPointsInTime().map(({ name }) => name)).toEqual(['v@3']);
   });
 
   it('opens a moment once for all who name it, and again after it could not be opened', async () => {
@@ -136,15 +136,15 @@ describe('the volumes open on a compute node', () => {
     const [a, b] = [await hold('v@1'), await hold('v@2')];
     await hold('w@1');
     a.release();
-    registry.closeIdlePasts();
+    registry.closeIdlePointsInTime();
     b.release();
     (await hold('v@2')).release();
-    registry.closeIdlePasts();
+    registry.closeIdlePointsInTime();
     await Promise.resolve();
     expect(closed).toEqual(['v@1']);
-    await registry.endPasts('v@', over);
+    await registry.endPointsInTime('v@', over);
     expect(closed).toEqual(['v@1', 'v@2']);
-    await registry.endPasts('w@', over);
+    await registry.endPointsInTime('w@', over);
     expect(closed).toEqual(['v@1', 'v@2', 'w@1']);
   });
 });

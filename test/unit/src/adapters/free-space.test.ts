@@ -5,19 +5,21 @@ import { GIB, KIB, MIB } from '../../../../src/base/limits.ts';
 const HEAD = 'Filesystem     1024-blocks      Used Available Capacity Mounted on\n';
 /** 64 GiB in units of 4 KiB, 16 GiB of them left; a good read takes 1 MiB. */
 const VIRTIOFS = { bsize: MIB, blocks: 16_777_216, bavail: 4_194_304 };
-const asked = (df: () => Promise<string>, counts: object = VIRTIOFS) =>
+const requested = (df: () => Promise<string>, counts: object = VIRTIOFS) =>
   freeSpaceOf('/data', { statfs: async () => ({ ...VIRTIOFS, ...counts }), df })();
 
 it('counts in the unit that the system counts in', async () => {
   const space = { freeBytes: 16 * GIB, totalBytes: 64 * GIB };
-  expect(await asked(() => Promise.reject(new Error('not asked')), { frsize: 4 * KIB })).toEqual(space);
+  expect(await requested(() => Promise.reject(new Error('not asked')), { frsize: 4 * KIB })).toEqual(space);
   const line = '/run/host virtiofs/a b  67108863  50331648  16777216      75% /data\n';
-  expect(await asked(async () => HEAD + line)).toEqual(space);
+  expect(await requested(async () => HEAD + line)).toEqual(space);
 });
 
 it('is cautious where nobody tells the unit, and trusts a file system that tells nothing', async () => {
-  expect((await asked(() => Promise.reject(new Error('no df here')))).freeBytes).toBe(16 * GIB);
-  expect((await asked(async () => '', { blocks: 0, bavail: 0 })).freeBytes).toBe(Number.POSITIVE_INFINITY);
+  expect((await requested(() => Promise.reject(new Error('no df here')))).freeBytes).toBe(16 * GIB);
+  expect((await requested(async () => '', { blocks: 0, bavail: 0 })).freeBytes).toBe(
+    Number.POSITIVE_INFINITY,
+  );
 });
 
 it('agrees with this machine', async () => {

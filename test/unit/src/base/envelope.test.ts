@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { softCrc32 } from '../../../../src/base/crc32.ts';
-import { type Format, openEnvelope, sealEnvelope } from '../../../../src/base/envelope.ts';
+import { type Format, openEnvelope, encodeEnvelope } from '../../../../src/base/envelope.ts';
 
 const apple: Format = { what: 'apple', tag: 7, version: 1 };
 
 describe('envelope', () => {
-  const sealed = sealEnvelope(apple, ['red', 3], softCrc32);
+  const sealed = encodeEnvelope(apple, ['red', 3], softCrc32);
 
   it('opens what it sealed', () => {
     expect(openEnvelope(apple, sealed, softCrc32)).toEqual(['red', 3]);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { FIRST_LEVEL } from '../../../../src/level/levels.ts';
-import { ProcessLevel, type Told } from '../../../../src/level/process-level.ts';
+import { ProcessLevel, type Completion } from '../../../../src/level/process-level.ts';
 import { LevelGate, LevelTeller } from '../../../../src/level/stream-level.ts';
 
 interface Message {
@@ -11,47 +11,47 @@ interface Message {
 
 /** A process whose disk keeps a level when the test says so. */
 function slowProcess(highest: number) {
-  const keeping: { readonly level: number; readonly then: Told }[] = [];
+  const keyManager: { readonly level: number; readonly then: Completion }[] = [];
   const level = new ProcessLevel({
     who: 'slow',
     highest,
-    keep: (to, then) => keeping.push({ level: to, then }),
+    keep: (to, then) => keyManager.push({ level: to, then }),
   });
-  return { level, keeping };
+  return { level, keyManager };
 }
 
 describe('the level of a process', () => {
   it('is in force only when it is kept', () => {
-    const { level, keeping } = slowProcess(3);
-    const told: (Error | null)[] = [];
-    level.rise(2, (why) => told.push(why));
-    expect([level.inForce, told]).toEqual([1, []]);
-    keeping[0]?.then(null);
-    expect([level.inForce, told]).toEqual([2, [null]]);
+    const { level, keyManager } = slowProcess(3);
+    const reported: (Error | null)[] = [];
+    level.rise(2, (why) => reported.push(why));
+    expect([level.inForce, reported]).toEqual([1, []]);
+    keyManager[0]?.then(null);
+    expect([level.inForce, reported]).toEqual([2, [null]]);
   });
 
   it('stays where it was when it cannot be kept, and is tried again when asked again', () => {
-    const { level, keeping } = slowProcess(2);
-    const told: (Error | null)[] = [];
-    level.rise(2, (why) => told.push(why));
-    keeping[0]?.then(new Error('the disk fails'));
-    expect([level.inForce, told[0]?.message]).toEqual([1, 'the disk fails']);
-    level.rise(2, (why) => told.push(why));
-    keeping[1]?.then(null);
-    expect([level.inForce, told[1]]).toEqual([2, null]);
+    const { level, keyManager } = slowProcess(2);
+    const reported: (Error | null)[] = [];
+    level.rise(2, (why) => reported.push(why));
+    keyManager[0]?.then(new Error('the disk fails'));
+    expect([level.inForce, reported[0]?.message]).toEqual([1, 'the disk fails']);
+    level.rise(2, (why) => reported.push(why));
+    keyManager[1]?.then(null);
+    expect([level.inForce, reported[1]]).toEqual([2, null]);
   });
 
   it('keeps one at a time, and all who wait are told', () => {
-    const { level, keeping } = slowProcess(3);
-    const told: string[] = [];
-    level.rise(2, () => told.push('two'));
-    level.rise(3, () => told.push('three'));
-    level.rise(2, () => told.push('two again'));
-    expect(keeping.map((kept) => kept.level)).toEqual([2]);
-    keeping[0]?.then(null);
-    expect(told).toEqual(['two', 'two again']);
-    keeping[1]?.then(null);
-    expect([level.inForce, told]).toEqual([3, ['two', 'two again', 'three']]);
+    const { level, keyManager } = slowProcess(3);
+    const reported: string[] = [];
+    level.rise(2, () => reported.push('two'));
+    level.rise(3, () => reported.push('three'));
+    level.rise(2, () => reported.push('two again'));
+    expect(keyManager.map((kept) => kept.level)).toEqual([2]);
+    keyManager[0]?.then(null);
+    expect(reported).toEqual(['two', 'two again']);
+    keyManager[1]?.then(null);
+    expect([level.inForce, reported]).toEqual([3, ['two', 'two again', 'three']]);
   });
 
   it('is never above what the process knows, and says which process is too old', () => {
@@ -86,7 +86,7 @@ describe('levels on a stream', () => {
   });
 
   it('hold messages back, in their order, until this process acts at them', () => {
-    const { level, keeping } = slowProcess(3);
+    const { level, keyManager } = slowProcess(3);
     const taken: string[] = [];
     const gate = new LevelGate<Message>(
       level,
@@ -99,9 +99,9 @@ describe('levels on a stream', () => {
     gate.take({ text: 'd', level: 3 });
     gate.take({ text: 'e' });
     expect(taken).toEqual(['a at 1']);
-    keeping[0]?.then(null);
+    keyManager[0]?.then(null);
     expect(taken).toEqual(['a at 1', 'b at 2', 'c at 2']);
-    keeping[1]?.then(null);
+    keyManager[1]?.then(null);
     expect(taken).toEqual(['a at 1', 'b at 2', 'c at 2', 'd at 3', 'e at 3']);
   });
 

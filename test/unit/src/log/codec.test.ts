@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
-import { sealEnvelope } from '../../../../src/base/envelope.ts';
+import { encodeEnvelope } from '../../../../src/base/envelope.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { MAX_BOXCAR_BYTES, MAX_MESSAGE_BYTES } from '../../../../src/base/limits.ts';
 import {
@@ -10,7 +10,7 @@ import {
   encodeBoxcar,
   recordContext,
   recordSizeBytes,
-  sealRecord,
+  checksumRecord,
 } from '../../../../src/log/codec.ts';
 import {
   type Lsn,
@@ -34,7 +34,7 @@ function codeOf(bytes: Uint8Array): string {
   }
 }
 
-function record(overrides: Partial<Parameters<typeof sealRecord>[0]> = {}) {
+function record(overrides: Partial<Parameters<typeof checksumRecord>[0]> = {}) {
   return {
     page: toPageNumber(9),
     kind: 'delta' as const,
@@ -50,7 +50,7 @@ function record(overrides: Partial<Parameters<typeof sealRecord>[0]> = {}) {
 /** The flat fields of one good boxcar, to be bent. */
 function goodFields(): unknown[] {
   const context = recordContext(VOLUME, toPgIndex(0), EPOCH, nodeCrc32);
-  const { checksum, body } = sealRecord(record(), context, nodeCrc32);
+  const { checksum, body } = checksumRecord(record(), context, nodeCrc32);
   return [VOLUME, 0, EPOCH.number, EPOCH.writerId, 100, 1, 9, 2, 1_750_000_000_000_000, body, checksum];
 }
 
@@ -130,28 +130,28 @@ describe('boxcar codec', () => {
           maxLength: 24,
         }),
         (fields) => {
-          expect(codeOf(sealEnvelope(BOXCAR, fields, nodeCrc32))).toBe('CORRUPT');
+          expect(codeOf(encodeEnvelope(BOXCAR, fields, nodeCrc32))).toBe('CORRUPT');
         },
       ),
     );
   });
 
   it('bends one field of a good boxcar at a time, and is refused', () => {
-    expect(codeOf(sealEnvelope(BOXCAR, goodFields(), nodeCrc32))).toBe('ok');
+    expect(codeOf(encodeEnvelope(BOXCAR, goodFields(), nodeCrc32))).toBe('ok');
     const bad: readonly unknown[] = [null, true, '', 'x'.repeat(65), 0, 1.5, 2 ** 60, new Uint8Array(3), []];
     for (let index = 0; index < goodFields().length; index += 1) {
       for (const value of bad) {
         const fields = goodFields();
         if (fields[index] === value) continue;
         fields[index] = value;
-        expect(codeOf(sealEnvelope(BOXCAR, fields, nodeCrc32)), `field ${index} as ${String(value)}`).toBe(
+        expect(codeOf(encodeEnvelope(BOXCAR, fields, nodeCrc32)), `field ${index} as ${String(value)}`).toBe(
           'CORRUPT',
         );
       }
     }
-    expect(codeOf(sealEnvelope(BOXCAR, goodFields().slice(0, 5), nodeCrc32))).toBe('CORRUPT');
-    expect(codeOf(sealEnvelope(BOXCAR, goodFields().slice(0, -1), nodeCrc32))).toBe('CORRUPT');
-    expect(codeOf(sealEnvelope(BOXCAR, 5, nodeCrc32))).toBe('CORRUPT');
+    expect(codeOf(encodeEnvelope(BOXCAR, goodFields().slice(0, 5), nodeCrc32))).toBe('CORRUPT');
+    expect(codeOf(encodeEnvelope(BOXCAR, goodFields().slice(0, -1), nodeCrc32))).toBe('CORRUPT');
+    expect(codeOf(encodeEnvelope(BOXCAR, 5, nodeCrc32))).toBe('CORRUPT');
   });
 
   it('refuses an unknown flag and an LSN past 2^53', () => {
@@ -161,7 +161,7 @@ describe('boxcar codec', () => {
     ] as const) {
       const fields = goodFields();
       fields[index] = value;
-      expect(codeOf(sealEnvelope(BOXCAR, fields, nodeCrc32))).toBe('CORRUPT');
+      expect(codeOf(encodeEnvelope(BOXCAR, fields, nodeCrc32))).toBe('CORRUPT');
     }
   });
 
@@ -179,7 +179,7 @@ describe('boxcar codec', () => {
         volume: VOLUME,
         pg: toPgIndex(0),
         birthEpoch: EPOCH,
-        records: [sealRecord(record(overrides), context, nodeCrc32)],
+        records: [checksumRecord(record(overrides), context, nodeCrc32)],
       };
       expect(codeOf(encodeBoxcar(boxcar, nodeCrc32)), what).toBe('CORRUPT');
     }
@@ -203,7 +203,7 @@ describe('boxcar codec', () => {
     for (const [what, [index, value]] of Object.entries(moved)) {
       const fields = goodFields();
       fields[index] = value;
-      expect(codeOf(sealEnvelope(BOXCAR, fields, nodeCrc32)), what).toBe('CORRUPT');
+      expect(codeOf(encodeEnvelope(BOXCAR, fields, nodeCrc32)), what).toBe('CORRUPT');
     }
   });
 
@@ -234,7 +234,7 @@ describe('record checksum', () => {
   it('covers every field, for small and large bodies', () => {
     for (const body of [deltaBody(3), deltaBody(500), deltaBody(3000)]) {
       const checksumOf = (changes: Parameters<typeof record>[0]) =>
-        sealRecord(record({ body, ...changes }), context, nodeCrc32).checksum;
+        checksumRecord(record({ body, ...changes }), context, nodeCrc32).checksum;
       const checksum = checksumOf({});
       const otherBody = body.slice();
       otherBody[body.length - 1] = 99;
@@ -267,6 +267,6 @@ describe('record checksum', () => {
   });
 
   it('refuses to seal a record that links to itself or ahead', () => {
-    expect(() => sealRecord(record({ prevLsn: toLsn(101) }), context, nodeCrc32)).toThrow(/links back/);
+    expect(() => checksumRecord(record({ prevLsn: toLsn(101) }), context, nodeCrc32)).toThrow(/links back/);
   });
 });

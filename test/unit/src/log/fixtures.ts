@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
-import { recordContext, sealRecord } from '../../../../src/log/codec.ts';
+import { recordContext, checksumRecord } from '../../../../src/log/codec.ts';
 import type { Epoch } from '../../../../src/log/epoch.ts';
 import { type Lsn, type VolumeId, toLsn, toPageNumber, toPgIndex } from '../../../../src/log/lsn.ts';
 import { diffPage } from '../../../../src/log/page-diff.ts';
@@ -49,7 +49,7 @@ export function boxcarOf(
     const body =
       kind === 'image' ? new Uint8Array(PAGE_SIZE_BYTES).fill(bodyLength & 0xff) : deltaBody(bodyLength);
     records.push(
-      sealRecord(
+      checksumRecord(
         {
           page: toPageNumber(page),
           kind,

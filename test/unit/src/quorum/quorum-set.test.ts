@@ -59,12 +59,12 @@ describe('a quorum set', () => {
     fc.assert(
       fc.property(values, (list) => {
         const reachedOf = (node: NodeId) => list[changing.nodes.indexOf(node)] as number;
-        for (const [told, isQuorum] of [
+        for (const [reported, isQuorum] of [
           [changing.reachedByWriteQuorum(reachedOf), changing.isWriteQuorum.bind(changing)],
           [changing.reachedByReadQuorum(reachedOf), changing.isReadQuorum.bind(changing)],
         ] as const) {
-          expect(isQuorum((node) => reachedOf(node) >= told)).toBe(true);
-          expect(isQuorum((node) => reachedOf(node) >= told + 1)).toBe(false);
+          expect(isQuorum((node) => reachedOf(node) >= reported)).toBe(true);
+          expect(isQuorum((node) => reachedOf(node) >= reported + 1)).toBe(false);
         }
       }),
     );

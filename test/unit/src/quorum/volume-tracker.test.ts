@@ -265,8 +265,8 @@ class DumbVolume {
     this.reports.push({ pg, node, incarnation, scl });
     for (const [index, record] of this.sent.entries()) {
       const lsn = this.first + index;
-      const holders = [0, 1, 2, 3, 4, 5].filter((member) => this.presentScl(record.pg, member) >= lsn);
-      if (holders.length >= 4) this.hardened.add(lsn);
+      const primaries = [0, 1, 2, 3, 4, 5].filter((member) => this.presentScl(record.pg, member) >= lsn);
+      if (primaries.length >= 4) this.hardened.add(lsn);
     }
   }
 

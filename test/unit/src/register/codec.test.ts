@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { softCrc32 } from '../../../../src/base/crc32.ts';
-import { sealEnvelope } from '../../../../src/base/envelope.ts';
+import { encodeEnvelope } from '../../../../src/base/envelope.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { type NodeId, type VolumeId, toLsn, toPgIndex, toRunId } from '../../../../src/log/lsn.ts';
 import {
@@ -147,7 +147,7 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
       fc.property(
         fc.oneof(fc.nat(), fc.array(fc.oneof(fc.nat(), fc.string(), fc.constant(null), fc.array(fc.nat())))),
         (shape) => {
-          expect(codeOf(decode, sealEnvelope(format, shape, softCrc32))).toBe('CORRUPT');
+          expect(codeOf(decode, encodeEnvelope(format, shape, softCrc32))).toBe('CORRUPT');
         },
       ),
     );

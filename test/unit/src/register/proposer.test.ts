@@ -54,17 +54,17 @@ class Bench {
     const index = NODES.indexOf(effect.node);
     const state = this.states[index] as AcceptorState;
     this.calls.push(effect.kind === 'prepare' && effect.ballot.number === 0 ? 'peek' : effect.kind);
-    const { node, ballot: asked } = effect;
+    const { node, ballot: requested } = effect;
     const version = effect.kind === 'accept' ? effect.version : null;
-    if (this.down.has(index)) return { kind: 'call-failed', node, ballot: asked, version };
+    if (this.down.has(index)) return { kind: 'call-failed', node, ballot: requested, version };
     if (effect.kind === 'prepare') {
       const next = prepare(state, effect.ballot);
       this.states[index] = next.state;
-      return { kind: 'prepare-reply', node, ballot: asked, reply: next.reply };
+      return { kind: 'prepare-reply', node, ballot: requested, reply: next.reply };
     }
     const next = accept(state, effect);
     this.states[index] = next.state;
-    return { kind: 'accept-reply', node, ballot: asked, version: effect.version, reply: next.reply };
+    return { kind: 'accept-reply', node, ballot: requested, version: effect.version, reply: next.reply };
   }
 }
 
@@ -317,20 +317,20 @@ describe('acquire', () => {
   it('holds the register: version after version under one ballot', () => {
     const bench = new Bench();
     bench.plant([0, 1, 2, 3], 5, 2, bytes(7));
-    const holder = proposer({ kind: 'acquire', ballot: ballot(9) });
-    expect(bench.run(holder)).toMatchObject({
+    const primary = proposer({ kind: 'acquire', ballot: ballot(9) });
+    expect(bench.run(primary)).toMatchObject({
       kind: 'done',
       content: { version: 2, value: bytes(7) },
       changed: false,
     });
     for (const version of [3, 4, 5]) {
-      expect(bench.run(holder, { kind: 'propose', value: bytes(version) })).toEqual({
+      expect(bench.run(primary, { kind: 'propose', value: bytes(version) })).toEqual({
         kind: 'done',
         content: { value: bytes(version), version, ballot: ballot(9) },
         changed: true,
       });
     }
-    expect(holder.current.version).toBe(5);
+    expect(primary.current.version).toBe(5);
   });
 
   it('completes what it learned before it holds anything', () => {
@@ -346,18 +346,18 @@ describe('acquire', () => {
 
   it('goes on after a time without a quorum, with the very same value', () => {
     const bench = new Bench();
-    const holder = proposer({ kind: 'acquire', ballot: ballot(9) });
-    bench.run(holder);
+    const primary = proposer({ kind: 'acquire', ballot: ballot(9) });
+    bench.run(primary);
     for (const node of [0, 1, 2]) bench.down.add(node);
-    expect(bench.run(holder, { kind: 'propose', value: bytes(1) })).toMatchObject({
+    expect(bench.run(primary, { kind: 'propose', value: bytes(1) })).toMatchObject({
       kind: 'failed',
       code: 'NO_QUORUM',
       outcomeUnknown: true,
     });
-    expect(() => holder.step({ kind: 'propose', value: bytes(2) })).toThrow(/propose while/);
+    expect(() => primary.step({ kind: 'propose', value: bytes(2) })).toThrow(/propose while/);
     bench.down.delete(1);
     bench.calls = [];
-    expect(bench.run(holder, { kind: 'retry' })).toMatchObject({
+    expect(bench.run(primary, { kind: 'retry' })).toMatchObject({
       kind: 'done',
       content: { version: 1, value: bytes(1) },
     });
@@ -366,14 +366,17 @@ describe('acquire', () => {
 
   it('knows the outcome no better when all refuse a value that one of them had taken before', () => {
     const bench = new Bench();
-    const holder = proposer({ kind: 'acquire', ballot: ballot(9) });
-    bench.run(holder);
+    const primary = proposer({ kind: 'acquire', ballot: ballot(9) });
+    bench.run(primary);
     for (const node of [0, 1, 2, 3, 4]) bench.down.add(node);
-    bench.run(holder, { kind: 'propose', value: bytes(1) });
+    bench.run(primary, { kind: 'propose', value: bytes(1) });
     bench.promise([0, 1, 2, 3, 4, 5], 10);
     bench.down.clear();
     expect(bench.states[5]?.value).toEqual(bytes(1));
-    expect(bench.run(holder, { kind: 'retry' })).toMatchObject({ code: 'STALE_EPOCH', outcomeUnknown: true });
+    expect(bench.run(primary, { kind: 'retry' })).toMatchObject({
+      code: 'STALE_EPOCH',
+      outcomeUnknown: true,
+    });
   });
 
   it('is told when a newer epoch has been won', () => {

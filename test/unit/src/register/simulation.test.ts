@@ -118,15 +118,15 @@ class Simulation {
     this.counts.holds += 1;
     let left = 1 + this.random.below(4);
     let retries = 3;
-    const holder = this.operate({ kind: 'acquire', ballot }, null, (effect) => {
+    const primary = this.operate({ kind: 'acquire', ballot }, null, (effect) => {
       if (effect.kind === 'done' && left > 0) {
         left -= 1;
         const id = this.nextId++;
         const value = encode([...decode(effect.content.value), id]);
-        holder.next(id, { kind: 'propose', value });
+        primary.next(id, { kind: 'propose', value });
       } else if (effect.kind === 'failed' && effect.outcomeUnknown && retries > 0) {
         retries -= 1;
-        this.after(this.random.below(60), () => holder.next(holder.id(), { kind: 'retry' }));
+        this.after(this.random.below(60), () => primary.next(primary.id(), { kind: 'retry' }));
       } else {
         leave();
       }
@@ -185,17 +185,17 @@ class Simulation {
     const { node, ballot } = effect;
     const version = effect.kind === 'accept' ? effect.version : null;
     let answered = false;
-    const answer = (event: ProposerEvent): void => {
+    const respond = (event: ProposerEvent): void => {
       if (answered) return;
       answered = true;
       step(event);
     };
-    this.after(CALL_TIMEOUT, () => answer({ kind: 'call-failed', node, ballot, version }));
+    this.after(CALL_TIMEOUT, () => respond({ kind: 'call-failed', node, ballot, version }));
     this.transmit(() => {
       const index = NODES.indexOf(node);
       if (this.now < (this.downUntil[index] as number)) return;
       const event = this.atAcceptor(index, effect);
-      this.transmit(() => answer(event));
+      this.transmit(() => respond(event));
     });
   }
 

@@ -60,10 +60,10 @@ describe('two read points', () => {
         const [path, other] = [pathOf(a), pathOf(b)];
         const shared = recordsOf(other);
         const alone = [...recordsOf(path)].filter((record) => !shared.has(record));
-        const told = seenOnlyBy(path, other).flatMap(({ volume, afterLsn, throughLsn }) =>
+        const reported = seenOnlyBy(path, other).flatMap(({ volume, afterLsn, throughLsn }) =>
           Array.from({ length: throughLsn - afterLsn }, (_, i) => `${volume} ${afterLsn + 1 + i}`),
         );
-        expect(told.sort()).toEqual(alone.sort());
+        expect(reported.sort()).toEqual(alone.sort());
       }),
     );
   });

@@ -6,15 +6,15 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import {
-  formatMoment,
+  formatPointInTime,
   formatTime,
-  parseMoment,
-  splitMoment,
+  parsePointInTime,
+  splitPointInTime,
 } from '../../../../src/timeline/point-in-time.ts';
 
 const at = (iso: string): number => Date.parse(iso) * 1_000;
 
-describe('parseMoment', () => {
+describe('parsePointInTime', () => {
   it.each([
     ['2026-11-21T10:00:00Z', at('2026-11-21T10:00:00Z')],
     ['2026-11-21t10:00:00z', at('2026-11-21T10:00:00Z')],
@@ -26,7 +26,7 @@ describe('parseMoment', () => {
     ['2026-11-21T10:00:00+02:00', at('2026-11-21T08:00:00Z')],
     ['2026-11-21T10:00:00-0530', at('2026-11-21T15:30:00Z')],
   ])('reads the time %s', (text, micros) => {
-    expect(parseMoment(text)).toEqual({ kind: 'time', micros });
+    expect(parsePointInTime(text)).toEqual({ kind: 'time', micros });
   });
 
   it.each([
@@ -35,12 +35,12 @@ describe('parseMoment', () => {
     ['-1d', 86_400],
     ['-90s', 90],
   ])('reads a while ago: %s', (text, seconds) => {
-    expect(parseMoment(text)).toEqual({ kind: 'ago', micros: seconds * 1_000_000 });
+    expect(parsePointInTime(text)).toEqual({ kind: 'ago', micros: seconds * 1_000_000 });
   });
 
   it('reads LSNs and names of snapshots', () => {
-    expect(parseMoment('lsn:123456')).toEqual({ kind: 'lsn', lsn: 123_456 });
-    expect(parseMoment('before-release-2')).toEqual({ kind: 'snapshot', name: 'before-release-2' });
+    expect(parsePointInTime('lsn:123456')).toEqual({ kind: 'lsn', lsn: 123_456 });
+    expect(parsePointInTime('before-release-2')).toEqual({ kind: 'snapshot', name: 'before-release-2' });
   });
 
   it.each([
@@ -60,7 +60,7 @@ describe('parseMoment', () => {
   ])('refuses %j and says which forms there are', (text) => {
     let thrown: unknown;
     try {
-      parseMoment(text);
+      parsePointInTime(text);
     } catch (error) {
       thrown = error;
     }
@@ -71,20 +71,23 @@ describe('parseMoment', () => {
   it('reads back every time that it formats', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 4_000_000_000_000_000 }), (micros) => {
-        expect(parseMoment(formatTime(micros))).toEqual({ kind: 'time', micros });
+        expect(parsePointInTime(formatTime(micros))).toEqual({ kind: 'time', micros });
       }),
     );
   });
 
   it('formats what it reads', () => {
     for (const text of ['lsn:7', 'nightly', '2026-11-21T10:00:00.25Z', '-900s'])
-      expect(formatMoment(parseMoment(text))).toBe(text);
+      expect(formatPointInTime(parsePointInTime(text))).toBe(text);
   });
 });
 
-describe('splitMoment', () => {
+describe('splitPointInTime', () => {
   it('takes the name before the first @', () => {
-    expect(splitMoment('main')).toEqual({ name: 'main', moment: null });
-    expect(splitMoment('main@-1h')).toEqual({ name: 'main', moment: { kind: 'ago', micros: 3_600_000_000 } });
+    expect(splitPointInTime('main')).toEqual({ name: 'main', pointInTime: null });
+    expect(splitPointInTime('main@-1h')).toEqual({
+      name: 'main',
+      pointInTime: { kind: 'ago', micros: 3_600_000_000 },
+    });
   });
 });

@@ -6,14 +6,14 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { type Lsn, toLsn, toRunId, type VolumeId } from '../../../../src/log/lsn.ts';
-import { type Moment, parseMoment } from '../../../../src/timeline/point-in-time.ts';
+import { type PointInTime, parsePointInTime } from '../../../../src/timeline/point-in-time.ts';
 import {
   type AgoFrom,
   floorPoint,
   foundPoint,
   type KnownHistory,
-  planMoment,
-  requireKept,
+  planPointInTime,
+  requireRetained,
 } from '../../../../src/timeline/resolve-point-in-time.ts';
 import type { ReadPoint, Run } from '../../../../src/log/run.ts';
 import { headRun, visiblePath } from '../../../../src/timeline/visibility.ts';
@@ -73,12 +73,12 @@ class Life {
   }
 
   resolve(
-    moment: Moment | null,
+    pointInTime: PointInTime | null,
     fields: Partial<KnownHistory> = {},
     agoFrom: AgoFrom = 'instant',
   ): ReadPoint | 'unknown' {
     const known = this.known(fields);
-    const plan = planMoment(known, moment, agoFrom);
+    const plan = planPointInTime(known, pointInTime, agoFrom);
     if (plan.kind === 'unknown') return 'unknown';
     if (plan.kind === 'point') return plan.point;
     const commit = this.commits.findLast(
@@ -219,7 +219,7 @@ describe('a moment', () => {
         const floor = point(life.resolve({ kind: 'time', micros: from })).lsn;
         const known = life.known({ retention: { floor, pins: [] } });
         for (let micros = from; micros <= life.now; micros += 1) {
-          requireKept(known, point(life.resolve({ kind: 'time', micros })), null);
+          requireRetained(known, point(life.resolve({ kind: 'time', micros })), null);
         }
         expect(life.seenAt(floorPoint(known))).toEqual(
           life.seenAt(point(life.resolve({ kind: 'time', micros: from }))),
@@ -254,9 +254,9 @@ describe('a moment', () => {
       { records: 2, after: 900_000 },
       { records: 1, after: 900_000 },
     ]);
-    expect(life.resolve(parseMoment('-0s'))).toMatchObject({ lsn: 5 });
-    expect(life.resolve(parseMoment('-1s'), { nowMicros: 3_900_000 })).toMatchObject({ lsn: 5 });
-    expect(life.resolve(parseMoment('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
+    expect(life.resolve(parsePointInTime('-0s'))).toMatchObject({ lsn: 5 });
+    expect(life.resolve(parsePointInTime('-1s'), { nowMicros: 3_900_000 })).toMatchObject({ lsn: 5 });
+    expect(life.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
   });
 
   it('what a pin keeps below the floor is found by its LSN, when its commit is not to be found any more', () => {
@@ -278,7 +278,7 @@ describe('a moment', () => {
       { records: 2, after: 900_000 },
       { records: 1, after: 900_000 },
     ]);
-    const at = (nowMicros: number) => life.resolve(parseMoment('-1s'), { nowMicros }, 'second');
+    const at = (nowMicros: number) => life.resolve(parsePointInTime('-1s'), { nowMicros }, 'second');
     expect(at(4_000_000)).toMatchObject({ lsn: 5 });
     expect(at(3_999_999)).toMatchObject({ lsn: 4 });
     expect(at(3_000_000)).toMatchObject({ lsn: 4 });
@@ -314,15 +314,15 @@ describe('a moment', () => {
     ]);
     const at = point(life.resolve({ kind: 'lsn', lsn: toLsn(2) }));
     const gone = life.known({ retention: { floor: toLsn(4), pins: [] } });
-    expect(codeOf(() => requireKept(gone, at, 1_500_000))).toMatch(
+    expect(codeOf(() => requireRetained(gone, at, 1_500_000))).toMatch(
       /^GONE: main can be read back to lsn:4, 1970-01-01T00:00:01.5Z/,
     );
-    expect(codeOf(() => requireKept(gone, at, null))).toMatch(/^GONE: main can be read back to lsn:4;/);
+    expect(codeOf(() => requireRetained(gone, at, null))).toMatch(/^GONE: main can be read back to lsn:4;/);
     const pins = [{ name: 'snapshot:before', point: at }];
     const pinned = { retention: { floor: toLsn(4), pins } };
-    expect(life.resolve(parseMoment('before'), pinned)).toEqual(at);
-    requireKept(life.known(pinned), at, null);
-    expect(codeOf(() => life.resolve(parseMoment('after'), pinned))).toMatch(
+    expect(life.resolve(parsePointInTime('before'), pinned)).toEqual(at);
+    requireRetained(life.known(pinned), at, null);
+    expect(codeOf(() => life.resolve(parsePointInTime('after'), pinned))).toMatch(
       /^SNAPSHOT_NOT_FOUND: main has no snapshot 'after' Available snapshots: before\./,
     );
   });

@@ -10,7 +10,7 @@ import type { Lsn, RunId } from '../../../../src/log/lsn.ts';
 import { isSealed, type ReadPoint, type Run } from '../../../../src/log/run.ts';
 import { decodeManifest, encodeManifest } from '../../../../src/register/codec.ts';
 import type { ManifestValue, RetentionValue } from '../../../../src/register/values.ts';
-import { isKept } from '../../../../src/timeline/retained.ts';
+import { isRetained } from '../../../../src/timeline/retained.ts';
 import { sealedTail, sealRuns } from '../../../../src/timeline/sealed-runs.ts';
 import { headRun, isVisible, runById, visiblePath } from '../../../../src/timeline/visibility.ts';
 import { epoch, manifestOf, run, VOLUME } from '../../../support/takeover-fixtures.ts';
@@ -64,7 +64,7 @@ class Life {
       const points: ReadPoint[] = [];
       for (let lsn = each.firstLsn - 1; lsn <= last; lsn += 1)
         points.push({ volume, run: each.id, lsn: lsn as Lsn });
-      return points.filter((point) => isKept(runs, this.retention, point));
+      return points.filter((point) => isRetained(runs, this.retention, point));
     });
   }
 
@@ -144,7 +144,7 @@ function check(life: Life): void {
   const { plain, sealed, retention } = life;
   for (const point of life.keptPoints()) {
     const where = `(${point.run}, ${point.lsn})`;
-    expect(isKept(sealed.runs, retention, point), `${where} is kept`).toBe(true);
+    expect(isRetained(sealed.runs, retention, point), `${where} is kept`).toBe(true);
     expect(life.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(life.seenBy(plain.runs, point));
   }
   // And under the names of today.
@@ -153,7 +153,7 @@ function check(life: Life): void {
       const point = { volume: VOLUME, run: now.id, lsn };
       const then = plain.runs.find((each) => lsn >= each.firstLsn && lsn <= (each.lastLsn ?? lsn));
       const known = { ...point, run: then?.id as RunId };
-      if (isKept(plain.runs, retention, known))
+      if (isRetained(plain.runs, retention, known))
         expect(life.seenBy(sealed.runs, point), `${now.id}: ${lsn}`).toEqual(life.seenBy(plain.runs, known));
     }
   }

@@ -25,7 +25,7 @@ const home = (key: number, value: string | null): DurableOp => ({
   key: Uint8Array.of(key >> 8, key & 255),
   value: value === null ? null : Buffer.from(value),
 });
-const guard = (key: string, value: string | null): DurableOp => ({
+const hardState = (key: string, value: string | null): DurableOp => ({
   kind: 'guard',
   key,
   value: value === null ? null : Buffer.from(value),
@@ -102,20 +102,20 @@ const homesOf = (recovery: JournalRecovery): string[] =>
     .map(
       (op) => `${Buffer.from(op.key).toString('hex')}=${op.value === null ? 'nil' : Buffer.from(op.value)}`,
     );
-const guardOf = (recovery: JournalRecovery): Record<string, string> =>
-  Object.fromEntries([...recovery.guard].map(([key, value]) => [key, Buffer.from(value).toString()]));
+const hardStateOf = (recovery: JournalRecovery): Record<string, string> =>
+  Object.fromEntries([...recovery.hardState].map(([key, value]) => [key, Buffer.from(value).toString()]));
 
 describe('journal', () => {
   it('gives back what was appended, oldest first, and the newest of each guard key', async () => {
     const first = await Bench.open();
-    await first.append(home(1, 'a'), guard('promise', '1'));
-    await first.append(home(1, null), home(2, 'b'), guard('promise', '2'), guard('gone', 'x'));
-    await first.append(guard('gone', null));
+    await first.append(home(1, 'a'), hardState('promise', '1'));
+    await first.append(home(1, null), home(2, 'b'), hardState('promise', '2'), hardState('gone', 'x'));
+    await first.append(hardState('gone', null));
     const second = await Bench.open(first.disk.image());
     expect(second.recovery.damaged).toBe(false);
     expect(second.recovery.findings).toEqual([]);
     expect(homesOf(second.recovery)).toEqual(['0001=a', '0001=nil', '0002=b']);
-    expect(guardOf(second.recovery)).toEqual({ promise: '2' });
+    expect(hardStateOf(second.recovery)).toEqual({ promise: '2' });
   });
 
   it('puts all that arrives while a write is on the way into one entry, and answers in order', async () => {
@@ -141,14 +141,14 @@ describe('journal', () => {
   it('reuses ring space only after the store and both guard files have what is in it', async () => {
     const bench = await Bench.open();
     for (let i = 0; i < 200; i++) {
-      await bench.append(home(i, 'v'.repeat(300)), guard(`k${i % 7}`, `${i}`));
+      await bench.append(home(i, 'v'.repeat(300)), hardState(`k${i % 7}`, `${i}`));
       const after = await Bench.open(bench.disk.image(), { rememberedSequence: bench.remembered });
       expect(after.recovery.damaged, `after ${i}`).toBe(false);
       const inRing = new Set(after.recovery.entries.flat().map((op) => Buffer.from(op.key).toString('hex')));
       for (const key of bench.given)
         expect(inRing.has(key) || bench.flushed.has(key), `home ${key} after ${i}`).toBe(true);
       for (let back = 0; back < Math.min(7, i + 1); back++) {
-        expect(guardOf(after.recovery)[`k${(i - back) % 7}`]).toBe(`${i - back}`);
+        expect(hardStateOf(after.recovery)[`k${(i - back) % 7}`]).toBe(`${i - back}`);
       }
     }
     expect(bench.flushes).toBeGreaterThan(5);
@@ -171,25 +171,26 @@ describe('journal', () => {
 
   it('needs nothing of the ring after a clean close', async () => {
     const bench = await Bench.open();
-    await bench.appendEach(home(1, 'a'), guard('promise', '1'));
+    await bench.appendEach(home(1, 'a'), hardState('promise', '1'));
     await bench.journal.close();
     const image = bench.disk.image();
     image.ring.fill(0xff);
     const after = await Bench.open(image, { rememberedSequence: bench.remembered });
     expect(after.recovery.damaged).toBe(false);
     expect(after.recovery.entries).toEqual([]);
-    expect(guardOf(after.recovery)).toEqual({ promise: '1' });
+    expect(hardStateOf(after.recovery)).toEqual({ promise: '1' });
   });
 
   it('keeps what it recovered until it is told that it was replayed, however much comes', async () => {
     const first = await Bench.open();
-    for (let i = 0; i < 6; i++) await first.append(home(i, 'old'), guard(`old${i}`, '1'));
+    for (let i = 0; i < 6; i++) await first.append(home(i, 'old'), hardState(`old${i}`, '1'));
     const second = await Bench.open(first.disk.image(), { replayed: false });
-    for (let i = 0; i < 40; i++) await second.append(home(1000 + i, 'x'.repeat(2000)), guard('new', `${i}`));
+    for (let i = 0; i < 40; i++)
+      await second.append(home(1000 + i, 'x'.repeat(2000)), hardState('new', `${i}`));
     const third = await Bench.open(second.disk.image(), { replayed: false });
     expect(third.recovery.damaged).toBe(false);
     expect(homesOf(third.recovery)).toEqual(expect.arrayContaining(homesOf(second.recovery)));
-    expect(guardOf(third.recovery)).toMatchObject({ old0: '1', old5: '1', new: '39' });
+    expect(hardStateOf(third.recovery)).toMatchObject({ old0: '1', old5: '1', new: '39' });
     expect([...second.flushed]).toEqual(
       expect.arrayContaining([Buffer.from([1039 >> 8, 1039 & 255]).toString('hex')]),
     );
@@ -199,7 +200,7 @@ describe('journal', () => {
     const first = await Bench.open();
     for (let i = 0; i < 3; i++) await first.append(home(i, 'old'));
     const second = await Bench.open(first.disk.image(), { replayed: false });
-    await second.append(home(10, 'new'), guard('large', 'x'.repeat(6000)));
+    await second.append(home(10, 'new'), hardState('large', 'x'.repeat(6000)));
     await new Promise((resolve) => setTimeout(resolve, 10));
     expect(second.flushes).toBe(0);
     const third = await Bench.open(second.disk.image());
@@ -209,53 +210,53 @@ describe('journal', () => {
     image.ring[3 * SECTOR_BYTES + 100]! ^= 1;
     const damaged = await Bench.open(image);
     expect(damaged.recovery.damaged).toBe(true);
-    expect(guardOf(damaged.recovery).large?.length).toBe(6000);
+    expect(hardStateOf(damaged.recovery).large?.length).toBe(6000);
   });
 
   it('makes durable what is too large for any entry', async () => {
     const bench = await Bench.open();
-    await bench.append(guard('promise', '1'));
-    await bench.append(home(1, 'x'.repeat(RING_BYTES)), guard('promise', '2'));
+    await bench.append(hardState('promise', '1'));
+    await bench.append(home(1, 'x'.repeat(RING_BYTES)), hardState('promise', '2'));
     expect(bench.flushed.has('0001')).toBe(true);
-    expect(guardOf((await Bench.open(bench.disk.image())).recovery)).toEqual({ promise: '2' });
+    expect(hardStateOf((await Bench.open(bench.disk.image())).recovery)).toEqual({ promise: '2' });
     await bench.append(home(2, 'y'));
-    expect(guardOf((await Bench.open(bench.disk.image())).recovery)).toEqual({ promise: '2' });
+    expect(hardStateOf((await Bench.open(bench.disk.image())).recovery)).toEqual({ promise: '2' });
     expect(bench.fatal).toBeNull();
   });
 
   it('does not bring back, after a restart, what such a large one has replaced', async () => {
     const first = await Bench.open();
-    await first.append(guard('promise', '1'), guard('gone', 'x'));
-    await first.append(home(1, 'x'.repeat(RING_BYTES)), guard('promise', '2'), guard('gone', null));
+    await first.append(hardState('promise', '1'), hardState('gone', 'x'));
+    await first.append(home(1, 'x'.repeat(RING_BYTES)), hardState('promise', '2'), hardState('gone', null));
     const second = await Bench.open(first.disk.image());
     await second.append(home(2, 'y'));
-    expect(guardOf((await Bench.open(second.disk.image())).recovery)).toEqual({ promise: '2' });
+    expect(hardStateOf((await Bench.open(second.disk.image())).recovery)).toEqual({ promise: '2' });
   });
 
   it('writes an empty entry on idle, once, which repeats the guard ops of the last', async () => {
     const bench = await Bench.open(emptyImage(RING_BYTES), { idleMs: 5 });
-    await bench.append(guard('promise', '7'));
+    await bench.append(hardState('promise', '7'));
     await new Promise((resolve) => setTimeout(resolve, 60));
     expect(bench.disk.ringWrites).toBe(2);
     const image = bench.disk.image();
     image.ring[60]! ^= 1; // the real entry
     const after = await Bench.open(image);
     expect(after.recovery.damaged).toBe(true);
-    expect(guardOf(after.recovery)).toEqual({ promise: '7' });
+    expect(hardStateOf(after.recovery)).toEqual({ promise: '7' });
   });
 
   it('stops at the first failure of the disk and tells nobody anything more', async () => {
     const bench = await Bench.open();
     await bench.append(home(1, 'a'));
     bench.disk.writeRing = () => Promise.reject(new Error('EIO'));
-    let told = 0;
-    bench.journal.append([home(2, 'b')], () => told++);
-    bench.journal.append([home(3, 'c')], () => told++);
+    let reported = 0;
+    bench.journal.append([home(2, 'b')], () => reported++);
+    bench.journal.append([home(3, 'c')], () => reported++);
     await bench.journal.drain();
     expect(bench.fatal?.message).toBe('EIO');
-    bench.journal.append([home(4, 'd')], () => told++);
+    bench.journal.append([home(4, 'd')], () => reported++);
     await new Promise((resolve) => setTimeout(resolve, 20));
-    expect(told).toBe(0);
+    expect(reported).toBe(0);
   });
 });
 
@@ -263,7 +264,7 @@ describe('journal', () => {
 async function sixEntries(): Promise<{ image: JournalImage; remembered: number }> {
   const bench = await Bench.open();
   for (let i = 1; i <= 6; i++)
-    await bench.append(home(i, `v${i}`.repeat(i === 3 ? 2500 : 20)), guard(`g${i}`, `${i}`));
+    await bench.append(home(i, `v${i}`.repeat(i === 3 ? 2500 : 20)), hardState(`g${i}`, `${i}`));
   return { image: bench.disk.image(), remembered: bench.remembered };
 }
 
@@ -341,26 +342,26 @@ describe('journal recovery', () => {
     torn.ring[((image.ring.findLastIndex((byte) => byte !== 0) / SECTOR_BYTES) | 0) * SECTOR_BYTES + 70]! ^=
       4;
     const second = await Bench.open(torn);
-    await second.append(home(60, 'again'), guard('g6', 'again'));
+    await second.append(home(60, 'again'), hardState('g6', 'again'));
     const third = await Bench.open(second.disk.image());
     expect(third.recovery.damaged).toBe(false);
     expect(homesOf(third.recovery).at(-1)).toBe('003c=again');
-    expect(guardOf(third.recovery)).toMatchObject({ g5: '5', g6: 'again' });
+    expect(hardStateOf(third.recovery)).toMatchObject({ g5: '5', g6: 'again' });
 
     const damaged = copyImage(image);
     damaged.ring[70]! ^= 4;
     const fourth = await Bench.open(damaged, { replayed: false });
-    await fourth.append(guard('quarantine', 'yes'));
+    await fourth.append(hardState('quarantine', 'yes'));
     const fifth = await Bench.open(fourth.disk.image(), { replayed: false });
     expect(fifth.recovery.damaged).toBe(true);
-    expect(guardOf(fifth.recovery)).toMatchObject({ quarantine: 'yes', g2: '2' });
+    expect(hardStateOf(fifth.recovery)).toMatchObject({ quarantine: 'yes', g2: '2' });
   });
 
   it('writes the newest entry again: it may be in the kernel’s memory only', async () => {
     const first = await Bench.open();
-    await first.append(home(1, 'a'), guard('promise', '1'));
+    await first.append(home(1, 'a'), hardState('promise', '1'));
     const onDisk = first.disk.image();
-    await first.append(home(2, 'b'), guard('promise', '2'));
+    await first.append(home(2, 'b'), hardState('promise', '2'));
     // The disk refused that, the process ended, and the next one reads it from memory.
     const second = await Bench.open(first.disk.image(), {
       onRingWritten: (offset, bytes) => onDisk.ring.set(bytes, offset),
@@ -370,7 +371,7 @@ describe('journal recovery', () => {
     const third = await Bench.open(onDisk);
     expect(third.recovery.findings).toEqual([]);
     expect(homesOf(third.recovery)).toEqual(['0001=a', '0002=b', '0003=c']);
-    expect(guardOf(third.recovery)).toEqual({ promise: '2' });
+    expect(hardStateOf(third.recovery)).toEqual({ promise: '2' });
   });
 
   it('refuses an intact entry of a format it does not know', async () => {
@@ -388,7 +389,7 @@ describe('journal recovery', () => {
 describe('guard files', () => {
   it('survive any single flipped byte in either copy', async () => {
     const bench = await Bench.open();
-    await bench.append(guard('a', 'one'), guard('b', 'two'), guard('c', 'three'));
+    await bench.append(hardState('a', 'one'), hardState('b', 'two'), hardState('c', 'three'));
     await bench.journal.close();
     const image = bench.disk.image();
     image.ring.fill(0);
@@ -397,7 +398,7 @@ describe('guard files', () => {
         const flipped = copyImage(image);
         flipped.guards.get(copy)![at]! ^= 0x40;
         const after = await Bench.open(flipped);
-        expect(guardOf(after.recovery), `${copy} byte ${at}`).toEqual({ a: 'one', b: 'two', c: 'three' });
+        expect(hardStateOf(after.recovery), `${copy} byte ${at}`).toEqual({ a: 'one', b: 'two', c: 'three' });
         expect(after.recovery.damaged).toBe(false);
         // Repaired: both copies are whole again.
         const again = await Bench.open(after.disk.image());
@@ -411,9 +412,9 @@ describe('guard files', () => {
       target === 'guard-b' && ++copies > 2 ? sizeBytes - 1 : null;
     let copies = 0;
     const bench = await Bench.open(emptyImage(RING_BYTES), { powerCut: cut });
-    await bench.append(guard('a', 'first'), guard('b', 'stays'), guard('c', 'goes'));
+    await bench.append(hardState('a', 'first'), hardState('b', 'stays'), hardState('c', 'goes'));
     for (let i = 0; copies < 3; i++) {
-      await bench.append(home(i, 'x'), ...(i === 2 ? [guard('c', null)] : []), guard('a', `${i}`));
+      await bench.append(home(i, 'x'), ...(i === 2 ? [hardState('c', null)] : []), hardState('a', `${i}`));
       await new Promise((resolve) => setTimeout(resolve, 2));
     }
     const image = bench.disk.image();
@@ -424,7 +425,7 @@ describe('guard files', () => {
       const flipped = copyImage(image);
       flipped.guards.get('guard-a')![at]! ^= 2;
       const after = await Bench.open(flipped);
-      expect(guardOf(after.recovery), `byte ${at}`).toEqual(guardOf(whole.recovery));
+      expect(hardStateOf(after.recovery), `byte ${at}`).toEqual(hardStateOf(whole.recovery));
       expect(after.recovery.damaged).toBe(false);
       // ... and of the ring what lies between the two generations is needed then.
       flipped.ring.fill(0);
@@ -434,19 +435,19 @@ describe('guard files', () => {
 
   it('name the key whose value is damaged in both copies', async () => {
     const bench = await Bench.open();
-    await bench.append(guard('a', 'one'), guard('b', 'two'));
+    await bench.append(hardState('a', 'one'), hardState('b', 'two'));
     await bench.journal.close();
     const image = bench.disk.image();
     for (const bytes of image.guards.values()) bytes[Buffer.from(bytes).indexOf('one')]! ^= 1;
     const after = await Bench.open(image);
     expect(after.recovery.damaged).toBe(true);
     expect(after.recovery.findings.join()).toMatch(/value of a is damaged in every copy/);
-    expect(guardOf(after.recovery)).toEqual({ b: 'two' });
+    expect(hardStateOf(after.recovery)).toEqual({ b: 'two' });
   });
 
   it('are damage when both are gone while the ring has been reused', async () => {
     const bench = await Bench.open();
-    for (let i = 0; i < 40; i++) await bench.append(home(i, 'x'), guard('promise', `${i}`));
+    for (let i = 0; i < 40; i++) await bench.append(home(i, 'x'), hardState('promise', `${i}`));
     const image: JournalImage = { ring: bench.disk.image().ring, guards: new Map() };
     expect((await Bench.open(image)).recovery.damaged).toBe(true);
   });
@@ -485,7 +486,7 @@ describe('power cuts', () => {
             const batch = Array.from({ length: width }, (_, lane) => {
               const id = index * 8 + lane;
               return bench
-                .append(home(id, `${id}:`.padEnd(size, '.')), guard(`g${lane}`, `${index}`))
+                .append(home(id, `${id}:`.padEnd(size, '.')), hardState(`g${lane}`, `${index}`))
                 .then(() => {
                   acknowledged.set(`g${lane}`, index);
                   ackedHomes.add(id);
@@ -504,7 +505,7 @@ describe('power cuts', () => {
             expect(inRing.has(id) || flushed.has(key), `home ${id}`).toBe(true);
           }
           for (const [key, index] of acknowledged) {
-            expect(Number(guardOf(after.recovery)[key])).toBeGreaterThanOrEqual(index);
+            expect(Number(hardStateOf(after.recovery)[key])).toBeGreaterThanOrEqual(index);
           }
         },
       ),

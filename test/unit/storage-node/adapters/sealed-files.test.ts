@@ -11,7 +11,7 @@ import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { SECTOR_BYTES } from '../../../../storage-node/adapters/journal-disk.ts';
 import { Journal } from '../../../../storage-node/adapters/journal.ts';
 import { LevelStore } from '../../../../storage-node/adapters/level-store.ts';
-import { SealedStore } from '../../../../storage-node/adapters/encrypted-store.ts';
+import { EncryptedStore } from '../../../../storage-node/adapters/encrypted-store.ts';
 import type { DurableOp, JournalRecovery } from '../../../../storage-node/core/api/effects.ts';
 import { emptyImage, type JournalImage, MemoryJournalDisk } from '../../../support/memory-journal-disk.ts';
 
@@ -25,7 +25,7 @@ const EVERYTHING = { gte: key(''), lt: Uint8Array.of(0xff) };
 it('a store shows its keys alone, and a value that does not open as a damaged one', async () => {
   const plain = await LevelStore.open(join(folder, 'store'), { isCompressed: false });
   const vault = Vault.create();
-  const store = new SealedStore(plain, vault);
+  const store = new EncryptedStore(plain, vault);
   const value = Buffer.from(SECRET);
   const put = (name: string) => ({ type: 'put', key: key(name), value }) as const;
   await store.batch([put('a'), put('b'), put('c')], { sync: false });
@@ -61,12 +61,12 @@ interface Opened {
   readonly recovery: JournalRecovery;
 }
 
-async function openJournal(image: JournalImage, sealer: Vault): Promise<Opened> {
+async function openJournal(image: JournalImage, encryptor: Vault): Promise<Opened> {
   const disk = new MemoryJournalDisk(image);
   const opened = await Journal.open({
     disk,
     crc32: nodeCrc32,
-    sealer,
+    encryptor,
     timers: nodeTimers,
     flushStore: async () => undefined,
     onFatal: (error) => {
@@ -101,7 +101,7 @@ it('a journal gives back what it was given, and shows none of it', async () => {
 
   const third = await openJournal(left, vault);
   expect(third.recovery.damaged).toBe(false);
-  expect([...third.recovery.guard]).toEqual([
+  expect([...third.recovery.hardState]).toEqual([
     ['register', Buffer.from(SECRET)],
     ['marks', Buffer.from(SECRET)],
   ]);

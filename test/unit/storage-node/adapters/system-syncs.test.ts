@@ -11,12 +11,12 @@ it('trusts a synced write where it reaches the disk', () => {
 });
 
 it('says at the start what a system cannot promise', () => {
-  const said: string[] = [];
-  const logger: Logger = { log: (level, message) => said.push(`${level}: ${message}`), with: () => logger };
+  const output: string[] = [];
+  const logger: Logger = { log: (level, message) => output.push(`${level}: ${message}`), with: () => logger };
   checkSystem(logger, 'linux');
-  expect(said).toEqual([]);
+  expect(output).toEqual([]);
   checkSystem(logger, 'darwin');
-  expect(said).toEqual([expect.stringMatching(/^warn: on macOS a power failure/)]);
+  expect(output).toEqual([expect.stringMatching(/^warn: on macOS a power failure/)]);
   expect(() => checkSystem(logger, 'win32')).toThrow(
     expect.toSatisfy((error) => isTidemarkError(error, 'UNSUPPORTED')),
   );

@@ -29,7 +29,7 @@ test('short: records are not pulled, pages not copied, reads answered', () => {
   append(cluster.nodeIds.filter((node) => node !== NODE));
   cluster.advance(3_000);
   expect(segment()?.scl).toBe(10);
-  cluster.core(NODE)?.doubtPages(segment() as never, 2 as PageNumber, 2 as PageNumber, 'test');
+  cluster.core(NODE)?.markPagesSuspect(segment() as never, 2 as PageNumber, 2 as PageNumber, 'test');
   cluster.advance(2_000);
   expect(segment()?.doubts.isEmpty).toBe(false);
   const read = cluster.ask(NODE, 'readPages', volume.readPages([1], { lsn: 10 as Lsn }));

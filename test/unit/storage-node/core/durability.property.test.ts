@@ -17,7 +17,7 @@ const NODE = 'az1-a' as NodeId;
 const KEYS = ['name/a', 'name/b', 'retention/vol00000'];
 
 /** The strongest of everything that was answered. */
-interface Told {
+interface Reported {
   scl: Lsn;
   promised: Epoch;
   installed: Epoch;
@@ -29,7 +29,7 @@ class OneNode {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   readonly volume = new TestVolume('vol00000', { pgPages: 6 });
-  readonly told: Told = {
+  readonly told: Reported = {
     scl: NO_LSN,
     promised: NO_EPOCH,
     installed: NO_EPOCH,
@@ -44,7 +44,7 @@ class OneNode {
     this.chance = chanceFrom(seed);
     this.cluster = new StorageCluster({
       chance: this.chance,
-      limits: { roundRecords: 5, roundAgeMs: 50, chainRecords: 3, roundsRemembered: 4 },
+      limits: { roundRecords: 5, roundAgeMs: 50, chainRecords: 3, cachedRounds: 4 },
       ringEntries: 3 + Math.floor(this.chance() * 30),
       nodes: TEST_NODES.slice(0, 1),
     });

@@ -18,7 +18,7 @@ import { Journal } from '../../../../storage-node/adapters/journal.ts';
 import type {
   CoreEffect,
   CoreEvent,
-  DiskRoom,
+  DiskFreeSpace,
   DurableOp,
 } from '../../../../storage-node/core/api/effects.ts';
 import { type Core, StorageNodeDriver } from '../../../../storage-node/driver/driver.ts';
@@ -99,7 +99,7 @@ interface Rig {
     memoryBytes: number;
     journalWrites: JournalWrites;
     disk: DiskSpace | null;
-    diskRoom: DiskRoom;
+    freeSpace: DiskFreeSpace;
     noteWritten(): void;
   };
 }
@@ -135,7 +135,7 @@ async function rig(
     memoryBytes: 22,
     journalWrites: { count: 33, micros: 44 },
     disk: null as DiskSpace | null,
-    diskRoom: 'enough' as DiskRoom,
+    freeSpace: 'enough' as DiskFreeSpace,
     noteWritten: () => undefined,
   };
   const peer = {
@@ -195,7 +195,7 @@ async function rig(
     pauseAppends: () => made.paused.push(true),
     resumeAppends: () => made.paused.push(false),
   });
-  driver.start({ ...recovery, storeDoubts: [] }, 'seed');
+  driver.start({ ...recovery, suspectRanges: [] }, 'seed');
   return made;
 }
 
@@ -444,7 +444,7 @@ describe('storage node driver', () => {
 
   it('refuses appends, and appends only, while the disk is nearly full; not those of a take-over', async () => {
     const { core, driver, gauges, sent, lines } = await rig();
-    gauges.diskRoom = 'short';
+    gauges.freeSpace = 'short';
     driver.onRequest(1, { method: 'append', body: appendRequest(7) });
     list(2, driver);
     expect(sent).toMatchObject([
@@ -453,10 +453,10 @@ describe('storage node driver', () => {
     expect(core.kinds()).toEqual(['start', 'request']);
     driver.onRequest(4, { method: 'append', body: { ...appendRequest(7), recovery: true } });
     expect(core.kinds()).toEqual(['start', 'request', 'request']);
-    gauges.diskRoom = 'enough';
+    gauges.freeSpace = 'enough';
     driver.onRequest(3, { method: 'append', body: appendRequest(7) });
     expect(core.kinds()).toEqual(['start', 'request', 'request', 'request']);
-    gauges.diskRoom = 'short';
+    gauges.freeSpace = 'short';
     await vi.waitFor(() => expect(lines.join('')).toMatch(/nearly full/));
     expect(core.events.at(-1)).toEqual({ kind: 'disk', room: 'short' });
   });

@@ -23,7 +23,7 @@ async function gauges(disk: FreeSpace): Promise<Gauges> {
 describe('room on the disk', () => {
   it('is short below 256 MiB, gone well below that; on a small disk by its share', async () => {
     const at = async (freeBytes: number, totalBytes: number) =>
-      (await gauges({ freeBytes, totalBytes })).diskRoom;
+      (await gauges({ freeBytes, totalBytes })).freeSpace;
     expect(await at(300 * MIB, 100 * GIB)).toBe('enough');
     expect(await at(150 * MIB, 100 * GIB)).toBe('short');
     expect(await at(100 * MIB, 100 * GIB)).toBe('gone');
@@ -44,7 +44,7 @@ describe('room on the disk', () => {
       freeBytes: Number.POSITIVE_INFINITY,
       totalBytes: Number.POSITIVE_INFINITY,
     });
-    expect(silent.diskRoom).toBe('enough');
+    expect(silent.freeSpace).toBe('enough');
     expect(silent.disk).toBeNull();
   });
 
@@ -52,11 +52,11 @@ describe('room on the disk', () => {
     const disk = { freeBytes: 300 * MIB, totalBytes: 100 * GIB };
     const read = await gauges(disk);
     read.noteWritten(MIB);
-    expect(read.diskRoom).toBe('enough');
+    expect(read.freeSpace).toBe('enough');
     read.noteWritten(20 * MIB);
-    expect(read.diskRoom).toBe('short');
+    expect(read.freeSpace).toBe('short');
     await read.refresh();
-    expect(read.diskRoom).toBe('enough');
+    expect(read.freeSpace).toBe('enough');
   });
 
   it('is what it was when the disk cannot be read', async () => {
@@ -68,7 +68,7 @@ describe('room on the disk', () => {
     await read.refresh();
     fails = true;
     await read.refresh();
-    expect(read.diskRoom).toBe('gone');
+    expect(read.freeSpace).toBe('gone');
   });
 });
 

@@ -29,7 +29,7 @@ async function archiveOf(volumes: Record<string, readonly (readonly [number, num
 function choose(archive: Archive, micros: number | null, id: string | null = null) {
   return chooseState(
     archive,
-    { name: 'main', id, moment: micros === null ? null : { kind: 'time', micros } },
+    { name: 'main', id, pointInTime: micros === null ? null : { kind: 'time', micros } },
     NOW,
   );
 }
@@ -44,7 +44,7 @@ it('refuses times that stamps ahead of the clock make uncertain', async () => {
   await expect(choose(archive, 15)).resolves.toMatchObject({ bound: { value: 15 } });
   await expect(choose(archive, null)).resolves.toMatchObject({ bound: { by: 'lsn' } });
   await expect(choose(archive, 21)).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
-  const ago = { name: 'main', id: null, moment: { kind: 'ago', micros: NOW - 15 } } as const;
+  const ago = { name: 'main', id: null, pointInTime: { kind: 'ago', micros: NOW - 15 } } as const;
   await expect(chooseState(archive, ago, NOW)).rejects.toMatchObject({ code: 'CLOCK_SKEW' });
 });
 

@@ -58,9 +58,9 @@ describe('SharedState', () => {
   it('sleeps no longer when the answer is there already', () => {
     const state = SharedState.create(1);
     const seen = state.flag('pageAnswers');
-    state.announcePageAnswer();
+    state.announcePageResponse();
     const wait = vi.spyOn(Atomics, 'wait');
-    state.waitForPageAnswer(seen, 5_000);
+    state.waitForPageResponse(seen, 5_000);
     expect(wait).toHaveReturnedWith('not-equal');
     wait.mockRestore();
   });

@@ -17,7 +17,7 @@ const NEW = ['a3', 'a4', 'b3', 'b4', 'c3', 'c4'] as NodeId[];
 const PAGE = 1 as PageNumber;
 
 /** Streams to nodes of which only `serving` have the volume. */
-function linksOf(serving: () => readonly NodeId[], asked: NodeId[]): StorageLinks {
+function linksOf(serving: () => readonly NodeId[], requested: NodeId[]): StorageLinks {
   const links = {
     joinRead: (member: ReadMember) => {
       for (const node of [...OLD, ...NEW]) member.onReadUp(node);
@@ -28,7 +28,7 @@ function linksOf(serving: () => readonly NodeId[], asked: NodeId[]): StorageLink
       { pages }: ReadPagesRequest,
       onReply: (reply: ReadPagesReply) => void,
     ): number => {
-      asked.push(node);
+      requested.push(node);
       const isServing = serving().includes(node);
       queueMicrotask(() =>
         onReply({

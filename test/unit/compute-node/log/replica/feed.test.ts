@@ -46,9 +46,9 @@ describe('a feed', () => {
             continue;
           }
           vdl = waiting.splice(0, each.mtrs).at(-1) ?? vdl;
-          const told = feed.onVdl(vdl);
-          if (told !== null) news.push(told);
-          expect(feed.toldLsn).toBe(vdl);
+          const reported = feed.onVdl(vdl);
+          if (reported !== null) news.push(reported);
+          expect(feed.reportedLsn).toBe(vdl);
         }
         const heard = news.flatMap(({ firstLsn, pages }) =>
           pages.map((page, i) => [firstLsn + i, page as number]),

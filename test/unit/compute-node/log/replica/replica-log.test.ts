@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
-import { FollowedLog } from '../../../../../compute-node/log/replica/io/replica-log.ts';
+import { ReplicaLog } from '../../../../../compute-node/log/replica/io/replica-log.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Timers } from '../../../../../src/env/env.ts';
 import type { Lsn, PageNumber } from '../../../../../src/log/lsn.ts';
@@ -21,13 +21,13 @@ function follow() {
     soon: (run: () => void) => manual.after(0, run),
   } satisfies Timers;
   const manifest = { volume: 'v', epoch: { number: 2, writerId: 'w' }, pgPages: 10, pgs: [], runs: [] };
-  const log = new FollowedLog({
+  const log = new ReplicaLog({
     name: 'app',
     start: { manifest: manifest as unknown as ManifestValue, vdl: START, requiredScls: [START] },
     links: { joinRead: () => () => undefined } as unknown as StorageLinks,
     clock: new ManualClock(),
     timers,
-    tellReadPoint: () => undefined,
+    reportReadPoint: () => undefined,
     onClosed: () => undefined,
   });
   return { log, timers: manual };

@@ -124,18 +124,18 @@ describe('what was reported durable is never cut', () => {
 
   it('waits when the record at that VDL is in no inventory', () => {
     const two = manifestOf([run(0, 1, null)], 2);
-    const told = [0, 1, 2, 3].map((node) => report(node, chain(3), { vdl: 5, tail: 3, scl: 3 }));
+    const reported = [0, 1, 2, 3].map((node) => report(node, chain(3), { vdl: 5, tail: 3, scl: 3 }));
     const empty = [0, 1, 2, 3].map((node) => report(node, []));
-    expect(shortages(computeDurable(two, reportsOf(told, empty)))).toEqual(['missing']);
+    expect(shortages(computeDurable(two, reportsOf(reported, empty)))).toEqual(['missing']);
     const found = [report(0, []), report(1, []), report(2, []), report(3, [entry(4, 0), entry(5, 4)])];
-    expect(durable(computeDurable(two, reportsOf(told, found)))).toMatchObject({ vdl: 5, tails: [3, 5] });
+    expect(durable(computeDurable(two, reportsOf(reported, found)))).toMatchObject({ vdl: 5, tails: [3, 5] });
   });
 
   it('waits when a PG has a gap below a VDL that another PG was told', () => {
     const two = manifestOf([run(0, 1, null)], 2);
-    const told = [0, 1, 2, 3].map((node) => report(node, [entry(1, 0), entry(6, 1)], { vdl: 6 }));
+    const reported = [0, 1, 2, 3].map((node) => report(node, [entry(1, 0), entry(6, 1)], { vdl: 6 }));
     const gap = [0, 1, 2, 3].map((node) => report(node, [entry(2, 0), entry(5, 4)], { scl: 2 }));
-    expect(shortages(computeDurable(two, reportsOf(told, gap)))).toEqual(['missing']);
+    expect(shortages(computeDurable(two, reportsOf(reported, gap)))).toEqual(['missing']);
   });
 
   it('waits when no segment that answered holds the tail of a committed closing', () => {

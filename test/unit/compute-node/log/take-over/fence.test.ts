@@ -33,7 +33,7 @@ function fenced(node: NodeId, installed: ManifestValue | null, entryCount: numbe
   const context = { clusterId: 'c', epoch: epoch(2), calls, onDeposed: () => {} };
   const fencing = new Fencing(context, inConfig(4));
   fencing.decide();
-  const asked = calls.takeOutgoing().find((call) => call.node === node);
+  const requested = calls.takeOutgoing().find((call) => call.node === node);
   const body: FenceReply = {
     promised: true,
     promisedEpoch: epoch(2),
@@ -49,7 +49,7 @@ function fenced(node: NodeId, installed: ManifestValue | null, entryCount: numbe
     refusal: null,
     sealableLsn: toLsn(0),
   };
-  calls.deliver({ kind: 'answered', token: asked?.token ?? 0, body });
+  calls.deliver({ kind: 'answered', token: requested?.token ?? 0, body });
   return {
     report: fencing.reports()[0]?.segments.find((report) => report.nodeId === node),
     askedThen: calls.takeOutgoing().map(({ method }) => method),

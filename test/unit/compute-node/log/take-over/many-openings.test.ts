@@ -19,7 +19,7 @@ import {
   MAX_REGISTER_BYTES,
   PAGE_SIZE_BYTES,
 } from '../../../../../src/base/limits.ts';
-import { encodeBoxcar, recordContext, sealRecord } from '../../../../../src/log/codec.ts';
+import { encodeBoxcar, recordContext, checksumRecord } from '../../../../../src/log/codec.ts';
 import { type Epoch, NO_EPOCH } from '../../../../../src/log/epoch.ts';
 import {
   type Lsn,
@@ -110,11 +110,18 @@ function write(cluster: StorageCluster, { epoch, manifest, vdl, tails }: TakenOv
     const isCpl = pg === manifest.pgs.length - 1;
     const change = { page: toPageNumber(pg * PG_PAGES + 1), kind: 'image', body: IMAGE } as const;
     const record = { ...change, lsn, prevLsn: tails[pg] ?? NO_LSN, isCpl, commitTimeMicros: isCpl ? lsn : 0 };
-    const records = [sealRecord(record, context, nodeCrc32)];
+    const records = [checksumRecord(record, context, nodeCrc32)];
     const boxcar = encodeBoxcar({ volume: VOLUME, pg, birthEpoch: epoch, records }, nodeCrc32);
-    const told = { vdl: NO_LSN, tail: NO_LSN, recovery: false, configVersion: 1 };
+    const reported = { vdl: NO_LSN, tail: NO_LSN, recovery: false, configVersion: 1 };
     for (const node of members)
-      cluster.ask(node, 'append', { clusterId: TEST_CLUSTER, volume: VOLUME, pg, epoch, boxcar, ...told });
+      cluster.ask(node, 'append', {
+        clusterId: TEST_CLUSTER,
+        volume: VOLUME,
+        pg,
+        epoch,
+        boxcar,
+        ...reported,
+      });
   }
 }
 
@@ -143,8 +150,13 @@ describe('a manifest', () => {
       const tails = manifest.pgs.map(() => vdl);
       lately.push(vdl);
       const sealable = lately.length > LAG ? (lately.shift() as Lsn) : NO_LSN;
-      const term = { epoch: epoch(number), lal: 10_000_000, wallMicros: number * 1_000_000, rewindTo: null };
-      manifest = withOldRunsSealed(nextManifest(manifest, { vdl, tails, lastCommitTimeMicros: 0 }, term), {
+      const tenure = {
+        epoch: epoch(number),
+        lal: 10_000_000,
+        wallMicros: number * 1_000_000,
+        rewindTo: null,
+      };
+      manifest = withOldRunsSealed(nextManifest(manifest, { vdl, tails, lastCommitTimeMicros: 0 }, tenure), {
         retention,
         keptRuns: KEPT_RUNS,
         sealableLsn: () => sealable,
@@ -188,8 +200,8 @@ describe('a manifest', () => {
         number += 1;
         const vdl = toLsn(headRun(manifest.runs).firstLsn - 1);
         const found = { vdl, tails: first.tails.map(() => toLsn(first.vdl + 1)), lastCommitTimeMicros: 0 };
-        const term = { epoch: epoch(number), lal: 10_000_000, wallMicros: number, rewindTo: null };
-        manifest = nextManifest(manifest, found, term);
+        const tenure = { epoch: epoch(number), lal: 10_000_000, wallMicros: number, rewindTo: null };
+        manifest = nextManifest(manifest, found, tenure);
       }
     }
     const key = registerKey('manifest', VOLUME, placeOf(NAME));

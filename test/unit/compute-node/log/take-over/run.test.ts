@@ -77,13 +77,13 @@ describe('a cluster', () => {
     transport.crash(NODE_IDS[3]);
     const { cluster } = await join(transport);
     transport.bringBack(NODE_IDS[0]);
-    const told = async () =>
+    const reported = async () =>
       (await transport.clients.get(NODE_IDS[0])?.call('status', { clusterId: '' }, { timeoutMs: 500 }))
         ?.clusterId;
     const late = performance.now() + 4_000;
-    while ((await told()) === '' && performance.now() < late)
+    while ((await reported()) === '' && performance.now() < late)
       await new Promise((resolve) => setTimeout(resolve, 50));
-    expect(await told()).toBe(cluster.clusterId);
+    expect(await reported()).toBe(cluster.clusterId);
   });
 
   it('names the nodes that did not answer when there are too few', async () => {

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TakenOver } from '../../../../../compute-node/log/take-over/taken-over.ts';
 import type { TakeOverOutcome } from '../../../../../compute-node/log/take-over/take-over.ts';
-import type { NewTerm } from '../../../../../compute-node/cluster/manifests.ts';
+import type { NewEpoch } from '../../../../../compute-node/cluster/manifests.ts';
 import { compareEpochs } from '../../../../../src/log/epoch.ts';
 import { type NodeId, toLsn, toPgIndex, toRunId } from '../../../../../src/log/lsn.ts';
 import { decodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
@@ -53,7 +53,7 @@ class World {
     this.sim.runUntil(() => false, 60);
   }
 
-  attempt(timeoutMs = 400, rewindTo: NewTerm['rewindTo'] = null): TakeOverOutcome {
+  attempt(timeoutMs = 400, rewindTo: NewEpoch['rewindTo'] = null): TakeOverOutcome {
     this.#epochs += 1;
     return takeOverNow(this.sim, { epoch: epoch(this.#epochs), timeoutMs, rewindTo });
   }

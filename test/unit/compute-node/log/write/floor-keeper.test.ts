@@ -28,7 +28,7 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
   };
   const asked: number[] = [];
   let failure: TidemarkError | null = null;
-  let isTold = false;
+  let isReported = false;
   const registers: Pick<Registers, 'changeVolume'> = {
     changeVolume: async (_register, _volume, place, change) => {
       const next = change(encodeRetention(retention));
@@ -58,7 +58,7 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
     },
     onCommitted: () => {},
     onDropped: () => {
-      isTold = true;
+      isReported = true;
     },
   });
   /** So long after the opening. */
@@ -71,7 +71,7 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
     keeper,
     tick,
     asked,
-    isTold: () => isTold,
+    isTold: () => isReported,
     change: (next: Partial<RetentionValue>) => (retention = { ...retention, ...next }),
     fail: (error: TidemarkError | null) => (failure = error),
   };

@@ -59,9 +59,9 @@ describe('a read lease', () => {
       { ...grant(), pgs: [{ ...grant().pgs[0]!, verified: false }] },
       { ...grant(), pgs: [{ ...grant().pgs[0]!, pg: 1 as PgIndex }] },
     ];
-    for (const answer of poor) {
+    for (const response of poor) {
       const lease = leaseOf({ node: 0, sentAt: at(0) }, { node: 1, sentAt: at(0) });
-      lease.onGrant(NODES[2]!, { sequence: 9, sentAt: at(0) }, answer);
+      lease.onGrant(NODES[2]!, { sequence: 9, sentAt: at(0) }, response);
       expect(lease.isHeld(at(10))).toBe(false);
       expect(lease.confirmedSequence).toBe(0);
     }
@@ -125,14 +125,14 @@ describe('a read lease', () => {
 describe('a confirmation', () => {
   it('is the greatest sequence that three of the six have answered', () => {
     const lease = new ReadLease(EPOCH, () => SIX, TERM_MS);
-    const answer = (node: number, sequence: number) =>
+    const respond = (node: number, sequence: number) =>
       lease.onGrant(NODES[node]!, { sequence, sentAt: at(0) }, grant(false));
-    answer(0, 11);
-    answer(1, 12);
+    respond(0, 11);
+    respond(1, 12);
     expect(lease.confirmedSequence).toBe(0);
-    answer(2, 5);
+    respond(2, 5);
     expect(lease.confirmedSequence).toBe(5);
-    answer(3, 30);
+    respond(3, 30);
     expect(lease.confirmedSequence).toBe(11);
   });
 });

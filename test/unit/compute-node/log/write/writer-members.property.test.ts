@@ -1,19 +1,19 @@
 /** A writer's quorums while a PG's members change: see test/support/quorum-scenario.ts. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { LIVES, QuorumLife } from '../../../../support/quorum-scenario.ts';
+import { SCENARIOS, QuorumScenario } from '../../../../support/quorum-scenario.ts';
 import { HEAD_FIRST } from '../../../../support/writer-net.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 it('never covers a record that four of every member set do not hold, and every change ends', () => {
   let ended = 0;
   fc.assert(
-    fc.property(LIVES, (ops) => {
-      const life = new QuorumLife();
-      for (const next of ops) life.run(next);
-      life.settle();
-      expect(life.net.writer.vdl).toBeGreaterThanOrEqual(HEAD_FIRST - 1);
-      ended += life.ended;
+    fc.property(SCENARIOS, (ops) => {
+      const scenario = new QuorumScenario();
+      for (const next of ops) scenario.run(next);
+      scenario.settle();
+      expect(scenario.net.writer.vdl).toBeGreaterThanOrEqual(HEAD_FIRST - 1);
+      ended += scenario.ended;
     }),
     { numRuns: fullRuns(120) },
   );

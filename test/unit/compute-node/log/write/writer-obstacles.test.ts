@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { NodeLink } from '../../../../../compute-node/log/write/writer-lane.ts';
-import { quorumObstacle, roomObstacle } from '../../../../../compute-node/log/write/writer-obstacles.ts';
+import { quorumObstacle, freeSpaceObstacle } from '../../../../../compute-node/log/write/writer-obstacles.ts';
 import { GIB, MIB } from '../../../../../src/base/limits.ts';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import type { DiskSpace } from '../../../../../src/messages/status.ts';
@@ -12,7 +12,7 @@ const space = (path: string, freeMib: number, totalBytes = 100 * GIB): DiskSpace
   neededBytes: 384 * MIB,
 });
 const shortagesOf = (spaces: Readonly<Record<string, DiskSpace>>) =>
-  new Map(Object.entries(spaces).map(([node, said]) => [node as NodeId, said]));
+  new Map(Object.entries(spaces).map(([node, output]) => [node as NodeId, output]));
 
 describe('what keeps writes from getting on', () => {
   it('is the disk of each machine, by its path, with what is left and what is needed', () => {
@@ -21,7 +21,7 @@ describe('what keeps writes from getting on', () => {
       'az1-b': space('/data', 10),
       'az1-a': space('/data', 12),
     });
-    expect(roomObstacle(shortages, true)).toMatchObject({
+    expect(freeSpaceObstacle(shortages, true)).toMatchObject({
       code: 'DISK_FULL',
       why:
         'az2-a has 20.0 MiB left on the disk of /srv/tidemark, but 384.0 MiB are required; ' +
@@ -34,7 +34,7 @@ describe('what keeps writes from getting on', () => {
     const shortages = shortagesOf(
       Object.fromEntries(six.map((node) => [node, space(`/srv/nodes/${node}`, 9)])),
     );
-    expect(roomObstacle(shortages, true).why).toBe(
+    expect(freeSpaceObstacle(shortages, true).why).toBe(
       'az1-a, az1-b, az2-a, az2-b, az3-a and az3-b have 9.0 MiB left on the disk of /srv/nodes, but 384.0 MiB are required',
     );
   });

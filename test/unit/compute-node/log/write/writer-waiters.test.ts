@@ -69,16 +69,16 @@ describe('replies that wait for VDL', () => {
   });
 });
 
-type Answer = Partial<RegisterAcceptReply> | 'no answer';
+type Reply = Partial<RegisterAcceptReply> | 'no answer';
 
-function commitWith(answers: readonly Answer[]) {
+function commitWith(responses: readonly Reply[]) {
   const clients = new Map<NodeId, StorageNodeClient>();
   for (const [i, nodeId] of NODES.entries()) {
-    const answer = answers[i]!;
+    const response = responses[i]!;
     const call = () =>
-      answer === 'no answer'
+      response === 'no answer'
         ? Promise.reject(new TidemarkError('TIMEOUT', 'no answer'))
-        : Promise.resolve({ accepted: false, promisedBallot: EPOCH, refusal: null, ...answer });
+        : Promise.resolve({ accepted: false, promisedBallot: EPOCH, refusal: null, ...response });
     clients.set(nodeId, { nodeId, call: call as never, openStream: null as never, close: () => {} });
   }
   return commitManifest({
@@ -95,8 +95,8 @@ function commitWith(answers: readonly Answer[]) {
 }
 
 describe('proposing the next manifest', () => {
-  const yes: Answer = { accepted: true };
-  const newer: Answer = { promisedBallot: NEWER_EPOCH };
+  const yes: Reply = { accepted: true };
+  const newer: Reply = { promisedBallot: NEWER_EPOCH };
 
   it('is committed by four acceptances, not by three', async () => {
     expect(await commitWith([yes, yes, yes, yes, 'no answer', newer])).toEqual({ kind: 'committed' });
@@ -108,12 +108,12 @@ describe('proposing the next manifest', () => {
       kind: 'refused',
       promised: NEWER_EPOCH,
     });
-    const no: Answer = { promisedBallot: OLD_EPOCH };
+    const no: Reply = { promisedBallot: OLD_EPOCH };
     expect(await commitWith([newer, newer, no, no, no, 'no answer'])).toEqual({ kind: 'failed' });
   });
 
   it('does not take a refusal that knows nothing of epochs for a proof', async () => {
-    const broken: Answer = {
+    const broken: Reply = {
       refusal: { code: 'QUARANTINED', message: '', promised: null },
       promisedBallot: NEWER_EPOCH,
     };

@@ -141,7 +141,7 @@ function crowd(net: WriterNet, twin: DumbTwin): void {
     run(net, twin, { kind: 'commit', pages: [1], inLine: 30 });
     run(net, twin, { kind: 'pass', ms: i === 0 ? 1 : 9 });
     run(net, twin, { kind: 'hurry' });
-    for (const nodeId of NODES) while (net.node(nodeId).takeOne()) answer(net, twin, nodeId);
+    for (const nodeId of NODES) while (net.node(nodeId).takeOne()) respond(net, twin, nodeId);
   }
 }
 
@@ -161,7 +161,7 @@ function run(net: WriterNet, twin: DumbTwin, op: Op): void {
       net.node(NODES[op.node]!).takeOne();
       return;
     case 'answer':
-      answer(net, twin, NODES[op.node]!);
+      respond(net, twin, NODES[op.node]!);
       return;
     case 'install': {
       const target = net.node(NODES[op.node]!);
@@ -211,7 +211,7 @@ function run(net: WriterNet, twin: DumbTwin, op: Op): void {
   }
 }
 
-function answer(net: WriterNet, twin: DumbTwin, nodeId: NodeId): boolean {
+function respond(net: WriterNet, twin: DumbTwin, nodeId: NodeId): boolean {
   const reply = net.node(nodeId).outbox[0];
   if (reply !== undefined) twin.heard(reply.pg, nodeId, reply.incarnation, reply.scl);
   return net.answer(nodeId);
@@ -252,8 +252,8 @@ function heal(net: WriterNet, twin: DumbTwin): void {
     run(net, twin, { kind: 'grow' });
     for (const [i, nodeId] of NODES.entries()) {
       run(net, twin, { kind: 'install', node: i });
-      while (net.node(nodeId).takeOne()) answer(net, twin, nodeId);
-      while (answer(net, twin, nodeId));
+      while (net.node(nodeId).takeOne()) respond(net, twin, nodeId);
+      while (respond(net, twin, nodeId));
       for (const other of NODES) gossip(net, other, nodeId);
       heartbeat(net, twin, nodeId);
     }

@@ -80,15 +80,15 @@ describe('giving LSNs', () => {
 
 describe('room on the disks', () => {
   const shortage = { path: '/data', freeBytes: 5, totalBytes: 100, neededBytes: 10 };
-  const say = (net: WriterNet, node: NodeId, said: typeof shortage | null): void =>
-    void net.step({ kind: 'node-space', node, shortage: said });
+  const print = (net: WriterNet, node: NodeId, output: typeof shortage | null): void =>
+    void net.step({ kind: 'node-space', node, shortage: output });
 
   it('ends the taking of MTRs as soon as three of six have none, and begins it again by itself', () => {
     const net = new WriterNet();
     net.upAll();
-    for (const node of [a, b]) say(net, node, shortage);
+    for (const node of [a, b]) print(net, node, shortage);
     expect(net.writer.isWritable).toBe(true);
-    say(net, c, shortage);
+    print(net, c, shortage);
     expect(net.writer.isWritable).toBe(false);
     expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isLasting: false });
     for (let i = 0; i < 100; i++) net.tick();
@@ -97,7 +97,7 @@ describe('room on the disks', () => {
     const cpl = net.commit(1);
     net.deliverAll();
     expect(net.writer.vdl).toBe(cpl);
-    say(net, c, null);
+    print(net, c, null);
     expect(net.writer.isWritable).toBe(true);
     expect(net.writer.obstacle).toMatchObject({ isLasting: false });
   });
@@ -105,7 +105,7 @@ describe('room on the disks', () => {
   it('is not known of a node that is gone', () => {
     const net = new WriterNet();
     net.upAll();
-    for (const node of [a, b, c]) say(net, node, shortage);
+    for (const node of [a, b, c]) print(net, node, shortage);
     net.down(c);
     net.tick();
     expect(net.writer.isWritable).toBe(true);
@@ -350,11 +350,11 @@ describe('a higher epoch', () => {
         }),
       (net) => net.step({ kind: 'manifest-refused', promised: NEWER_EPOCH }),
     ];
-    for (const tell of tellers) {
+    for (const notify of tellers) {
       const net = new WriterNet();
       net.upAll();
       net.commit(1);
-      tell(net);
+      notify(net);
       expect(net.deposed).toEqual(NEWER_EPOCH);
       expect(net.writer.isWritable).toBe(false);
       expect(() => net.submit(1)).toThrow(expect.objectContaining({ code: 'DEPOSED' }));

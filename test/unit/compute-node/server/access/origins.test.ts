@@ -10,14 +10,14 @@ import type { SessionError } from '../../../../../compute-node/session/errors.ts
 const RULES: OriginRules = { hasToken: false, host: '127.0.0.1', advertiseUrl: null, allowed: [] };
 const HERE = '127.0.0.1:8080';
 
-interface Asked {
+interface Requested {
   readonly host?: string;
   readonly origin?: string;
   readonly upgrade?: string;
   readonly 'sec-fetch-site'?: string;
 }
 
-function verdicts(rules: Partial<OriginRules>, headers: Asked, method = 'GET'): string {
+function verdicts(rules: Partial<OriginRules>, headers: Requested, method = 'GET'): string {
   const origins = new Origins({ ...RULES, ...rules });
   const request = { method, headers } as IncomingMessage;
   const verdict = (check: () => void): string => {
@@ -81,7 +81,7 @@ describe('without a token', () => {
   });
 
   it('gives advice that can be followed', () => {
-    const advice = (headers: Asked): string => {
+    const advice = (headers: Requested): string => {
       try {
         new Origins(RULES).checkVolumeRequest({ method: 'GET', headers } as IncomingMessage);
       } catch (error) {

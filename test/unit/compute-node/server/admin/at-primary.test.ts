@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { describe, expect, it, vi } from 'vitest';
 import { VolumeHeld } from '../../../../../compute-node/cluster/io/primary-survey.ts';
-import { atHolder } from '../../../../../compute-node/server/admin/at-primary.ts';
+import { atPrimary } from '../../../../../compute-node/server/admin/at-primary.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 
 const moved = new TidemarkError('DEPOSED', 'the volume has moved');
@@ -10,7 +10,7 @@ function exchange({ headersSent = false, readableDidRead = false } = {}) {
   return {
     request: { method: 'GET', readableDidRead } as IncomingMessage,
     response: { headersSent } as ServerResponse,
-    passOn: vi.fn(async () => undefined),
+    proxy: vi.fn(async () => undefined),
   };
 }
 
@@ -21,10 +21,10 @@ describe('an administration request that meets a failover', () => {
       .mockRejectedValueOnce(moved)
       .mockRejectedValueOnce(new TidemarkError('VOLUME_HELD', 'reported by the target of a failover'))
       .mockRejectedValueOnce(new VolumeHeld('main', { computeId: 'two~1', url: 'http://two', ageMs: 0 }));
-    const asked = exchange();
-    await atHolder(asked, null, work);
-    expect(asked.passOn).toHaveBeenCalledExactlyOnceWith(
-      { life: 'two~1', url: 'http://two' },
+    const requested = exchange();
+    await atPrimary(requested, null, work);
+    expect(requested.proxy).toHaveBeenCalledExactlyOnceWith(
+      { incarnation: 'two~1', url: 'http://two' },
       new Uint8Array(),
     );
   });
@@ -35,7 +35,7 @@ describe('an administration request that meets a failover', () => {
     ['it may have committed', {}, new TidemarkError('OUTCOME_UNKNOWN', 'unknown', { cause: moved })],
   ])('fails if %s', async (_, state, error) => {
     const work = vi.fn(() => Promise.reject(error));
-    await expect(atHolder(exchange(state), null, work)).rejects.toBe(error);
+    await expect(atPrimary(exchange(state), null, work)).rejects.toBe(error);
     expect(work).toHaveBeenCalledOnce();
   });
 });

@@ -6,10 +6,10 @@ import { adminHandler } from '../../../../../compute-node/server/admin/handler.t
 import { readJson } from '../../../../../compute-node/server/admin/http.ts';
 import type { ImportFile } from '../../../../../compute-node/engine/api.ts';
 import type { ComputeNode } from '../../../../../compute-node/node.ts';
-import { httpHolderAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
+import { httpPrimaryAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
-import { parseMoment } from '../../../../../src/timeline/point-in-time.ts';
-import { OperationsUnderWay } from '../../../../../compute-node/operations/running-operations.ts';
+import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
+import { RunningOperations } from '../../../../../compute-node/operations/running-operations.ts';
 import { nodeClock } from '../../../../../src/adapters/clock.ts';
 import { startTestServer } from '../../../../support/hrana-server.ts';
 import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
@@ -36,9 +36,9 @@ it('tells a client that its body is too large once it has sent all of it', async
   const body = Buffer.alloc(20_000_000, ' ');
   socket.write(`POST /-/volumes HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`);
   await new Promise((resolve) => socket.write(body, resolve));
-  const answer = String(await new Promise((resolve) => socket.once('data', resolve)));
-  expect(answer).toContain('HTTP/1.1 413');
-  expect(answer).toContain('TOO_LARGE');
+  const response = String(await new Promise((resolve) => socket.once('data', resolve)));
+  expect(response).toContain('HTTP/1.1 413');
+  expect(response).toContain('TOO_LARGE');
   socket.destroy();
   await server.close();
 });
@@ -47,10 +47,10 @@ it('says in JSON what is wrong with a request that is none', async () => {
   const server = await startTestServer();
   const socket = connect(server.server.port, '127.0.0.1');
   socket.write('\x16\x03\x01garbage\r\n\r\n');
-  let answer = '';
-  for await (const chunk of socket) answer += chunk;
-  expect(answer).toContain('HTTP/1.1 400');
-  expect(JSON.parse(answer.slice(answer.indexOf('\r\n\r\n')))).toMatchObject({ code: 'BAD_REQUEST' });
+  let response = '';
+  for await (const chunk of socket) response += chunk;
+  expect(response).toContain('HTTP/1.1 400');
+  expect(JSON.parse(response.slice(response.indexOf('\r\n\r\n')))).toMatchObject({ code: 'BAD_REQUEST' });
   await server.close();
 });
 
@@ -58,8 +58,8 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
   const received: number[] = [];
   const node = {
     volumes: async () => [],
-    filler: { isPossible: false },
-    underWay: new OperationsUnderWay(nodeClock, 'test'),
+    bulkLoader: { isPossible: false },
+    underWay: new RunningOperations(nodeClock, 'test'),
     ensureVolume: async () => {},
     openImport: async ({ scratch }: ImportFile) => {
       received.push(scratch?.sizeBytes ?? 0);
@@ -71,18 +71,18 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
   const server = await startTestServer({ admin, hranaLimits: { receiveRequestMs: 100 } });
   const send = async (head: string): Promise<string> => {
     const socket = connect(server.server.port, '127.0.0.1');
-    let answer = '';
+    let response = '';
     socket.on('data', (chunk) => {
-      answer += chunk;
+      response += chunk;
     });
     socket.write(`${head} HTTP/1.1\r\nhost: x\r\nconnection: close\r\ncontent-length: 8\r\n\r\n`);
-    for (let i = 0; i < 8 && answer === ''; i++) {
+    for (let i = 0; i < 8 && response === ''; i++) {
       socket.write('1');
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    await expect.poll(() => answer).not.toBe('');
+    await expect.poll(() => response).not.toBe('');
     socket.destroy();
-    return answer;
+    return response;
   };
   expect(await send('PUT /-/volumes/main/database')).toContain('HTTP/1.1 200');
   expect(received).toEqual([8]);
@@ -101,26 +101,25 @@ it('makes no volume for a file that it refuses, and calls the file as its sender
     },
   };
   const server = await startTestServer({ admin: adminHandler(node as unknown as ComputeNode, identity) });
-  const answer = await fetch(`${server.url}/-/volumes/new/database?file=my%20phone.db`, {
+  const response = await fetch(`${server.url}/-/volumes/new/database?file=my%20phone.db`, {
     method: 'PUT',
     body: 'x',
   });
-  expect(answer.ok).toBe(false);
-  expect(await answer.json()).toMatchObject({ message: 'my phone.db cannot be used here' });
+  expect(response.ok).toBe(false);
+  expect(await response.json()).toMatchObject({ message: 'my phone.db cannot be used here' });
   expect(made).toEqual([]);
   await server.close();
 });
 
 it('does not answer for another compute node whose address leads here', async () => {
   const server = await startTestServer({
-    admin: adminHandler({ life: 'c1', timelines: {} } as ComputeNode, identity),
+    admin: adminHandler({ incarnation: 'c1', timelines: {} } as ComputeNode, identity),
   });
-  const asked = httpHolderAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) }).backtrack(
-    { computeId: 'c2', url: server.url, ageMs: 0 },
-    'main',
-    parseMoment('-5m'),
-  );
-  await expect(asked).rejects.toMatchObject({
+  const requested = httpPrimaryAccess({
+    headersFor: async () => ({}),
+    agents: new PeerAgents(null),
+  }).backtrack({ computeId: 'c2', url: server.url, ageMs: 0 }, 'main', parsePointInTime('-5m'));
+  await expect(requested).rejects.toMatchObject({
     code: 'UNAVAILABLE',
     message: expect.stringMatching(/expected compute node c2 at .+, but reached compute node c1/),
     nextStep: expect.stringContaining('--advertise-url'),

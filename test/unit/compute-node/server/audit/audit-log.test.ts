@@ -180,25 +180,25 @@ describe('of a server', () => {
       yield { pages: 1 };
       throw new TidemarkError('NO_QUORUM', 'too few');
     }
-    const holder = await startTestServer({
-      member: { life: 'holder', secret },
+    const primary = await startTestServer({
+      member: { incarnation: 'holder', secret },
       audit: log,
       admin: ({ url }, response) => {
         if (url === '/-/merge') throw new TidemarkError('MERGE_CONFLICT', 'both changed it');
         return url === '/-/diff' ? sendLines(response, failsLate()) : sendJson(response, 200, {});
       },
     });
-    const to = { life: 'holder', url: holder.url };
+    const to = { incarnation: 'holder', url: primary.url };
     server = await startTestServer({
-      member: { life: 'entry', secret },
+      member: { incarnation: 'entry', secret },
       audit: log,
-      admin: (_request, _response, passOn) => passOn?.(to, new Uint8Array()),
+      admin: (_request, _response, proxy) => proxy?.(to, new Uint8Array()),
     });
     for (const route of ['merge', 'diff', 'clones'])
       await (await fetch(`${server.url}/-/${route}`, { method: 'POST' })).text();
     await once(new WebSocket(server.wsUrl, { origin: 'https://elsewhere.example' }), 'error');
     for (const seal of [peerHeaders(secret, 'holder'), {}]) {
-      const socket = new WebSocket(holder.wsUrl, { headers: { ...seal, [CLIENT_ADDRESS]: '192.0.2.7' } });
+      const socket = new WebSocket(primary.wsUrl, { headers: { ...seal, [CLIENT_ADDRESS]: '192.0.2.7' } });
       await once(socket, 'open');
       for (const message of [
         { type: 'hello', jwt: null },
@@ -214,7 +214,7 @@ describe('of a server', () => {
       }
       socket.close();
     }
-    await Promise.all([server.close(), holder.close()]);
+    await Promise.all([server.close(), primary.close()]);
     await log.close();
     expect((await linesOf()).map((line) => `${line.from} ${line.act} ${line.outcome}`)).toEqual([
       '127.0.0.1 POST /-/merge MERGE_CONFLICT',

@@ -65,7 +65,7 @@ describe('routes', () => {
 });
 
 describe('Batons', () => {
-  const member = { life: 'compute-1~00000001', url: 'http://one:8080', secret: 'secret' };
+  const member = { incarnation: 'compute-1~00000001', url: 'http://one:8080', secret: 'secret' };
   const batons = new Batons(member);
   const claim = { stream: 2n ** 64n - 1n, turn: 5n, isReplaceable: true };
 
@@ -74,9 +74,9 @@ describe('Batons', () => {
   });
 
   it('name the compute node that has the stream, to every other one of the cluster', () => {
-    const other = new Batons({ ...member, life: 'compute-2~00000001', url: 'http://two:8080' });
-    const { life, url } = member;
-    expect(other.read(batons.write(claim, ''), '')).toEqual({ ...claim, elsewhere: { life, url } });
+    const other = new Batons({ ...member, incarnation: 'compute-2~00000001', url: 'http://two:8080' });
+    const { incarnation, url } = member;
+    expect(other.read(batons.write(claim, ''), '')).toEqual({ ...claim, elsewhere: { incarnation, url } });
   });
 
   it('are of no use to anybody else', () => {

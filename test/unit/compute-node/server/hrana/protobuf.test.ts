@@ -110,12 +110,12 @@ describe('requests in Protobuf', () => {
         const steps = plain(decodeBatch(given, context));
         const body = PROTOBUF_ENCODING.readCursorRequest(cursorBytes({ baton: null, batch: given }));
         expect(plain(decodeBatch(body.batch, context))).toEqual(steps);
-        const ask = (asked: object) =>
+        const request = (requested: object) =>
           PROTOBUF_ENCODING.readMessage(
-            clientMessageBytes({ type: 'request', request_id: 0, request: asked }),
+            clientMessageBytes({ type: 'request', request_id: 0, request: requested }),
           ).request as JsonObject;
         const opening = { type: 'open_cursor', stream_id: streamId, cursor_id: cursorId, batch: given };
-        const { batch: read, ...rest } = ask(opening);
+        const { batch: read, ...rest } = request(opening);
         expect({ ...rest, steps: plain(decodeBatch(read, context)) }).toEqual({
           type: 'open_cursor',
           stream_id: streamId,
@@ -123,7 +123,7 @@ describe('requests in Protobuf', () => {
           steps,
         });
         const fetching = { type: 'fetch_cursor', cursor_id: cursorId, max_count: count };
-        expect(ask(fetching)).toEqual(fetching);
+        expect(request(fetching)).toEqual(fetching);
       }),
     );
   });

@@ -4,12 +4,15 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import type { ProgramResult, RunOptions, Step } from '../../../../../compute-node/engine/api.ts';
+import type { BatchResult, RunOptions, Step } from '../../../../../compute-node/engine/api.ts';
 import { outcomeUnknown } from '../../../../../compute-node/engine/outcome.ts';
 import type { Peer } from '../../../../../compute-node/peers/messages.ts';
 import { NotBegun } from '../../../../../compute-node/peers/remote-connection.ts';
-import type { FollowedVolume } from '../../../../../compute-node/volumes/routing/read-replicas.ts';
-import type { HolderConnection, VolumePlaces } from '../../../../../compute-node/volumes/routing/locator.ts';
+import type { ReadReplica } from '../../../../../compute-node/volumes/routing/read-replicas.ts';
+import type {
+  PrimaryConnection,
+  VolumeLocator,
+} from '../../../../../compute-node/volumes/routing/locator.ts';
 import { RoutedConnection } from '../../../../../compute-node/volumes/routing/routed-connection.ts';
 import { isTidemarkError, TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn } from '../../../../../src/log/lsn.ts';
@@ -22,7 +25,7 @@ const FATES: readonly Fate[] = ['done', 'done', 'refused', 'deposed', 'lost befo
 const GONE = new TidemarkError('UNAVAILABLE', 'the compute node that holds the volume is gone');
 
 /** Each value that was written, by its place in the log. */
-class Volume implements Pick<VolumePlaces, 'connect' | 'hasMoved' | 'rest' | 'follower'> {
+class Volume implements Pick<VolumeLocator, 'connect' | 'hasMoved' | 'rest' | 'replica'> {
   readonly written: string[] = [];
   readonly fates: Fate[];
   /** So many of the newest are not at the follower yet; null: there is none. */
@@ -33,14 +36,14 @@ class Volume implements Pick<VolumePlaces, 'connect' | 'hasMoved' | 'rest' | 'fo
     this.fates = [...fates];
   }
 
-  async connect(): Promise<HolderConnection> {
+  async connect(): Promise<PrimaryConnection> {
     const connection = {
       isAutocommit: true,
       hasEnded: false,
       hasState: false,
       holdsWriterLock: false,
       holdsUpWriters: false,
-      run: async ([step]: readonly Step[], { onEvent }: RunOptions): Promise<ProgramResult> => {
+      run: async ([step]: readonly Step[], { onEvent }: RunOptions): Promise<BatchResult> => {
         const { sql } = (step as Step).statement;
         const fate = connection.hasEnded ? 'refused' : (this.fates.shift() ?? 'done');
         if (fate !== 'done') connection.hasEnded = true;
@@ -49,49 +52,49 @@ class Volume implements Pick<VolumePlaces, 'connect' | 'hasMoved' | 'rest' | 'fo
         const isWrite = sql.startsWith('INSERT');
         if (isWrite && fate !== 'lost before') this.written.push(sql);
         if (fate !== 'done') throw isWrite ? outcomeUnknown(GONE) : GONE;
-        return this.#answer(this.written.length, onEvent);
+        return this.#respond(this.written.length, onEvent);
       },
       close: async () => undefined,
       renew: () => undefined,
       interrupt: () => undefined,
     };
-    return { connection: connection as unknown as HolderConnection['connection'], isHere: false };
+    return { connection: connection as unknown as PrimaryConnection['connection'], isHere: false };
   }
 
   hasMoved(): void {}
 
   async rest(): Promise<void> {}
 
-  follower(): FollowedVolume | null {
+  replica(): ReadReplica | null {
     const { lag } = this;
     if (lag === null) return null;
     const at = Math.max(0, this.written.length - lag);
     const connection = {
-      run: async (_: readonly Step[], { onEvent }: RunOptions) => this.#answer(at, onEvent),
+      run: async (_: readonly Step[], { onEvent }: RunOptions) => this.#respond(at, onEvent),
       close: async () => undefined,
     };
     return {
       log: { reaches: async (lsn: Lsn) => lsn <= at },
-      askRecent: async () => this.written.length,
+      requestRecent: async () => this.written.length,
       connect: async () => connection,
-    } as unknown as FollowedVolume;
+    } as unknown as ReadReplica;
   }
 
-  async #answer(lsn: number, onEvent: RunOptions['onEvent']): Promise<ProgramResult> {
+  async #respond(lsn: number, onEvent: RunOptions['onEvent']): Promise<BatchResult> {
     await onEvent({ kind: 'rows', rows: [[BigInt(lsn)]] });
     return { lsn: lsn as Lsn, isAutocommit: true };
   }
 }
 
 function open(volume: Volume): Promise<RoutedConnection> {
-  return RoutedConnection.open(volume as unknown as VolumePlaces, new ManualClock(), 'app');
+  return RoutedConnection.open(volume as unknown as VolumeLocator, new ManualClock(), 'app');
 }
 
 function steps(sql: string): readonly Step[] {
   return [{ statement: { sql, args: [], namedArgs: [], wantRows: true }, condition: null }];
 }
 
-const NOBODY = (): void => undefined;
+const NO_LISTENER_CODES = (): void => undefined;
 
 describe('a connection to a volume that changes hands', () => {
   it('does each write once, or tells what is known of it', async () => {
@@ -101,12 +104,14 @@ describe('a connection to a volume that changes hands', () => {
         const connection = await open(volume);
         for (let i = 0; i < 8; i += 1) {
           const sql = `INSERT ${i}`;
-          const told = await connection.run(steps(sql), { consistency: 'strong', onEvent: NOBODY }).then(
-            () => 'done',
-            (error: unknown) => (isTidemarkError(error, 'OUTCOME_UNKNOWN') ? 'unknown' : 'failed'),
-          );
+          const reported = await connection
+            .run(steps(sql), { consistency: 'strong', onEvent: NO_LISTENER_CODES })
+            .then(
+              () => 'done',
+              (error: unknown) => (isTidemarkError(error, 'OUTCOME_UNKNOWN') ? 'unknown' : 'failed'),
+            );
           const times = volume.written.filter((each) => each === sql).length;
-          expect([told, times]).toBeOneOf([
+          expect([reported, times]).toBeOneOf([
             ['done', 1],
             ['failed', 0],
             ['unknown', 0],
@@ -141,7 +146,7 @@ describe('a connection to a volume that changes hands', () => {
         let seen = 0;
         for (const { sql, lag, consistency } of acts) {
           volume.lag = lag;
-          const { lsn } = await connection.run(steps(sql), { consistency, onEvent: NOBODY });
+          const { lsn } = await connection.run(steps(sql), { consistency, onEvent: NO_LISTENER_CODES });
           expect(lsn).toBeGreaterThanOrEqual(consistency === 'strong' ? volume.written.length : seen);
           seen = lsn;
         }
@@ -161,8 +166,8 @@ describe('a connection to a volume that changes hands', () => {
         closed += 1;
       },
     };
-    volume.follower = () =>
-      ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+    volume.replica = () =>
+      ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as ReadReplica;
     const given: unknown[] = [];
     const batch = ['BEGIN TRANSACTION READONLY', 'SELECT 1', 'COMMIT'].flatMap(steps);
     await (await open(volume)).run(batch, {
@@ -184,7 +189,10 @@ describe('a connection to a volume that changes hands', () => {
     const routed = await open(volume);
     await routed.runScript('INSERT 1', { consistency: 'strong' });
     volume.lag = 1;
-    const { lsn } = await routed.run(steps('SELECT 1'), { consistency: 'snapshot', onEvent: NOBODY });
+    const { lsn } = await routed.run(steps('SELECT 1'), {
+      consistency: 'snapshot',
+      onEvent: NO_LISTENER_CODES,
+    });
     expect(lsn).toBe(1);
   });
 });
@@ -202,7 +210,7 @@ describe('hints about the next primary', () => {
         refusals += 1;
         throw refusals > 10 ? new Error('the request goes in circles') : new NotBegun(GONE, outdated);
       },
-    } as unknown as HolderConnection['connection'];
+    } as unknown as PrimaryConnection['connection'];
     const places = {
       connect: async () => (hint === null ? volume.connect() : { connection: refusing, isHere: false }),
       hasMoved: (_name: string, next: Peer | null) => {
@@ -210,8 +218,8 @@ describe('hints about the next primary', () => {
       },
       rest: async () => undefined,
     };
-    const routed = await RoutedConnection.open(places as unknown as VolumePlaces, new ManualClock(), 'app');
-    await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NOBODY });
+    const routed = await RoutedConnection.open(places as unknown as VolumeLocator, new ManualClock(), 'app');
+    await routed.run(steps('INSERT 1'), { consistency: 'strong', onEvent: NO_LISTENER_CODES });
     expect([refusals, volume.written]).toEqual([2, ['INSERT 1']]);
   });
 });
@@ -226,12 +234,12 @@ describe.each(['read replica', 'primary'])('a read that the %s gives up after it
         await onEvent({ kind: 'rows', rows: [['first attempt']] });
         throw new TidemarkError('DEPOSED', 'the volume has moved');
       },
-    } as unknown as HolderConnection['connection'];
+    } as unknown as PrimaryConnection['connection'];
     if (place === 'primary') {
       vi.spyOn(volume, 'connect').mockResolvedValueOnce({ connection: failing, isHere: true });
     } else {
-      volume.follower = () =>
-        ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as FollowedVolume;
+      volume.replica = () =>
+        ({ log: { reaches: async () => true }, connect: async () => failing }) as unknown as ReadReplica;
     }
     return open(volume);
   }
@@ -251,7 +259,7 @@ describe.each(['read replica', 'primary'])('a read that the %s gives up after it
   it('fails if they were sent', async () => {
     const running = (await interrupted()).run(steps('SELECT 1'), {
       consistency: 'snapshot',
-      onEvent: NOBODY,
+      onEvent: NO_LISTENER_CODES,
     });
     await expect(running).rejects.toMatchObject({ code: 'DEPOSED' });
   });

@@ -5,13 +5,13 @@
 import { describe, expect, it } from 'vitest';
 import { Backtracks } from '../../../../../compute-node/volumes/timelines/backtrack.ts';
 import type { TimelineContext } from '../../../../../compute-node/volumes/timelines/context.ts';
-import type { MomentResolver } from '../../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
+import type { PointInTimeResolver } from '../../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
 import { nodeRandom } from '../../../../../src/adapters/random.ts';
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import type { Lsn, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../../src/register/codec.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
-import type { Moment } from '../../../../../src/timeline/point-in-time.ts';
+import type { PointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import type { Run } from '../../../../../src/log/run.ts';
 import { silentLogger } from '../../../../../src/adapters/logger.ts';
 import { manifestOf } from '../../../../support/takeover-fixtures.ts';
@@ -58,8 +58,8 @@ function setUp(fields: Partial<RetentionValue> = {}) {
     directory: { registers },
     random: nodeRandom,
     logger: silentLogger,
-    holders: {
-      backtrack: async ({ url }: { url: string }, name: string, to: Moment) => {
+    primaries: {
+      backtrack: async ({ url }: { url: string }, name: string, to: PointInTime) => {
         asked.push(`${url} ${name} ${JSON.stringify(to)}`);
         return { name, undo: 'lsn:1000' };
       },
@@ -82,7 +82,7 @@ function setUp(fields: Partial<RetentionValue> = {}) {
   const named = { name: 'main', volume: VOLUME, registerMembers: [], registerGeneration: 0 };
   const resolver = {
     resolve: async () => ({ named, manifest: manifestOf([RUN]), point: POINT, committedAtMicros: 5 }),
-  } as unknown as MomentResolver;
+  } as unknown as PointInTimeResolver;
   const backtracks = new Backtracks(context, resolver);
   return {
     backtrack: () => backtracks.backtrack('main', { kind: 'lsn', lsn: POINT.lsn }),

@@ -5,7 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TimelineContext } from '../../../../../compute-node/volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../../../../../compute-node/volumes/timelines/point-in-time-resolver.ts';
-import { OpenedPasts } from '../../../../../compute-node/volumes/timelines/open-points-in-time.ts';
+import { OpenPointsInTime } from '../../../../../compute-node/volumes/timelines/open-points-in-time.ts';
 import { OpenVolumes, type OpenVolumesOptions } from '../../../../../compute-node/volumes/open.ts';
 import type { OpenedVolume } from '../../../../../compute-node/volumes/registry.ts';
 import { originManifest } from '../../../../../compute-node/cluster/manifests.ts';
@@ -20,18 +20,18 @@ const MINUTE_MS = 60_000;
 
 function opened() {
   const clock = new ManualClock();
-  const told: string[] = [];
-  let tellAll = (): void => {};
+  const reported: string[] = [];
+  let reportAll = (): void => {};
   let term: string | null = 'first term';
   const timers: Pick<Timers, 'every'> = {
     every: (_intervalMs, run) => {
-      tellAll = run;
+      reportAll = run;
       return { cancel: () => {} };
     },
   };
   const past = {
-    holdReadPoint: (_holder: string, lsn: Lsn, forMs: number) =>
-      told.push(`${term}: ${lsn} for ${Math.round(forMs / MINUTE_MS)} min`),
+    holdReadPoint: (_primary: string, lsn: Lsn, forMs: number) =>
+      reported.push(`${term}: ${lsn} for ${Math.round(forMs / MINUTE_MS)} min`),
   };
   const engine = { status: () => ({ connections: 0, transfers: 0 }), close: async () => {} };
   const volumes = new OpenVolumes({
@@ -60,16 +60,16 @@ function opened() {
     manifest: { ...manifest, runs: [{ ...manifest.runs[0]!, lastLsn: null }] },
     requiredScls: [5 as Lsn],
   } as unknown as ResolvedPoint;
-  const pasts = new OpenedPasts(context);
+  const pointsInTime = new OpenPointsInTime(context);
   return {
     clock,
-    open: () => pasts.open(resolved),
+    open: () => pointsInTime.open(resolved),
     volumes,
     takeTold: async () => {
       await new Promise((resolve) => setImmediate(resolve));
-      return told.splice(0);
+      return reported.splice(0);
     },
-    tellAll: () => tellAll(),
+    tellAll: () => reportAll(),
     begin: (next: string | null) => {
       term = next;
     },
@@ -78,36 +78,36 @@ function opened() {
 
 describe('an open moment', () => {
   it('is told to the writer before it is read, again to a new term, and once more at its end', async () => {
-    const moments = opened();
-    const { release } = await moments.open();
-    expect(await moments.takeTold()).toEqual(['first term: 5 for 15 min']);
-    moments.begin(null);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual([]);
-    moments.begin('second term');
-    moments.clock.advance(5 * MINUTE_MS);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual(['second term: 5 for 10 min']);
+    const pointsInTime = opened();
+    const { release } = await pointsInTime.open();
+    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for 15 min']);
+    pointsInTime.begin(null);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual([]);
+    pointsInTime.begin('second term');
+    pointsInTime.clock.advance(5 * MINUTE_MS);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual(['second term: 5 for 10 min']);
     release();
-    await moments.volumes.endPasts(VOLUME, new TidemarkError('VOLUME_DROPPED', 'it was dropped'));
-    expect((await moments.takeTold())[0]).toMatch(/^second term: 5 for -/);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual([]);
+    await pointsInTime.volumes.endPointsInTime(VOLUME, new TidemarkError('VOLUME_DROPPED', 'it was dropped'));
+    expect((await pointsInTime.takeTold())[0]).toMatch(/^second term: 5 for -/);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual([]);
   });
 
   it('holds the floor from each use anew, and no longer', async () => {
-    const moments = opened();
-    await moments.open();
-    moments.clock.advance(14 * MINUTE_MS);
-    await moments.open();
-    await moments.takeTold();
-    moments.clock.advance(14 * MINUTE_MS);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual(['first term: 5 for 1 min']);
-    moments.clock.advance(2 * MINUTE_MS);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual(['first term: 5 for -1 min']);
-    moments.tellAll();
-    expect(await moments.takeTold()).toEqual([]);
+    const pointsInTime = opened();
+    await pointsInTime.open();
+    pointsInTime.clock.advance(14 * MINUTE_MS);
+    await pointsInTime.open();
+    await pointsInTime.takeTold();
+    pointsInTime.clock.advance(14 * MINUTE_MS);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for 1 min']);
+    pointsInTime.clock.advance(2 * MINUTE_MS);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for -1 min']);
+    pointsInTime.tellAll();
+    expect(await pointsInTime.takeTold()).toEqual([]);
   });
 });

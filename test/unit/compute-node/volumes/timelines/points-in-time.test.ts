@@ -6,8 +6,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
 import { StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
 import type { Engine } from '../../../../../compute-node/engine/api.ts';
-import type { OpenedMoment } from '../../../../../compute-node/volumes/timelines/api.ts';
-import { httpHolderAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
+import type { OpenedPointInTime } from '../../../../../compute-node/volumes/timelines/api.ts';
+import { httpPrimaryAccess } from '../../../../../compute-node/volumes/timelines/primary-access.ts';
 import { TimelinesOnNode } from '../../../../../compute-node/volumes/timelines/timelines.ts';
 import { OpenVolumes } from '../../../../../compute-node/volumes/open.ts';
 import type { OpenedVolume } from '../../../../../compute-node/volumes/registry.ts';
@@ -22,7 +22,7 @@ import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import { decodeRetention, encodeRetention } from '../../../../../src/register/codec.ts';
 import { placeOf } from '../../../../../src/register/place.ts';
 import type { RetentionValue } from '../../../../../src/register/values.ts';
-import { parseMoment } from '../../../../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../../../../src/timeline/point-in-time.ts';
 import { TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
 import { PeerAgents } from '../../../../../src/adapters/tls/agents.ts';
@@ -99,15 +99,15 @@ class TestNode extends OpenVolumes {
         whenReady: async () => {},
         open: async (log) => engineOver(await log),
         openPast: async (log) => engineOver(log),
-        openFollowed: async (log) => engineOver(log),
+        openReplica: async (log) => engineOver(log),
       },
       commitTimeoutMs: 10_000,
       maxOpenVolumes: 20,
       crc32: nodeCrc32,
     });
     this.#links = links;
-    const holders = httpHolderAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) });
-    this.timelines = new TimelinesOnNode({ ...common, directory, volumes: this, holders, clients, links });
+    const primaries = httpPrimaryAccess({ headersFor: async () => ({}), agents: new PeerAgents(null) });
+    this.timelines = new TimelinesOnNode({ ...common, directory, volumes: this, primaries, clients, links });
   }
 
   override peek(name: string): Promise<OpenedVolume> | null {
@@ -139,7 +139,7 @@ class TestNode extends OpenVolumes {
   }
 
   async backtrack(text: string): Promise<void> {
-    await this.timelines.backtrack('main', parseMoment(text));
+    await this.timelines.backtrack('main', parsePointInTime(text));
   }
 
   override async close(): Promise<void> {
@@ -158,7 +158,8 @@ async function seen(log: VolumeLog): Promise<(number | null)[]> {
   return versions.map(({ lsn, data }) => (lsn === 0 ? null : (data[0] ?? null)));
 }
 
-const seenAt = (moment: OpenedMoment): Promise<(number | null)[]> => seen((moment.engine as LogEngine).log);
+const seenAt = (pointInTime: OpenedPointInTime): Promise<(number | null)[]> =>
+  seen((pointInTime.engine as LogEngine).log);
 
 /** Where the clock stands; later stamps are later. */
 async function markTime(): Promise<string> {
@@ -197,9 +198,9 @@ describe('moments', () => {
     for (const node of [writer, reader]) {
       for (const { at, lsn, pages } of diary.slice(0, node === reader ? -1 : undefined)) {
         for (const text of [at, `lsn:${lsn}`]) {
-          const moment = await node.timelines.open('main', parseMoment(text));
-          expect(await seenAt(moment), text).toEqual(pages);
-          moment.release();
+          const pointInTime = await node.timelines.open('main', parsePointInTime(text));
+          expect(await seenAt(pointInTime), text).toEqual(pages);
+          pointInTime.release();
         }
       }
     }
@@ -213,7 +214,7 @@ describe('moments', () => {
     await node.letGo();
     const start = (await node.volume()).vdl;
     expect(start).toBeGreaterThan(lsn);
-    const open = (text: string) => node.timelines.open('main', parseMoment(text));
+    const open = (text: string) => node.timelines.open('main', parsePointInTime(text));
     const [byLsn, byTime, byStart] = await Promise.all([open(`lsn:${lsn}`), open(at), open(`lsn:${start}`)]);
     expect(byTime.engine).toBe(byLsn.engine);
     expect(byStart.engine).toBe(byLsn.engine);
@@ -231,10 +232,13 @@ describe('moments', () => {
 
     const other = cluster.node('c2');
     for (const text of [`lsn:${lsn}`, at]) {
-      expect((await other.timelines.resolve('main', parseMoment(text))).point).toMatchObject({ lsn, run: 0 });
+      expect((await other.timelines.resolve('main', parsePointInTime(text))).point).toMatchObject({
+        lsn,
+        run: 0,
+      });
     }
     expect(other.hasOpen).toBe(false);
-    expect((await other.timelines.resolve('main', parseMoment(`lsn:${second}`))).point).toMatchObject({
+    expect((await other.timelines.resolve('main', parsePointInTime(`lsn:${second}`))).point).toMatchObject({
       lsn: second,
     });
     expect(other.hasOpen).toBe(true);
@@ -265,7 +269,7 @@ describe('moments', () => {
         },
       });
     const resolve = async (text: string) =>
-      (await node.timelines.resolve('main', parseMoment(text))).point.lsn;
+      (await node.timelines.resolve('main', parsePointInTime(text))).point.lsn;
     expect(await resolve(`lsn:${early}`)).toBe(early);
     expect(isWaitedFor).toBe(false);
     expect(await resolve(before)).toBe(early);
@@ -279,11 +283,11 @@ describe('moments', () => {
     const node = cluster.node('c1');
     for (let fill = 1; fill <= 5; fill += 1) {
       const cpl = await node.commit(fill, 1);
-      expect((await node.timelines.resolve('main', parseMoment('-0s'))).point.lsn).toBe(cpl);
+      expect((await node.timelines.resolve('main', parsePointInTime('-0s'))).point.lsn).toBe(cpl);
     }
     await pause(1_100);
     const last = await node.commit(6, 1);
-    const undone = await node.timelines.backtrack('main', parseMoment('-0s'));
+    const undone = await node.timelines.backtrack('main', parsePointInTime('-0s'));
     expect(undone).toMatchObject({ to: { point: { lsn: last } }, undo: `lsn:${last}` });
   }, 30_000);
 
@@ -296,8 +300,8 @@ describe('moments', () => {
     const { point } = await writer.timelines.resolve('main', null);
     await cluster.changeRetention((value) => ({ ...value, pins: [{ name: 'snapshot:kept', point }] }));
     await writer.commit(3, 1, 4);
-    const moment = await reader.timelines.open('main', parseMoment('kept'));
-    expect(await seenAt(moment)).toEqual([2, null, null, 1, null, null]);
+    const pointInTime = await reader.timelines.open('main', parsePointInTime('kept'));
+    expect(await seenAt(pointInTime)).toEqual([2, null, null, 1, null, null]);
     expect(reader.hasOpen).toBe(false);
   }, 30_000);
 
@@ -310,7 +314,7 @@ describe('moments', () => {
       lsns.push(await node.commit(fill, 1));
       times.push(await markTime());
     }
-    const resolve = (text: string) => node.timelines.resolve('main', parseMoment(text));
+    const resolve = (text: string) => node.timelines.resolve('main', parsePointInTime(text));
     const pinned = (await resolve(`lsn:${lsns[1]}`)).point;
     const floor = lsns[3]!;
     const stamp = (await resolve(`lsn:${floor}`)).committedAtMicros!;
@@ -347,7 +351,7 @@ describe('moments', () => {
       });
     }
     for (const text of [at, `lsn:${early}`]) {
-      const resolving = node.timelines.resolve('main', parseMoment(text));
+      const resolving = node.timelines.resolve('main', parsePointInTime(text));
       await expect(resolving).rejects.toMatchObject({ code: 'GONE' });
     }
   }, 30_000);
@@ -361,17 +365,17 @@ describe('moments', () => {
     const between = await markTime();
     await node.commit(3, 2);
     // Opened while it was kept: no engine for who asks for the run's start later.
-    const target = await node.timelines.open('main', parseMoment(`lsn:${early}`));
-    const start = await node.timelines.open('main', parseMoment(between));
+    const target = await node.timelines.open('main', parsePointInTime(`lsn:${early}`));
+    const start = await node.timelines.open('main', parsePointInTime(between));
     expect(start.engine).not.toBe(target.engine);
     // The window begins after the return: the point returned to lies below it, and is what the run shows at
     // its start.
     await cluster.changeRetention((value) => ({ ...value, floor: (late + 1) as Lsn }));
     await node.letGo();
     await node.volume();
-    const moment = await node.timelines.open('main', parseMoment(between));
-    expect(await seenAt(moment)).toEqual([1, null, null, null, null, null]);
-    await expect(node.timelines.resolve('main', parseMoment(`lsn:${early}`))).rejects.toMatchObject({
+    const pointInTime = await node.timelines.open('main', parsePointInTime(between));
+    expect(await seenAt(pointInTime)).toEqual([1, null, null, null, null, null]);
+    await expect(node.timelines.resolve('main', parsePointInTime(`lsn:${early}`))).rejects.toMatchObject({
       code: 'GONE',
     });
   }, 30_000);
@@ -379,7 +383,7 @@ describe('moments', () => {
   it('of a volume that nobody has opened yet have it opened: a clone of one stands on its segments', async () => {
     const cluster = await TestCluster.start(2);
     const node = cluster.node('c1');
-    const { point } = await node.timelines.resolve('main', parseMoment('lsn:0'));
+    const { point } = await node.timelines.resolve('main', parsePointInTime('lsn:0'));
     expect(point.lsn).toBe(0);
     expect(node.hasOpen).toBe(true);
   }, 30_000);
@@ -391,10 +395,10 @@ describe('moments', () => {
     cluster.transport.cutOff(NODES[1]);
     cluster.transport.crash(NODES[4]);
     const lsn = await node.commit(2, 1);
-    const moment = await node.timelines.open('main', parseMoment(`lsn:${lsn}`));
-    expect(await seenAt(moment)).toEqual([2, null, null, 1, null, null]);
+    const pointInTime = await node.timelines.open('main', parsePointInTime(`lsn:${lsn}`));
+    expect(await seenAt(pointInTime)).toEqual([2, null, null, 1, null, null]);
     cluster.transport.bringBack(NODES[1]);
     cluster.transport.crash(NODES[0]);
-    expect(await seenAt(moment)).toEqual([2, null, null, 1, null, null]);
+    expect(await seenAt(pointInTime)).toEqual([2, null, null, 1, null, null]);
   }, 30_000);
 });

@@ -5,7 +5,7 @@ import {
   newKeyText,
   parseMasterKeys,
 } from '../../../../../src/adapters/encryption/master-keys.ts';
-import { SEAL_BYTES, Vault } from '../../../../../src/adapters/encryption/vault.ts';
+import { ENCRYPTION_OVERHEAD_BYTES, Vault } from '../../../../../src/adapters/encryption/vault.ts';
 import { isTidemarkError } from '../../../../../src/base/errors.ts';
 
 const keysOf = (...texts: readonly string[]) => parseMasterKeys(texts.join('\n'), 'the test');
@@ -25,7 +25,7 @@ describe('a vault', () => {
         fc.integer({ min: 1, max: 255 }),
         (value, at, flip) => {
           const sealed = vault.seal(value, bytes('here'));
-          expect(sealed).toHaveLength(value.length + SEAL_BYTES);
+          expect(sealed).toHaveLength(value.length + ENCRYPTION_OVERHEAD_BYTES);
           expect(vault.open(sealed, bytes('here'))).toEqual(Buffer.from(value));
           expect(vault.open(sealed, bytes('there'))).toBeNull();
           const damaged = Uint8Array.from(sealed);

@@ -34,7 +34,7 @@ const WORK = `
   }`;
 
 /** As `make CURRENT`. */
-function told(steps: readonly DiskStep[]): readonly string[] {
+function reported(steps: readonly DiskStep[]): readonly string[] {
   return inOrder(
     steps.map((step) => {
       const name = step.path.replace(/^store\/?/, '');
@@ -105,7 +105,7 @@ it.skipIf(!hasStrace)('are told from a store before and after as LevelDB takes t
       derived.push(...levelDbSteps('store', before, after));
       before = after;
     }
-    expect(told(derived)).toEqual(stepsIn(await readFile(calls, 'utf8'), store));
+    expect(reported(derived)).toEqual(stepsIn(await readFile(calls, 'utf8'), store));
   } finally {
     await rm(root, { recursive: true, force: true });
   }

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { KvOp } from '../../../../../src/env/env.ts';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
 import { DiskWitness } from '../../../../support/power/disk-witness.ts';
@@ -36,7 +36,7 @@ interface Phase {
 }
 
 /** A store's life, and every state it had. */
-class StoreLife {
+class StoreScenario {
   readonly states: string[] = [''];
   readonly phases: Phase[] = [{ from: 0, oldest: 0, newest: 0 }];
   readonly #directory: string;
@@ -51,7 +51,7 @@ class StoreLife {
 
   async open(): Promise<void> {
     const directory = join(this.#directory, STORE);
-    await mendStore(directory, { isExpected: this.phases.length > 1 });
+    await repairStore(directory, { isExpected: this.phases.length > 1 });
     this.#store = await LevelStore.open(directory);
     this.#look(this.states.length - 1);
   }
@@ -64,7 +64,7 @@ class StoreLife {
         ? { type: 'del', key: Buffer.from(key) }
         : { type: 'put', key: Buffer.from(key), value: Buffer.from(value) };
     });
-    this.states.push(told(this.#contents));
+    this.states.push(reported(this.#contents));
     this.phases.push({ ...this.#phase, from: this.#witness.steps.length, newest: this.states.length - 1 });
     await this.#store?.batch(ops, { sync: false });
     this.#look(this.#phase.oldest);
@@ -95,7 +95,7 @@ class StoreLife {
   }
 }
 
-function told(contents: ReadonlyMap<string, string>): string {
+function reported(contents: ReadonlyMap<string, string>): string {
   return [...contents]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, value]) => `${key}=${value}`)
@@ -105,7 +105,7 @@ function told(contents: ReadonlyMap<string, string>): string {
 async function shownBy(store: LevelStore): Promise<string> {
   try {
     const entries = await store.range(ALL);
-    return told(
+    return reported(
       new Map(entries.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()])),
     );
   } finally {
@@ -118,7 +118,7 @@ async function shownByLevelDb(directory: string): Promise<string | null> {
   const db = new Level(directory);
   try {
     await db.open();
-    return told(new Map(await db.iterator({ gte: 'a', lt: 'z' }).all()));
+    return reported(new Map(await db.iterator({ gte: 'a', lt: 'z' }).all()));
   } catch {
     return null;
   } finally {
@@ -126,25 +126,26 @@ async function shownByLevelDb(directory: string): Promise<string | null> {
   }
 }
 
-async function check(life: StoreLife, image: DiskImage, phase: number): Promise<void> {
-  const { oldest, newest } = life.phases[phase] as Phase;
-  const possible = life.states.slice(oldest, newest + 1);
+async function check(scenario: StoreScenario, image: DiskImage, phase: number): Promise<void> {
+  const { oldest, newest } = scenario.phases[phase] as Phase;
+  const possible = scenario.states.slice(oldest, newest + 1);
   const [left, copy] = [join(root, 'left'), join(root, 'copy')];
   await writeImage(image, left);
   await writeImage(image, copy);
   const alone = await shownByLevelDb(join(copy, STORE));
-  const mended = await mendStore(join(left, STORE), { isExpected: phase > 0 });
-  expect(mended).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  const repaired = await repairStore(join(left, STORE), { isExpected: phase > 0 });
+  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
   const found = await shownBy(await LevelStore.open(join(left, STORE)));
   expect(possible).toContain(found);
-  if (alone !== null) expect(life.states.indexOf(found)).toBeGreaterThanOrEqual(life.states.indexOf(alone));
+  if (alone !== null)
+    expect(scenario.states.indexOf(found)).toBeGreaterThanOrEqual(scenario.states.indexOf(alone));
 }
 
 it('leaves nothing that counts as damage, and no less than was durable', async () => {
   const home = join(root, 'home');
   await mkdir(home);
-  const { life, steps } = await DiskWitness.watch(home, { stores: [STORE] }, async (witness) => {
-    const store = new StoreLife(home, witness);
+  const { incarnation, steps } = await DiskWitness.watch(home, { stores: [STORE] }, async (witness) => {
+    const store = new StoreScenario(home, witness);
     await store.open();
     await store.write(['a', '1'], ['b', '1']);
     await store.write(['a', '2'], ['large', LARGE]);
@@ -159,8 +160,8 @@ it('leaves nothing that counts as damage, and no less than was durable', async (
     await store.merge();
     await store.write(['d', '5']);
     await store.close();
-    return { life: store, steps: witness.steps };
+    return { incarnation: store, steps: witness.steps };
   });
-  const phaseOf = (taken: number): number => life.phases.findLastIndex(({ from }) => from <= taken);
-  await cutPowerAtEach(steps, { phaseOf }, (image, taken) => check(life, image, phaseOf(taken)));
+  const phaseOf = (taken: number): number => incarnation.phases.findLastIndex(({ from }) => from <= taken);
+  await cutPowerAtEach(steps, { phaseOf }, (image, taken) => check(incarnation, image, phaseOf(taken)));
 });

@@ -5,7 +5,7 @@
 import { cp, mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import { cutPowerAtEach, quickDirectory, writeImage } from '../../../../support/power/cuts.ts';
 import { DiskWitness } from '../../../../support/power/disk-witness.ts';
@@ -37,14 +37,14 @@ function put(key: string) {
   return { type: 'put', key: Buffer.from(key), value: Buffer.from(`value of ${key}`) } as const;
 }
 
-interface Mended {
+interface Repaired {
   readonly keys: readonly string[];
   readonly doubts: readonly string[];
 }
 
-async function mend(home: string): Promise<Mended> {
+async function repair(home: string): Promise<Repaired> {
   const directory = join(home, STORE);
-  const { doubts } = await mendStore(directory, { isExpected: true });
+  const { doubts } = await repairStore(directory, { isExpected: true });
   const store = await LevelStore.open(directory);
   const entries = await store.range({ gte: Buffer.from('a'), lt: Buffer.from('z') });
   await store.close();
@@ -101,12 +101,12 @@ it.each<
   await damage(home);
   const { steps, from, mended } = await DiskWitness.watch(home, { stores: STORES }, async (witness) => {
     const adopted = witness.steps.length;
-    return { steps: witness.steps, from: adopted, mended: await mend(home) };
+    return { steps: witness.steps, from: adopted, mended: await repair(home) };
   });
   expect({ ...mended, doubts: mended.doubts.length }).toEqual(expected);
   const left = join(root, 'left');
   await cutPowerAtEach(steps, { from, phaseOf: () => 0 }, async (image) => {
     await writeImage(image, left);
-    expect(await mend(left)).toEqual(mended);
+    expect(await repair(left)).toEqual(mended);
   });
 });

@@ -6,8 +6,8 @@ import { cp, mkdtemp, readFile, readdir, rm, truncate, unlink, writeFile } from 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
-import { StoreDoubts } from '../../../../../storage-node/adapters/leveldb-files/suspect-ranges.ts';
+import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { SuspectRanges } from '../../../../../storage-node/adapters/leveldb-files/suspect-ranges.ts';
 import { surveyStore } from '../../../../../storage-node/adapters/leveldb-files/store-survey.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 import type { KvOp } from '../../../../../src/env/env.ts';
@@ -96,13 +96,13 @@ async function damaged(damage: (directory: string) => Promise<void>): Promise<st
   return directory;
 }
 
-async function checkMended(damage: (directory: string) => Promise<void>): Promise<readonly string[]> {
+async function checkRepaired(damage: (directory: string) => Promise<void>): Promise<readonly string[]> {
   const directory = await damaged(damage);
-  const mended = await mendStore(directory, { isExpected: true });
+  const repaired = await repairStore(directory, { isExpected: true });
   const survey = await surveyStore(directory);
   expect(survey.findings).toEqual([]);
-  expect(judge(await shown(directory), mended.doubts)).toBeNull();
-  return mended.findings;
+  expect(judge(await shown(directory), repaired.doubts)).toBeNull();
+  return repaired.findings;
 }
 
 const isChecked = (name: string): boolean => /\.(ldb|log)$|^MANIFEST|^CURRENT$/.test(name);
@@ -111,8 +111,8 @@ describe('a store as it was written', () => {
   it('is found intact and left alone', async () => {
     const directory = await damaged(async () => undefined);
     const before = await readdir(directory);
-    const mended = await mendStore(directory, { isExpected: true });
-    expect(mended).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+    const repaired = await repairStore(directory, { isExpected: true });
+    expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
     expect(await readdir(directory)).toEqual(before);
     expect(judge(await shown(directory), [])).toBeNull();
     expect(await shown(directory)).toEqual(states.at(-1));
@@ -131,7 +131,7 @@ describe('one flipped bit', () => {
       const { length } = await readFile(join(original, name));
       const step = Math.max(1, Math.floor(length / 40));
       for (let at = Math.floor(random.next() * step); at < length; at += step) {
-        await checkMended((directory) => flip(join(directory, name), at, Math.floor(random.next() * 8)));
+        await checkRepaired((directory) => flip(join(directory, name), at, Math.floor(random.next() * 8)));
       }
     }
   }, 60_000);
@@ -139,18 +139,20 @@ describe('one flipped bit', () => {
   it('in a table is never without doubts where keys were lost', async () => {
     const table = (await readdir(original)).find((name) => name.endsWith('.ldb')) as string;
     const directory = await damaged((copy) => flip(join(copy, table), 10, 3));
-    const mended = await mendStore(directory, { isExpected: true });
-    expect(mended.isSalvaged).toBe(true);
-    expect(mended.doubts).toHaveLength(1);
-    const read = await StoreDoubts.beside(directory).read();
-    expect(read.map(({ gte }) => Buffer.from(gte))).toEqual(mended.doubts.map(({ gte }) => Buffer.from(gte)));
-    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(mended.doubts.map(({ lt }) => Buffer.from(lt)));
+    const repaired = await repairStore(directory, { isExpected: true });
+    expect(repaired.isSalvaged).toBe(true);
+    expect(repaired.doubts).toHaveLength(1);
+    const read = await SuspectRanges.beside(directory).read();
+    expect(read.map(({ gte }) => Buffer.from(gte))).toEqual(
+      repaired.doubts.map(({ gte }) => Buffer.from(gte)),
+    );
+    expect(read.map(({ lt }) => Buffer.from(lt))).toEqual(repaired.doubts.map(({ lt }) => Buffer.from(lt)));
   });
 });
 
 describe('files that are gone', () => {
   it.each(['MANIFEST', 'CURRENT', '.log', '.ldb'])('%s', async (kind) => {
-    const findings = await checkMended(async (directory) => {
+    const findings = await checkRepaired(async (directory) => {
       const name = (await readdir(directory)).find((file) => file.includes(kind)) as string;
       await unlink(join(directory, name));
     });
@@ -159,13 +161,13 @@ describe('files that are gone', () => {
 
   it('all of them: every key is in doubt, if there was a store', async () => {
     const directory = await damaged(async (copy) => rm(copy, { recursive: true }));
-    expect((await mendStore(directory, { isExpected: false })).doubts).toEqual([]);
-    expect((await mendStore(directory, { isExpected: true })).doubts).toHaveLength(1);
+    expect((await repairStore(directory, { isExpected: false })).doubts).toEqual([]);
+    expect((await repairStore(directory, { isExpected: true })).doubts).toHaveLength(1);
   });
 
   it.each(['.ldb', '.log', 'MANIFEST'])('the end of %s', async (kind) => {
     for (const cutBytes of [1, 3, 48, 100]) {
-      await checkMended(async (directory) => {
+      await checkRepaired(async (directory) => {
         const name = (await readdir(directory)).find((file) => file.includes(kind)) as string;
         const { length } = await readFile(join(directory, name));
         await truncate(join(directory, name), Math.max(0, length - cutBytes));

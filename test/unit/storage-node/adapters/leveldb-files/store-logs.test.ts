@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readLog } from '../../../../../storage-node/adapters/leveldb-files/log-format.ts';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 
 let directory = '';
@@ -42,8 +42,8 @@ it.each([
     Buffer.concat(numbers.map((number) => batches[number] as Uint8Array));
   await writeFile(join(directory, log), bytesOf(first));
   await writeFile(join(directory, '000099.log'), bytesOf(second));
-  const mended = await mendStore(directory, { isExpected: true });
-  expect(mended).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  const repaired = await repairStore(directory, { isExpected: true });
+  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
   const store = await LevelStore.open(directory);
   const entries = await store.range({ gte: Buffer.from('a'), lt: Buffer.from('z') });
   await store.close();

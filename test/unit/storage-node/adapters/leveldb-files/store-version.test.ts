@@ -3,7 +3,7 @@ import { cp, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { mendStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
+import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/store-repair.ts';
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 
 const KEY = Buffer.from('key');
@@ -33,8 +33,8 @@ async function manifestOf(store: string): Promise<string> {
 }
 
 async function expectWhole(value: string | undefined): Promise<void> {
-  const mended = await mendStore(directory, { isExpected: value !== undefined });
-  expect(mended).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
+  const repaired = await repairStore(directory, { isExpected: value !== undefined });
+  expect(repaired).toMatchObject({ findings: [], doubts: [], isSalvaged: false });
   const store = await LevelStore.open(directory);
   const found = await store.get(KEY);
   await store.close();

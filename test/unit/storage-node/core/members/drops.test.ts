@@ -215,12 +215,12 @@ describe('a dropped volume', () => {
 describe('how far a quiet part of a volume is durable', () => {
   const BEYOND = 90 as Lsn;
 
-  function afterPowerCut(told: (setup: ReturnType<typeof setUp>) => void): Lsn[] {
+  function afterPowerCut(reported: (setup: ReturnType<typeof setUp>) => void): Lsn[] {
     const setup = setUp();
     const { cluster, volume, heartbeat } = setup;
     const pgs = [{ pg: PG, vdl: BEYOND, tail: volume.lastLsn }];
     for (const { nodeId } of TEST_NODES) expect(heartbeat(nodeId, { pgs })).toBeUndefined();
-    told(setup);
+    reported(setup);
     for (const { nodeId } of TEST_NODES) cluster.crash(nodeId);
     for (const { nodeId } of TEST_NODES) cluster.restart(nodeId);
     cluster.advance(5_000);

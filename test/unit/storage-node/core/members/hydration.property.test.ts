@@ -1,7 +1,7 @@
 /** Random lives of a PG whose members change: see test/support/member-scenario.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { MemberLife } from '../../../../support/member-scenario.ts';
+import { MemberScenario } from '../../../../support/member-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('members that change', () => {
@@ -11,12 +11,12 @@ describe('members that change', () => {
     let hydrated = 0;
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 30 }), (seed) => {
-        const life = new MemberLife(seed);
-        for (let i = 0; i < 60; i += 1) life.step();
-        life.finish();
-        answered += life.answered;
-        changes += life.changes;
-        hydrated += life.cluster.logs.filter(
+        const scenario = new MemberScenario(seed);
+        for (let i = 0; i < 60; i += 1) scenario.step();
+        scenario.finish();
+        answered += scenario.answered;
+        changes += scenario.changes;
+        hydrated += scenario.cluster.logs.filter(
           ({ message }) => message === 'finished hydrating a segment',
         ).length;
       }),

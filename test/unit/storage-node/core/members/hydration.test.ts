@@ -29,7 +29,7 @@ const LIMITS: Partial<CoreLimits> = {
   copyReplyBytes: 9_000,
   gossipIntervalMs: 50,
   gossipQuietIntervalMs: 100,
-  lastingAfterLogBytes: 1,
+  flushAfterLogBytes: 1,
 };
 
 function grown({ records = 120, limits = {} as Partial<CoreLimits> } = {}) {
@@ -260,7 +260,7 @@ describe('a segment that cannot go on from what it has', () => {
 
 describe('a segment that was left behind', () => {
   test('is hydrated when its peers’ logs begin above its own', () => {
-    const made = grown({ limits: { absentAfterMs: 500, absentLogBytes: 0, roundsRemembered: 1 } });
+    const made = grown({ limits: { absentAfterMs: 500, absentLogBytes: 0, cachedRounds: 1 } });
     const { cluster, volume, segment, read } = made;
     const rest = volume.members.filter((node) => node !== OLD);
     cluster.crash(OLD);

@@ -18,7 +18,7 @@ const LIMITS = {
   chainRecords: 3,
   keptImageDeltaBytes: 20,
   collectIntervalMs: 100,
-  roundsRemembered: 3,
+  cachedRounds: 3,
 };
 
 function written() {

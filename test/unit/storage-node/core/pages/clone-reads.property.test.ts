@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { CloneLife } from '../../../../support/clone-scenario.ts';
+import { CloneScenario } from '../../../../support/clone-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 const RUNS = fullRuns(4);
@@ -22,13 +22,13 @@ describe('page reads of clones', () => {
     let damages = 0;
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 30 }), (seed) => {
-        const life = new CloneLife(seed, { damagesTables });
-        for (let i = 0; i < STEPS; i += 1) life.step();
-        life.settle();
-        const refused = [...life.refusals.values()].reduce((sum, count) => sum + count, 0);
-        answered += life.reads - refused;
-        clones += life.clones;
-        damages += life.damages;
+        const scenario = new CloneScenario(seed, { damagesTables });
+        for (let i = 0; i < STEPS; i += 1) scenario.step();
+        scenario.settle();
+        const refused = [...scenario.refusals.values()].reduce((sum, count) => sum + count, 0);
+        answered += scenario.reads - refused;
+        clones += scenario.clones;
+        damages += scenario.damages;
       }),
       { numRuns: RUNS, seed: SEED, endOnFailure: true },
     );

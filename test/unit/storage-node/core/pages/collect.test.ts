@@ -13,8 +13,8 @@ const LIMITS = {
   chainRecords: 3,
   keptImageDeltaBytes: 20,
   collectIntervalMs: 100,
-  roundsRemembered: 3,
-  lastingAfterLogBytes: 1,
+  cachedRounds: 3,
+  flushAfterLogBytes: 1,
 };
 
 function grown(limits: Partial<CoreLimits> = {}) {
@@ -69,7 +69,7 @@ describe('collection', () => {
   });
 
   test('leaves the log alone that rounds would need which are not in tables yet', () => {
-    const { cluster, volume, append, chunkLsns, isRight } = grown({ lastingAfterLogBytes: 1 * MIB });
+    const { cluster, volume, append, chunkLsns, isRight } = grown({ flushAfterLogBytes: 1 * MIB });
     for (let i = 0; i < 10; i += 1) append(12);
     cluster.advance(8_000);
     expect(chunkLsns()).toHaveLength(10);
@@ -274,15 +274,15 @@ describe('collection', () => {
     cluster.ask(NODE, 'append', volume.append(volume.writeMany(12, 4)));
     cluster.ask(NODE, 'append', volume.append([], { vdl: 12 as Lsn }));
     cluster.advance(500);
-    let answer: string | null = null;
+    let response: string | null = null;
     cluster.send(NODE, 'readPages', volume.readPages([1], { lsn: 6 as Lsn }), (reply) => {
-      answer = reply.refusal?.code ?? 'served';
+      response = reply.refusal?.code ?? 'served';
     });
     cluster.runOne();
     cluster.send(NODE, 'install', volume.install(0, volume.retention(10)), () => {});
-    expect(answer).toBeNull();
+    expect(response).toBeNull();
     // The newest task first: the floor rises before the store answers.
     cluster.pump();
-    expect(answer).toBe('GONE');
+    expect(response).toBe('GONE');
   });
 });

@@ -12,8 +12,8 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 const PG = 0 as PgIndex;
 
 /** One closed run of ten records, in page form everywhere. */
-function closed(lastingAfterRuns: number) {
-  const cluster = new StorageCluster({ limits: { roundAgeMs: 50, lastingAfterRuns } });
+function closed(flushAfterRuns: number) {
+  const cluster = new StorageCluster({ limits: { roundAgeMs: 50, flushAfterRuns } });
   const volume = new TestVolume();
   const install = (nodes = cluster.nodeIds) => {
     for (const node of nodes) expect(cluster.ask(node, 'install', volume.install()).installed).toBe(true);
@@ -61,7 +61,7 @@ describe('the log of a closed run', () => {
     const [away, ...others] = cluster.nodeIds as [NodeId, ...NodeId[]];
     cluster.crash(away);
     cluster.advance(12_000);
-    for (const node of others) expect(segment(node)?.lasting).toBe(10);
+    for (const node of others) expect(segment(node)?.flushedLsn).toBe(10);
     cluster.restart(away);
     expect(sealable().slice(1)).toEqual(others.map(() => NO_LSN));
     cluster.advance(12_000);
@@ -97,8 +97,8 @@ describe('a run', () => {
     cluster.restart(away);
     cluster.advance(20_000);
     expect(segment(away)).toMatchObject({ quarantine: null, scl: volume.tail(PG, volume.lastLsn) });
-    const asked = { ...ghost, epoch: volume.epoch };
-    expect(cluster.ask(away, 'append', asked).refusal?.code).toBe('CUT');
+    const requested = { ...ghost, epoch: volume.epoch };
+    expect(cluster.ask(away, 'append', requested).refusal?.code).toBe('CUT');
     const reply = cluster.ask(away, 'readPages', volume.readPages([1, 2, 3, 4], { lsn: volume.lastLsn }));
     const point = { volume: volume.volume, run: volume.headRun, lsn: volume.lastLsn };
     for (const { page, data } of reply.pages) expect(data).toEqual(volume.replay(point, page));

@@ -5,7 +5,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { PageLife } from '../../../../support/page-scenario.ts';
+import { PageScenario } from '../../../../support/page-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
 describe('page reads', () => {
@@ -14,12 +14,12 @@ describe('page reads', () => {
     let gone = 0;
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 30 }), (seed) => {
-        const life = new PageLife(seed);
-        for (let i = 0; i < 60; i += 1) life.step();
-        life.settle();
-        const refused = [...life.refusals.values()].reduce((sum, count) => sum + count, 0);
-        answered += life.reads - refused;
-        gone += life.refusals.get('GONE') ?? 0;
+        const scenario = new PageScenario(seed);
+        for (let i = 0; i < 60; i += 1) scenario.step();
+        scenario.settle();
+        const refused = [...scenario.refusals.values()].reduce((sum, count) => sum + count, 0);
+        answered += scenario.reads - refused;
+        gone += scenario.refusals.get('GONE') ?? 0;
       }),
       {
         numRuns: fullRuns(25),

@@ -111,7 +111,7 @@ test("a clone keeps nothing of a parent's page that came in doubt while it was r
   cluster.runOne();
   cluster.runOne();
   const core = cluster.core(NODE)!;
-  core.doubtPages(
+  core.markPagesSuspect(
     core.segments.get(middle.volume, 0 as never)!,
     1 as PageNumber,
     1 as PageNumber,
@@ -122,7 +122,7 @@ test("a clone keeps nothing of a parent's page that came in doubt while it was r
 });
 
 test('a second start before the first round still knows what lost rounds left behind', () => {
-  const { cluster, open, write } = world({ roundsRemembered: 4, collectIntervalMs: 100_000 });
+  const { cluster, open, write } = world({ cachedRounds: 4, collectIntervalMs: 100_000 });
   const volume = open('vol00000');
   const { progress } = new SegmentKeys(volume.volume, 0 as never);
   const disk = cluster.disk(NODE);
@@ -131,9 +131,9 @@ test('a second start before the first round still knows what lost rounds left be
   for (let i = 0; i < 9; i += 1) write(volume, 1, 2);
   disk.put(progress, old);
   const through = () => cluster.core(NODE)!.segments.get(volume.volume, 0 as never)!.log.lostThrough;
-  const storeDoubts = [{ gte: progress, lt: after(progress) }];
+  const suspectRanges = [{ gte: progress, lt: after(progress) }];
   for (const _ of [1, 2]) {
-    cluster.restart(NODE, { storeDoubts });
+    cluster.restart(NODE, { suspectRanges });
     cluster.pump();
     expect(through()).toBe(volume.lastLsn);
   }

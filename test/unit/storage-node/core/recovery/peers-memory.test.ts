@@ -17,7 +17,7 @@ const [A, B, C, D, E, F] = TEST_NODES.map(({ nodeId }) => nodeId) as [
   NodeId,
 ];
 /** Longer than the memory's lag. */
-const TOLD_MS = 1_200;
+const REPORTED_MS = 1_200;
 const epoch = (number: number) => ({ number, writerId: 'z' });
 const ballot = (number: number) => ({ number, writerId: 'p' });
 
@@ -57,7 +57,7 @@ function opened(options: ConstructorParameters<typeof StorageCluster>[0] = {}) {
   accept('cluster', 1, value);
   for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
   append();
-  cluster.advance(TOLD_MS);
+  cluster.advance(REPORTED_MS);
   const segment = (node: NodeId) => {
     const found = cluster.core(node)?.segments.get(volume.volume, 0 as PgIndex);
     if (found === undefined || found === null) throw new Error('no segment');
@@ -77,7 +77,7 @@ describe('a node put back to an old image of its disk', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     for (const node of cluster.nodeIds) cluster.ask(node, 'fence', volume.fence(0, epoch(7)));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
     expect(segment(A).promised).toEqual(epoch(7));
@@ -98,7 +98,7 @@ describe('a node put back to an old image of its disk', () => {
     const { cluster, volume, append, segment } = opened();
     const image = cluster.disk(A).copy();
     append(6);
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
     expect(segment(A)).toMatchObject({ scl: 4, watermark: 10, quarantine: { kind: 'damaged' } });
@@ -113,13 +113,13 @@ describe('a node put back to an old image of its disk', () => {
   test('votes in no register before it has heard what the others hold', () => {
     const { cluster, accept, peek } = opened();
     accept('name/main', 3, Uint8Array.of(3));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     const image = cluster.disk(A).copy();
     accept('name/main', 5, Uint8Array.of(5));
     accept('name/other', 2, Uint8Array.of(2));
     const prepare = { clusterId: TEST_CLUSTER, key: 'name/main', ballot: ballot(9) };
     cluster.ask(A, 'registerPrepare', prepare);
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
     expect(peek(A, 'name/main').refusal?.code).toBe('QUARANTINED');
@@ -138,7 +138,7 @@ describe('a node put back to an old image of its disk', () => {
       cluster.pump();
     }
     const before = incarnationCounter(cluster.core(A)?.incarnation ?? '');
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
     // Nothing else had changed: the starts alone tell.
@@ -157,11 +157,11 @@ describe('a node put back to an old image of its disk', () => {
     volume.takeOver('w2');
     for (const node of cluster.nodeIds) cluster.call(node, 'fence', volume.fence());
     for (const node of cluster.nodeIds) cluster.call(node, 'install', volume.install());
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     // A take-over that went no further keeps it from the new manifest: everybody hears that it knows the old
     // one.
     for (const node of cluster.nodeIds) cluster.ask(node, 'fence', volume.fence(0, epoch(9)));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.advance(6_000);
     expect(segment(A).installedEpoch?.number).toBe(1);
@@ -179,7 +179,7 @@ describe('a node put back to an old image of its disk', () => {
     volume.takeOver('w2');
     for (const node of cluster.nodeIds) cluster.call(node, 'fence', volume.fence());
     for (const node of cluster.nodeIds) cluster.call(node, 'install', volume.install());
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     for (const node of [A, B]) cluster.crash(node);
     for (const [i, node] of [A, B].entries()) cluster.putBack(node, images[i] as TestDisk);
     cluster.pump();
@@ -204,7 +204,7 @@ describe('a node put back to an old image of its disk', () => {
     // B, C and D hear nothing more of A.
     for (const node of [B, C, D]) cluster.cut(A, node);
     append(6);
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.heal();
     for (const node of [E, F]) cluster.cut(A, node);
     cluster.putBack(A, image);
@@ -231,7 +231,7 @@ describe('a node that lost its disk', () => {
   test('does not pass for a new one, and has everything again', () => {
     const { cluster, volume, accept, peek, segment } = opened();
     accept('name/main', 5, Uint8Array.of(5));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.wipe(A);
     cluster.pump();
     expect(peek(A, 'name/main').refusal).not.toBeNull();
@@ -270,10 +270,10 @@ describe('beyond the six that everybody knows', () => {
     const volume = new TestVolume();
     volume.members = more.map(({ nodeId }) => nodeId);
     for (const node of volume.members) cluster.ask(node, 'install', volume.install());
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     const records = volume.writeMany(4, 4);
     for (const node of volume.members) cluster.ask(node, 'append', volume.append(records));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     expect(cluster.core(lost)?.isIntact).toBe(true);
 
     cluster.wipe(lost);
@@ -367,7 +367,7 @@ describe('what is remembered', () => {
     const { cluster, volume, segment } = opened();
     const ghosts = volume.writeMany(3, 4);
     cluster.ask(A, 'append', volume.append(ghosts));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     volume.takeOver('w2', 4 as Lsn);
     for (const node of cluster.nodeIds) cluster.call(node, 'fence', volume.fence());
     for (const node of cluster.nodeIds) cluster.call(node, 'install', volume.install());
@@ -386,7 +386,7 @@ describe('what is remembered', () => {
     const { cluster, volume } = opened();
     cluster.stalledDisks.add(A);
     cluster.call(A, 'fence', volume.fence(0, epoch(9)));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     // The promise was never durable, nor answered: forgetting it is nobody's business.
     cluster.crash(A);
     cluster.stalledDisks.clear();
@@ -399,7 +399,7 @@ describe('what is remembered', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     cluster.ask(A, 'fence', volume.fence(0, epoch(9)));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     cluster.crash(A);
     for (const node of [B, C, D, E, F]) cluster.restart(node);
     cluster.pump();
@@ -412,7 +412,7 @@ describe('what is remembered', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     cluster.ask(A, 'fence', volume.fence(0, epoch(9)));
-    cluster.advance(TOLD_MS);
+    cluster.advance(REPORTED_MS);
     // It reaches two only and goes down again before it has heard enough.
     cluster.crash(A);
     isolate(cluster, A, [D, E, F]);

@@ -166,14 +166,14 @@ describe('a status', () => {
     const cluster = new StorageCluster();
     const volumes = ['v1', 'v2'].map((id) => new TestVolume(id));
     for (const volume of volumes) cluster.ask(NODE, 'install', volume.install());
-    const told = (onlyVolume?: string) =>
+    const reported = (onlyVolume?: string) =>
       cluster
         .ask(NODE, 'status', { clusterId: TEST_CLUSTER, ...(onlyVolume === undefined ? {} : { onlyVolume }) })
         .segments.map(({ volume }) => volume);
-    expect(told()).toEqual(['v1', 'v2']);
-    expect(told('')).toEqual(['v1', 'v2']);
-    expect(told('v2')).toEqual(['v2']);
-    expect(told('v3')).toEqual([]);
+    expect(reported()).toEqual(['v1', 'v2']);
+    expect(reported('')).toEqual(['v1', 'v2']);
+    expect(reported('v2')).toEqual(['v2']);
+    expect(reported('v3')).toEqual([]);
   });
 });
 

@@ -80,7 +80,7 @@ describe('found suspect pages', () => {
       lt: keys.image(5 as PageNumber, 9_999 as Lsn),
     };
     for (const peer of cluster.nodeIds) if (peer !== NODE) cluster.cut(NODE, peer);
-    cluster.restart(NODE, { storeDoubts: [doubts] });
+    cluster.restart(NODE, { suspectRanges: [doubts] });
     cluster.advance(500);
     expect(segmentOf(world).doubts.intervals).toEqual([{ first: 3, last: 5 }]);
     const code = (page: number) =>
@@ -125,12 +125,12 @@ describe('found suspect pages', () => {
     const [first] = marks.slice(-count);
     if (first === undefined) throw new Error('no rounds');
     for (const key of marks.slice(-count)) disk.delete(key);
-    const storeDoubts = [{ gte: first, lt: keys.rounds().lt }];
+    const suspectRanges = [{ gte: first, lt: keys.rounds().lt }];
     if (isProgressGone) {
       disk.delete(keys.progress);
-      storeDoubts.push({ gte: keys.progress, lt: after(keys.progress) });
+      suspectRanges.push({ gte: keys.progress, lt: after(keys.progress) });
     }
-    cluster.restart(NODE, { storeDoubts });
+    cluster.restart(NODE, { suspectRanges });
     cluster.advance(500);
     // Images that were shortcuts are thinned out.
     for (let i = 0; i < 6; i += 1) append(29);
@@ -150,7 +150,7 @@ describe('found suspect pages', () => {
   test('grow with writes meanwhile and come out right', () => {
     const world = opened();
     const { cluster } = world;
-    cluster.restart(NODE, { storeDoubts: [EVERYTHING] });
+    cluster.restart(NODE, { suspectRanges: [EVERYTHING] });
     // Its own lease promises have run out by then.
     cluster.advance(550);
     for (let i = 0; i < 10; i += 1) world.append(30);
@@ -163,7 +163,7 @@ describe('found suspect pages', () => {
   test('are given to nobody', () => {
     const world = opened();
     const { cluster, volume } = world;
-    cluster.core(NODE)?.doubtPages(segmentOf(world), 3 as PageNumber, 3 as PageNumber, 'test');
+    cluster.core(NODE)?.markPagesSuspect(segmentOf(world), 3 as PageNumber, 3 as PageNumber, 'test');
     const pull = (firstPage: number, lastPage: number) =>
       cluster.ask(NODE, 'pullPages', {
         clusterId: 'testcluster00001',
@@ -341,8 +341,8 @@ describe('scrub', () => {
       collectIntervalMs: 50,
       gossipQuietIntervalMs: 5,
       gossipIntervalMs: 5,
-      roundsRemembered: 2,
-      lastingAfterLogBytes: 1,
+      cachedRounds: 2,
+      flushAfterLogBytes: 1,
     });
     const { cluster, volume } = world;
     for (const walkedMs of [50, 100, 150, 200, 250, 300]) {
@@ -379,7 +379,7 @@ test('a commit index in doubt names no moments before it was copied anew', () =>
   for (const [key] of cluster.disk(NODE).entries())
     if (parseKey(key)?.kind === 'commits') cluster.disk(NODE).delete(key);
   for (const peer of cluster.nodeIds) if (peer !== NODE) cluster.cut(NODE, peer);
-  cluster.restart(NODE, { storeDoubts: [range] });
+  cluster.restart(NODE, { suspectRanges: [range] });
   cluster.advance(500);
   const find = () =>
     cluster.ask(NODE, 'findCommit', {
@@ -407,13 +407,13 @@ test('store keys of a segment in doubt beyond its pages', () => {
   const keys = new SegmentKeys(world.volume.volume, 0 as never);
   const at = (key: Uint8Array) => ({ gte: key, lt: after(key) });
   // Without the newest retention value nobody knows which history is whole.
-  world.cluster.restart(NODE, { storeDoubts: [at(keys.retention)] });
+  world.cluster.restart(NODE, { suspectRanges: [at(keys.retention)] });
   world.cluster.pump();
   expect(segmentOf(world).doubts.covers(1 as PageNumber)).toBe(true);
   world.cluster.advance(1_000);
   expect(segmentOf(world).doubts.isEmpty).toBe(true);
   // Without the newest manifest it may not vouch for what it lacks before its peers have spoken.
-  world.cluster.restart(NODE, { storeDoubts: [at(keys.manifest)] });
+  world.cluster.restart(NODE, { suspectRanges: [at(keys.manifest)] });
   world.cluster.pump();
   expect(segmentOf(world).isQuarantined).toBe(true);
   world.cluster.advance(3_000);

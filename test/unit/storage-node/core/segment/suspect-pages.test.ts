@@ -1,18 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import type { PageNumber, PgIndex, VolumeId } from '../../../../../src/log/lsn.ts';
 import { LAST_PAGE, SegmentKeys } from '../../../../../storage-node/core/api/keys.ts';
-import { SegmentGuards } from '../../../../../storage-node/core/segment/hard-state-ops.ts';
-import { PageDoubts } from '../../../../../storage-node/core/segment/suspect-pages.ts';
+import { SegmentHardStates } from '../../../../../storage-node/core/segment/hard-state-ops.ts';
+import { SuspectPages } from '../../../../../storage-node/core/segment/suspect-pages.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
 const page = (number: number): PageNumber => number as PageNumber;
-const GUARDS = new SegmentGuards('vol00000' as VolumeId, 2 as PgIndex);
+const HARD_STATES = new SegmentHardStates('vol00000' as VolumeId, 2 as PgIndex);
 
 describe('pages in doubt', () => {
   test('are a set of pages, whatever is added and settled, and the guard has them all', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 50; round += 1) {
-      const doubts = new PageDoubts(GUARDS);
+      const doubts = new SuspectPages(HARD_STATES);
       const twin = new Set<number>();
       let kept = new Uint8Array(0);
       for (let step = 0; step < 40; step += 1) {
@@ -27,7 +27,7 @@ describe('pages in doubt', () => {
         }
         for (let at = 0; at < 70; at += 1) expect(doubts.covers(page(at))).toBe(twin.has(at));
       }
-      const loaded = new PageDoubts(GUARDS);
+      const loaded = new SuspectPages(HARD_STATES);
       if (kept.length > 0) loaded.load(kept);
       expect(loaded.intervals).toEqual(doubts.intervals);
       for (const [index, interval] of doubts.intervals.entries()) {
@@ -38,7 +38,7 @@ describe('pages in doubt', () => {
   });
 
   test('stay few: rather too many pages than too many intervals', () => {
-    const doubts = new PageDoubts(GUARDS);
+    const doubts = new SuspectPages(HARD_STATES);
     for (let at = 0; at < 5_000; at += 1) doubts.add(page(at * 3), page(at * 3));
     expect(doubts.intervals.length).toBeLessThanOrEqual(512);
     for (let at = 0; at < 5_000; at += 1) expect(doubts.covers(page(at * 3))).toBe(true);

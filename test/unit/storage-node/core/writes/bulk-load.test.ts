@@ -6,8 +6,11 @@ import type { Epoch } from '../../../../../src/log/epoch.ts';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId, VolumeId } from '../../../../../src/log/lsn.ts';
 import { digestWith } from '../../../../../src/log/page-digest.ts';
 import { encodeManifest, encodeRetention } from '../../../../../src/register/codec.ts';
-import { FILLED_CONFIG_VERSION, FILLED_LSN } from '../../../../../src/register/bulk-loaded.ts';
-import { filledManifest, filledRetention } from '../../../../../compute-node/bulk-load/first-values.ts';
+import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../../../../src/register/bulk-loaded.ts';
+import {
+  bulkLoadedManifest,
+  bulkLoadedRetention,
+} from '../../../../../compute-node/bulk-load/first-values.ts';
 import { StorageCluster, TEST_CLUSTER, TEST_NODES } from '../../../../support/storage-cluster.ts';
 
 const VOLUME = 'filled000000001' as VolumeId;
@@ -19,7 +22,7 @@ const SIX = TEST_NODES.map(({ nodeId }) => nodeId);
 const [LATE, AWAY] = SIX.slice(4) as [NodeId, NodeId];
 const of = { clusterId: TEST_CLUSTER, volume: VOLUME, pg: PG, epoch: EPOCH };
 const manifest = encodeManifest(
-  filledManifest({
+  bulkLoadedManifest({
     volume: VOLUME,
     epoch: EPOCH,
     pgPages: 100,
@@ -28,7 +31,7 @@ const manifest = encodeManifest(
     madeAtMicros: 1_000_000,
   }),
 );
-const retention = encodeRetention(filledRetention(VOLUME, 60_000));
+const retention = encodeRetention(bulkLoadedRetention(VOLUME, 60_000));
 
 function pageBytes(first: number, count: number): Uint8Array {
   const bytes = new Uint8Array(count * PAGE_SIZE_BYTES);
@@ -61,14 +64,14 @@ function setUp() {
   };
   const install = (node: NodeId) => cluster.ask(node, 'install', { ...of, manifest, retention });
   const fence = (node: NodeId) =>
-    cluster.ask(node, 'fence', { ...of, epoch: LATER, configVersion: FILLED_CONFIG_VERSION });
+    cluster.ask(node, 'fence', { ...of, epoch: LATER, configVersion: BULK_LOADED_CONFIG_VERSION });
   const read = (node: NodeId) => {
-    const point = { run: 1 as RunId, lsn: FILLED_LSN, requiredScl: FILLED_LSN };
+    const point = { run: 1 as RunId, lsn: BULK_LOADED_LSN, requiredScl: BULK_LOADED_LSN };
     const pages = Array.from({ length: PAGES }, (_, i) => (i + 1) as PageNumber);
     const reply = cluster.ask(node, 'readPages', { ...of, ...point, requestId: 1, pages });
     if (reply.refusal !== null) return reply.refusal.code;
     for (const { page, lsn, data } of reply.pages) {
-      expect(lsn).toBe(FILLED_LSN);
+      expect(lsn).toBe(BULK_LOADED_LSN);
       expect(Buffer.compare(data, pageBytes(page, 1))).toBe(0);
     }
     return 'right';
@@ -85,13 +88,17 @@ describe('a segment that is filled', () => {
     fill(four);
     for (const node of four) {
       expect(read(node)).toBe('BEHIND');
-      expect(install(node)).toMatchObject({ refusal: null, hydrated: true, scl: FILLED_LSN });
+      expect(install(node)).toMatchObject({ refusal: null, hydrated: true, scl: BULK_LOADED_LSN });
       expect(read(node)).toBe('right');
     }
     for (const node of four) cluster.restart(node);
     cluster.advance(500);
     expect(read(four[0] as NodeId)).toBe('right');
-    expect(fence(four[0] as NodeId)).toMatchObject({ intact: true, scl: FILLED_LSN, vdl: FILLED_LSN });
+    expect(fence(four[0] as NodeId)).toMatchObject({
+      intact: true,
+      scl: BULK_LOADED_LSN,
+      vdl: BULK_LOADED_LSN,
+    });
     expect(fence(LATE)).toMatchObject({ promised: true, intact: false, scl: 0 });
     // One has been asked by a writer, the other hears of it from its peers.
     cluster.advance(20_000);
@@ -103,13 +110,13 @@ describe('a segment that is filled', () => {
     fill(SIX);
     for (const node of SIX) install(node);
     const bounds = {
-      throughLsn: FILLED_LSN,
+      throughLsn: BULK_LOADED_LSN,
       throughMicros: 1_000,
-      requiredScl: FILLED_LSN,
-      fromLsn: FILLED_LSN,
+      requiredScl: BULK_LOADED_LSN,
+      fromLsn: BULK_LOADED_LSN,
     };
     const found = cluster.ask(SIX[0] as NodeId, 'findCommit', { ...of, ...bounds, run: 0 as RunId });
-    expect(found).toEqual({ lsn: FILLED_LSN, commitTimeMicros: 77, refusal: null });
+    expect(found).toEqual({ lsn: BULK_LOADED_LSN, commitTimeMicros: 77, refusal: null });
   });
 
   test('takes pages until it is checked, and nothing else', () => {
@@ -165,7 +172,7 @@ describe('a segment that is filled', () => {
     const [node] = SIX as [NodeId];
     fill([node]);
     const segment = cluster.core(node)?.segments.get(VOLUME, PG);
-    const key = segment?.keys.image(7 as PageNumber, FILLED_LSN) as Uint8Array;
+    const key = segment?.keys.image(7 as PageNumber, BULK_LOADED_LSN) as Uint8Array;
     cluster.disk(node).write([{ type: 'del', key }]);
     expect(check(node).digest).not.toBe(expectedDigest);
     cluster.disk(node).write([{ type: 'put', key, value: new Uint8Array(100) }]);
@@ -177,12 +184,12 @@ describe('a segment that is filled', () => {
     const [node] = SIX as [NodeId];
     fill([node]);
     const dropped = encodeRetention({
-      ...filledRetention(VOLUME, 0),
+      ...bulkLoadedRetention(VOLUME, 0),
       floor: Number.MAX_SAFE_INTEGER as Lsn,
       dropped: true,
     });
-    const told = { clusterId: TEST_CLUSTER, volume: VOLUME, retention: dropped };
-    expect(cluster.ask(node, 'tellRetention', told)).toMatchObject({ segments: 0 });
+    const reported = { clusterId: TEST_CLUSTER, volume: VOLUME, retention: dropped };
+    expect(cluster.ask(node, 'tellRetention', reported)).toMatchObject({ segments: 0 });
     cluster.advance(2_000);
     const all = { gte: new Uint8Array([0]), lt: new Uint8Array([255]) };
     expect(cluster.disk(node).query([{ kind: 'range', ...all }])).toEqual([{ kind: 'range', entries: [] }]);

@@ -26,7 +26,7 @@ describe('fence', () => {
   test('promises the newest only, again if asked again, and keeps the promise over a restart', () => {
     const { cluster, volume, segment } = opened();
     const epoch = (number: number, writerId = 'x'): Epoch => ({ number, writerId });
-    const fence = (asked: Epoch) => cluster.ask(NODE, 'fence', volume.fence(0, asked));
+    const fence = (requested: Epoch) => cluster.ask(NODE, 'fence', volume.fence(0, requested));
     expect(fence(epoch(5)).promised).toBe(true);
     expect(fence(epoch(5)).promised).toBe(true);
     expect(fence(epoch(5, 'w')).refusal).toMatchObject({ code: 'STALE_EPOCH', promised: epoch(5) });
@@ -205,17 +205,17 @@ describe('install', () => {
     expect(beat(volume.epoch)?.granted).toBe(true);
     volume.takeOver('w2', 0 as Lsn);
     cluster.ask(NODE, 'fence', volume.fence());
-    let answer: string | null = null;
+    let response: string | null = null;
     cluster.send(NODE, 'install', volume.install(), (reply) => {
-      answer = reply.refusal?.code ?? 'installed';
+      response = reply.refusal?.code ?? 'installed';
     });
     cluster.pump();
-    expect(answer).toBeNull();
+    expect(response).toBeNull();
     // Installed, but the lease that was promised to another has not run out: this one's is not granted in its
     // place.
     expect(beat(volume.epoch)?.granted).toBe(false);
     cluster.ask(NODE, 'fence', volume.fence(0, { number: 3, writerId: 'w3' }));
-    expect(answer).toBe('STALE_EPOCH');
+    expect(response).toBe('STALE_EPOCH');
   });
 
   test('a lower floor does not come back', () => {

@@ -33,8 +33,8 @@ describe('PageCache', () => {
   it('finds the version of a read point', () => {
     const cache = new PageCache(100 * PAGE);
     cache.putFetched(7, 5, 10, fetched(5), false);
-    cache.putHandedOver(7, 12, frame(cache, 12));
-    cache.putHandedOver(7, 15, frame(cache, 15));
+    cache.putSubmitted(7, 12, frame(cache, 12));
+    cache.putSubmitted(7, 15, frame(cache, 15));
     const found = [4, 5, 11, 12, 14, 15, 99].map((at) => stamp(cache.get(7, at)));
     expect(found).toEqual([null, 5, 5, 12, 12, 15, 15]);
     expect(cache.get(8, 99)).toBe(null);
@@ -44,7 +44,7 @@ describe('PageCache', () => {
     const shared = SharedPages.create(4 * PAGE);
     const cache = new PageCache(4 * PAGE, shared);
     const other = new PageCache(4 * PAGE, new SharedPages(shared.buffers), 'reader');
-    for (let i = 0; i < 10; i += 1) cache.putHandedOver(i + 1, 11 + i, frame(cache, 11 + i));
+    for (let i = 0; i < 10; i += 1) cache.putSubmitted(i + 1, 11 + i, frame(cache, 11 + i));
     for (let i = 0; i < 10; i += 1) expect(stamp(cache.peek(i + 1, 20))).toBe(11 + i);
     expect(cache.isWaiting).toBe(true);
     cache.advance(15, nobody);
@@ -58,7 +58,7 @@ describe('PageCache', () => {
 
   it('keeps the versions that VDL and live read points see, and nothing between', () => {
     const cache = new PageCache(100 * PAGE);
-    for (let lsn = 1; lsn <= 10; lsn += 1) cache.putHandedOver(1, lsn, frame(cache, lsn));
+    for (let lsn = 1; lsn <= 10; lsn += 1) cache.putSubmitted(1, lsn, frame(cache, lsn));
     cache.advance(6, seenAt(3));
     const found = [2, 3, 4, 5, 6, 10].map((at) => stamp(cache.peek(1, at)));
     expect(found).toEqual([null, 3, null, null, 6, 10]);
@@ -71,7 +71,7 @@ describe('PageCache', () => {
     const cache = new PageCache(900 * PAGE);
     for (let page = 1; page <= 500; page += 1) cache.putFetched(page, 1, 10, fetched(1), false);
     for (let lsn = 11; lsn < 6_011; lsn += 1) {
-      cache.putHandedOver(1, lsn, frame(cache, lsn));
+      cache.putSubmitted(1, lsn, frame(cache, lsn));
       cache.advance(lsn, seenAt(10));
     }
     for (let page = 2; page <= 500; page += 1) expect(stamp(cache.peek(page, 6_010))).toBe(1);
@@ -81,7 +81,7 @@ describe('PageCache', () => {
   it('does not take a late answer for the newest version', () => {
     const cache = new PageCache(1 * PAGE);
     // Asked for at 10; meanwhile version 12 was written, became durable, and was evicted.
-    cache.putHandedOver(1, 12, frame(cache, 12));
+    cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, nobody);
     cache.putFetched(3, 1, 13, fetched(1), false);
     expect(cache.peek(1, 12)).toBe(null);
@@ -91,7 +91,7 @@ describe('PageCache', () => {
 
   it('refuses an answer older than what it knows for that read point', () => {
     const cache = new PageCache(100 * PAGE);
-    cache.putHandedOver(1, 12, frame(cache, 12));
+    cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, nobody);
     expect(() => cache.putFetched(1, 5, 12, fetched(5), false)).toThrow(
       expect.objectContaining({ code: 'CORRUPT' }),
@@ -111,7 +111,7 @@ describe('PageCache', () => {
     cache.putFetched(1, 0, 10, null, false);
     expect(cache.get(1, 11)).toBe(ZERO_PAGE);
     expect(cache.bytes).toBe(0);
-    cache.putHandedOver(1, 12, frame(cache, 12));
+    cache.putSubmitted(1, 12, frame(cache, 12));
     expect([11, 12].map((at) => stamp(cache.get(1, at)))).toEqual([0, 12]);
   });
 
@@ -166,7 +166,7 @@ describe('PageCache', () => {
         const truth = new Map<number, number[]>();
         const versionAt = (number: number, at: number): number =>
           truth.get(number)?.findLast((lsn) => lsn <= at) ?? 0;
-        const asked: { page: number; at: number; lsn: number }[] = [];
+        const requested: { page: number; at: number; lsn: number }[] = [];
         let head = 0;
         let vdl = 0;
         for (const step of ops) {
@@ -174,7 +174,7 @@ describe('PageCache', () => {
             case 'write':
               head += 1;
               truth.set(step.page, [...(truth.get(step.page) ?? []), head]);
-              cache.putHandedOver(step.page, head, frame(cache, head));
+              cache.putSubmitted(step.page, head, frame(cache, head));
               break;
             case 'read': {
               const at = Math.max(0, head - step.back);
@@ -186,8 +186,8 @@ describe('PageCache', () => {
               }
               // Nothing above VDL may be missing; the rest is to be had from storage, for this read point too.
               expect(right).toBeLessThanOrEqual(vdl);
-              const askedAt = Math.min(at, vdl);
-              cache.putFetched(step.page, right, askedAt, right === 0 ? null : fetched(right), false);
+              const requestedAt = Math.min(at, vdl);
+              cache.putFetched(step.page, right, requestedAt, right === 0 ? null : fetched(right), false);
               expect(stamp(cache.get(step.page, at))).toBe(right);
               break;
             }
@@ -199,14 +199,14 @@ describe('PageCache', () => {
             }
             case 'ask': {
               const at = Math.max(0, vdl - step.back);
-              asked.push({ page: step.page, at, lsn: versionAt(step.page, at) });
+              requested.push({ page: step.page, at, lsn: versionAt(step.page, at) });
               break;
             }
             case 'answer': {
-              const [answer] = asked.splice(step.turn, 1);
-              if (answer === undefined) break;
-              const data = answer.lsn === 0 ? null : fetched(answer.lsn);
-              elsewhere.putFetched(answer.page, answer.lsn, answer.at, data, true);
+              const [response] = requested.splice(step.turn, 1);
+              if (response === undefined) break;
+              const data = response.lsn === 0 ? null : fetched(response.lsn);
+              elsewhere.putFetched(response.page, response.lsn, response.at, data, true);
               break;
             }
             case 'vdl':

@@ -35,14 +35,14 @@ function bench(
     vdl: () => state.vdl,
     isWritable: () => true,
     mtrBytesTaken: () => 0,
-    wantNews: () => {},
+    wantUpdates: () => {},
     isInterrupted: () => false,
     post: () => {
       throw new Error('a fetch that should not be');
     },
     flush: () => {},
     takeMessages: () => {},
-    nextPageAnswer: () => null,
+    nextPageResponse: () => null,
   };
   const file = new VolumeFile(
     {
@@ -51,7 +51,7 @@ function bench(
       head: () => state.head,
       vdl: () => state.vdl,
       schemaChanged: () => {},
-      handOver: (changes) => {
+      submit: (changes) => {
         state.handedOver.push([...changes]);
         state.head = toLsn(state.head + changes.length);
         return state.head;
@@ -221,7 +221,7 @@ describe('VolumeFile', () => {
     const number = lockByte / PAGE + 1;
     const first = new Uint8Array(PAGE).fill(1);
     putU32(first, 28, number + 1);
-    cache.putHandedOver(1, 11, first);
+    cache.putSubmitted(1, 11, first);
     state.head = toLsn(11);
     file.lockTo(LOCK.exclusive);
     const into = new Uint8Array(PAGE).fill(1);

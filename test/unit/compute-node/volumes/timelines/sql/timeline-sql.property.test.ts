@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Condition, ProgramEvent, Step } from '../../../../../../compute-node/engine/api.ts';
+import type { Condition, BatchEvent, Step } from '../../../../../../compute-node/engine/api.ts';
 import { EVERYTHING } from '../../../../../../src/access/roles.ts';
 import { SqlFailure } from '../../../../../../compute-node/engine/api.ts';
 import { TimelineConnection } from '../../../../../../compute-node/volumes/timelines/sql/connection.ts';
@@ -121,7 +121,7 @@ const condition = (step: number): fc.Arbitrary<Condition | null> => {
   }));
   return fc.option(any, { nil: null });
 };
-const program = fc
+const batch = fc
   .array(statement, { minLength: 1, maxLength: 6 })
   .chain((sqls) =>
     fc.tuple(...sqls.map((sql, i) => fc.record({ sql: fc.constant(sql), condition: condition(i) }))),
@@ -133,14 +133,14 @@ it('decides the steps of a program in pieces as an engine decides them in one', 
     timelines: new MemoryTimelines(),
     volume: 'main',
     grants: EVERYTHING,
-    moment: null,
+    pointInTime: null,
   });
   const plain = await engine.connect({ readonly: false });
   const outcomes = async (on: Pick<TimelineConnection, 'run'>, steps: readonly Step[]): Promise<string[]> => {
     const came: string[] = [];
     await on.run(steps, {
       consistency: 'strong',
-      onEvent: (event: ProgramEvent) => {
+      onEvent: (event: BatchEvent) => {
         if (event.kind !== 'rows' && event.kind !== 'step-begin') came.push(`${event.step} ${event.kind}`);
       },
     });
@@ -151,7 +151,7 @@ it('decides the steps of a program in pieces as an engine decides them in one', 
     condition: when,
   });
   await fc.assert(
-    fc.asyncProperty(program, async (steps) => {
+    fc.asyncProperty(batch, async (steps) => {
       const inOne = steps.map(({ sql, condition: when }) => {
         const succeeds = sql === 'show volumes' || sql === 'select 1';
         return stepOf(succeeds ? 'select 1' : 'select nothing', when);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { ProgramEvent, SqlValue, Step } from '../../../../../../compute-node/engine/api.ts';
+import type { BatchEvent, SqlValue, Step } from '../../../../../../compute-node/engine/api.ts';
 import { EVERYTHING } from '../../../../../../src/access/roles.ts';
 import { SqlFailure } from '../../../../../../compute-node/engine/api.ts';
 import { TimelineConnection } from '../../../../../../compute-node/volumes/timelines/sql/connection.ts';
@@ -12,7 +12,7 @@ import {
   timelineParameters,
 } from '../../../../../../compute-node/volumes/timelines/sql/parse.ts';
 import { tokensOf } from '../../../../../../compute-node/engine/sql/tokens.ts';
-import { parseMoment } from '../../../../../../src/timeline/point-in-time.ts';
+import { parsePointInTime } from '../../../../../../src/timeline/point-in-time.ts';
 import { stepOf } from '../../../../../support/core-harness.ts';
 import { MemoryEngine } from '../../../../../support/memory-engine.ts';
 import { MemoryTimelines } from '../../../../../support/memory-timelines.ts';
@@ -174,12 +174,12 @@ describe('a connection with timelines', () => {
   let timelines: MemoryTimelines;
   let connection: TimelineConnection;
 
-  const open = (moment: string | null = null) =>
+  const open = (pointInTime: string | null = null) =>
     TimelineConnection.open(() => engine.connect({ readonly: false }), {
       timelines,
       volume: 'main',
       grants: EVERYTHING,
-      moment: moment === null ? null : parseMoment(moment),
+      pointInTime: pointInTime === null ? null : parsePointInTime(pointInTime),
     });
 
   beforeEach(async () => {
@@ -193,8 +193,8 @@ describe('a connection with timelines', () => {
     await engine.close();
   });
 
-  async function run(...steps: (string | Partial<Step>)[]): Promise<ProgramEvent[]> {
-    const events: ProgramEvent[] = [];
+  async function run(...steps: (string | Partial<Step>)[]): Promise<BatchEvent[]> {
+    const events: BatchEvent[] = [];
     await connection.run(
       steps.map((step) => {
         const statement = { sql: '', args: [], namedArgs: [], wantRows: true };
@@ -206,7 +206,7 @@ describe('a connection with timelines', () => {
     return events;
   }
 
-  const brief = (events: readonly ProgramEvent[]): unknown[] =>
+  const brief = (events: readonly BatchEvent[]): unknown[] =>
     events.flatMap((event): unknown[] => {
       if (event.kind === 'rows') return [event.rows];
       if (event.kind === 'step-error') return [`${event.step} ${event.error.code}`];
@@ -341,7 +341,7 @@ describe('a connection with timelines', () => {
 
   it('tells that a program may have committed when one of its later pieces fails as a whole', async () => {
     const steps = ['create table t(a)', 'show volumes', 'select 1'].map((sql) => stepOf(sql));
-    const onEvent = (event: ProgramEvent) => {
+    const onEvent = (event: BatchEvent) => {
       if (event.kind === 'step-end' && event.step === 1) engine.depose();
     };
     await expect(connection.run(steps, { consistency: 'strong', onEvent })).rejects.toMatchObject({
