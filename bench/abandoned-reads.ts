@@ -13,7 +13,7 @@ const READS = 5;
 const RUNNING_MS = 100;
 const TIMEOUT_MS = 20_000;
 
-/** Each starts the read and returns a function that disconnects, which makes the request fail. */
+/** Each function starts the read and returns a function that disconnects, which makes the request fail. */
 const CLIENTS: Readonly<Record<string, (target: WsTarget) => Promise<() => void>>> = {
   WebSocket: async (target) => {
     const connection = await WsConnection.open(target);

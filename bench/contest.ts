@@ -1,7 +1,7 @@
 /**
- * Contenders measured against each other in one run: they take turns, and so do numbers of clients, over
- * several rounds, because a machine is not the same from one minute to the next; each figure is the median of
- * its rounds, and ratios are those of medians.
+ * Compares contenders in one run. Contenders and client counts alternate over several rounds, because a
+ * machine's speed varies from minute to minute. Each result is the median of its rounds, and ratios compare
+ * medians.
  */
 import { Histogram } from './histogram.ts';
 import { type Metrics, type LoadResult, type Operation, runLoad } from './load.ts';
@@ -10,19 +10,19 @@ import type { Chart, LoadSettings, Table } from './suite.ts';
 
 export interface Contender {
   readonly name: string;
-  /** So many clients, ready to work. */
+  /** Returns this many connected clients. */
   crew(clients: number): Promise<Crew>;
-  /** What a reader of its figures must know, once it has had its turns. */
+  /** Returns a note for readers of the results. It is called after all rounds. */
   note?(): string;
 }
 
 export interface Crew {
-  /** One for each client. */
+  /** One operation per client. */
   readonly operations: readonly Operation[];
   close(): Promise<void> | void;
 }
 
-/** What tables and charts show. */
+/** One contender's result at one client count, as tables and charts show it. */
 export interface Placing {
   readonly contender: string;
   readonly clients: number;
@@ -51,6 +51,8 @@ const LABELS: Readonly<Record<string, string>> = {
   'in process': 'Tidemark, in process',
   WebSocket: 'Tidemark, WebSocket',
   HTTP: 'Tidemark, HTTP',
+  'as usual': 'Normal coalescing',
+  'put off': 'Deferred coalescing',
   '@libsql/client': 'Tidemark, @libsql/client',
 };
 
@@ -109,7 +111,7 @@ export async function contest(options: ContestOptions): Promise<Standing[]> {
   });
 }
 
-/** One turn of one contender. */
+/** Measures one contender once. */
 export async function measure(
   contender: Contender,
   clients: number,
@@ -125,8 +127,8 @@ export async function measure(
 }
 
 /**
- * V8 goes on compiling for half a minute, in every process here: short phases would measure that. Long ones
- * get as much of it as they are long, and no more than they need.
+ * Warms up a contender. V8 keeps optimizing for half a minute in every process, and short phases would
+ * measure that. The warm-up grows with the length of a phase, up to a limit.
  */
 export async function warmUp(
   contender: Contender,
@@ -144,17 +146,17 @@ export function mediansOf(results: readonly Metrics[]): Metrics {
   ) as unknown as Metrics;
 }
 
-/** The lower one of two in the middle. */
+/** Returns the median, or the lower of the two middle values. */
 export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[Math.floor((values.length - 1) / 2)] ?? Number.NaN;
 }
 
-/** In operations of one kind alone; none where it never came up. */
+/** Returns the results for one kind of operation. Contenders that never ran it are omitted. */
 export function placingsIn(kind: string, standings: readonly Standing[]): Placing[] {
   return standings.flatMap(({ contender, clients, rounds }) => {
     const found = rounds.flatMap(({ kinds }) => kinds[kind] ?? []);
     if (found.length === 0) return [];
-    // A round in which it was never done says that it is slow, and nothing of how long it takes.
+    // A round without this operation counts as zero throughput, but provides no latency.
     const perSecond = median(rounds.map(({ kinds }) => kinds[kind]?.perSecond ?? 0));
     return [{ contender, clients, median: { ...mediansOf(found), perSecond } }];
   });
@@ -215,7 +217,7 @@ export function labelOf(contender: string): string {
   return LABELS[contender] ?? contender;
 }
 
-/** Throughput, p50 and p99 over clients. */
+/** Returns charts of throughput, p50 and p99 by number of clients. */
 export function standingsCharts(operation: string, standings: readonly Placing[]): Chart[] {
   const chart = (title: string, yLabel: string, of: (found: Metrics) => number): Chart => ({
     title,

@@ -1,4 +1,4 @@
-/** What is to be undone in the end: last first, and all of it although one fails. */
+/** Cleanup steps, which run in reverse order. All of them run, even if one fails. */
 export class Ending {
   readonly #steps: (() => Promise<void> | void)[] = [];
 
@@ -10,7 +10,7 @@ export class Ending {
     this.#steps.unshift(step);
   }
 
-  /** Throws the first failure once everything has had its turn. */
+  /** Runs all steps, and then throws the first failure. */
   async run(): Promise<void> {
     let failure: unknown = null;
     for (let step = this.#steps.pop(); step !== undefined; step = this.#steps.pop()) {

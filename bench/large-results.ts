@@ -1,6 +1,6 @@
 /**
- * What a result of a million rows costs the compute node's memory, each way in which it can be had. Each
- * begins with a fresh process: what the one before has left would hide a part.
+ * Measures how much compute node memory a result of a million rows needs, for each way of reading it. Each
+ * measurement uses a new process, because memory left by the previous one would hide some growth.
  */
 import { request as httpRequest } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,23 +12,23 @@ import type { OwnCluster, SuiteContext, SuiteOutcome } from './suite.ts';
 
 const ROWS = 1_000_000;
 const COUNTED = `WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM g WHERE i < ${ROWS}) SELECT i`;
-/** One answer may have 64 MiB. */
+/** A single response is limited to 64 MiB. */
 const NARROW = `${COUNTED} FROM g`;
 const WIDE = `${COUNTED}, 'name of ' || i, i * 0.5, 'some more text that makes the row longer' FROM g`;
 const MAX_GROWTH_MIB = 200;
 const SAMPLE_MS = 20;
-/** A process that has just started is still growing by itself. */
+/** A new process keeps growing for a while, even without load. */
 const REST_MS = 2_000;
 
 interface Way {
   readonly name: string;
-  /** Resolves with the bytes that came. */
+  /** Resolves to the number of bytes received. */
   read(target: WsTarget): Promise<number>;
 }
 
 const WAYS: readonly Way[] = [
   {
-    name: 'HTTP, one answer',
+    name: 'HTTP, single response',
     read: (target) => post(target, 'v3/pipeline', { requests: [{ type: 'execute', stmt: { sql: NARROW } }] }),
   },
   {
@@ -36,7 +36,7 @@ const WAYS: readonly Way[] = [
     read: (target) => post(target, 'v3/cursor', { batch: { steps: [{ stmt: { sql: WIDE } }] } }),
   },
   {
-    name: 'WebSocket, one answer',
+    name: 'WebSocket, single response',
     read: (target) =>
       overWebSocket(target, async (connection) => {
         await connection.request(JSON.stringify({ type: 'execute', stream_id: 1, stmt: { sql: NARROW } }));
@@ -63,13 +63,13 @@ export async function measureLargeResults(
     }, SAMPLE_MS);
     try {
       const bytes = await read(target);
-      if (bytes < ROWS) throw new TidemarkError('INTERNAL', `${name}: only ${bytes} bytes came`);
+      if (bytes < ROWS) throw new TidemarkError('INTERNAL', `${name}: only ${bytes} bytes were received`);
     } finally {
       clearInterval(timer);
     }
     found.push({ way: name, idleMib, growthMib: peakMib - idleMib });
     context.say(
-      `a million rows, ${name}: ${idleMib.toFixed(0)} MiB and ${(peakMib - idleMib).toFixed(0)} more`,
+      `A million rows, ${name}: ${idleMib.toFixed(0)} MiB when idle, and ${(peakMib - idleMib).toFixed(0)} MiB more at the peak`,
     );
   }
   const most = Math.max(...found.map(({ growthMib }) => growthMib));
@@ -77,13 +77,13 @@ export async function measureLargeResults(
     tables: [
       {
         title: 'Memory of the compute node for a million rows, MiB',
-        head: ['', 'idle', 'grows by'],
+        head: ['', 'idle', 'growth'],
         rows: found.map(({ way, idleMib, growthMib }) => [way, idleMib.toFixed(0), growthMib.toFixed(0)]),
       },
     ],
     targets: [
       {
-        name: 'growth of the compute node by a million rows',
+        name: 'growth of compute node memory for a million rows',
         wanted: MAX_GROWTH_MIB,
         is: 'at-most',
         unit: 'MiB',
@@ -132,6 +132,6 @@ async function readCursor(connection: WsConnection): Promise<void> {
   await connection.request(JSON.stringify({ type: 'open_cursor', stream_id: 1, cursor_id: 1, batch }));
   const fetch = JSON.stringify({ type: 'fetch_cursor', cursor_id: 1, max_count: 1_000 });
   while (!(await connection.request(fetch)).includes('"done":true')) {
-    // What came is not kept.
+    // The rows are discarded.
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Closed-loop load: each client sends its next operation when the last one is answered. What is answered in
- * the warm-up, or after the time is over, is not counted.
+ * Generates closed-loop load: each client sends its next operation when the previous one completes.
+ * Operations that complete during the warm-up or after the end are not counted.
  */
 import { Histogram } from './histogram.ts';
 
-/** Does one operation; resolves to its kind where there are several. */
+/** Runs one operation. In a mixed workload, it resolves to the operation's kind. */
 export type Operation = () => Promise<void> | Promise<string>;
 
 export interface Metrics {
@@ -20,15 +20,15 @@ export interface LoadResult extends Metrics {
   readonly clients: number;
   readonly seconds: number;
   readonly operations: number;
-  /** With those of the warm-up, and those that ended late. */
+  /** The count including operations in the warm-up and those that ended late. */
   readonly allOperations: number;
   readonly meanMs: number;
-  /** Of each kind that was told and counted. */
+  /** The results for each kind of operation that was counted. */
   readonly kinds: Readonly<Record<string, Metrics>>;
 }
 
 export interface LoadOptions {
-  /** One for each client. */
+  /** One operation per client. */
   readonly operations: readonly Operation[];
   readonly warmUpMs: number;
   readonly durationMs: number;

@@ -1,4 +1,4 @@
-/** Contenders whose processor time is counted while they have their turns. */
+/** Wraps a contender, and measures its CPU time while it runs. */
 import { type Contender, median } from './contest.ts';
 import { cpuTimeMs } from './process-io.ts';
 
@@ -8,7 +8,7 @@ export class Metered implements Contender {
   readonly #pids: readonly number[];
   readonly #spent: { readonly clients: number; readonly ms: number | null }[] = [];
 
-  /** `pids`: its processes beside this one, which has the clients; what they start counts as well. */
+  /** `pids` are the contender's processes. Their children and this process, with the clients, also count. */
   constructor(contender: Contender, pids: readonly number[]) {
     this.name = contender.name;
     this.#contender = contender;
@@ -33,7 +33,7 @@ export class Metered implements Contender {
     };
   }
 
-  /** For each operation by so many clients, the median of its turns. Null where that cannot be known. */
+  /** Returns the median CPU time per operation at this client count, or null if it is unknown. */
   spentMs(clients: number): number | null {
     const found = this.#spent.filter((turn) => turn.clients === clients).flatMap(({ ms }) => ms ?? []);
     return found.length === 0 ? null : median(found);

@@ -1,6 +1,6 @@
 /**
- * For suites that look into the cluster, or break it: one of their own, not somebody's at --url. `why` is
- * told to who gave one.
+ * Starts a cluster for a suite that inspects or disrupts it. If --url was given, throws UNSUPPORTED with
+ * `why` as the message.
  */
 import { TidemarkError } from '../src/base/errors.ts';
 import type { WsTarget } from './drivers/ws.ts';
@@ -16,7 +16,7 @@ export async function ownCluster(
   return { own, target };
 }
 
-/** Without a compute node: the suite brings its own. */
+/** Like `ownCluster`, but for a suite that starts its own compute node. */
 export async function ownStorageNodes(
   context: SuiteContext,
   why: string,
@@ -29,6 +29,6 @@ export async function ownStorageNodes(
 
 function notOurs(why: string): TidemarkError {
   return new TidemarkError('UNSUPPORTED', why, {
-    nextStep: 'Leave out --url: the benchmark then starts a cluster of its own.',
+    nextStep: 'Omit --url, so that the benchmark starts its own cluster.',
   });
 }

@@ -1,4 +1,4 @@
-/** What a feature costs: the same load without it and with it, in short turns, compared pair by pair. */
+/** Measures a feature's cost by running the same load with and without it, in pairs of short phases. */
 import { type Crew, median } from './contest.ts';
 import { runLoad } from './load.ts';
 import type { SqlWay } from './ways/way.ts';
@@ -10,13 +10,13 @@ const SIDES = ['off', 'on'] as const;
 
 export interface Turns {
   readonly clients: number;
-  /** Short ones, many of them: a machine is not the same from one second to the next. */
+  /** Phases are short and numerous, because a machine's speed varies from second to second. */
   readonly turn: { readonly warmUpMs: number; readonly durationMs: number };
   readonly warmUpPairs: number;
   readonly pairs: number;
 }
 
-/** Medians: operations a second, and the share of them that is kept. */
+/** Returns the medians of both throughputs, and of the share of throughput that remains with the feature. */
 export async function comparePairs(
   workload: Workload,
   ways: Pair<SqlWay>,
@@ -32,7 +32,8 @@ export async function comparePairs(
   try {
     for (let i = -warmUpPairs; i < pairs; i += 1) {
       const pair = { off: 0, on: 0 };
-      // Each is first as often as the other: all still get faster, and the second has the first's background work.
+      // The order alternates, because both sides keep getting faster, and the second one runs during the
+      // first one's background work.
       for (const side of i % 2 === 0 ? SIDES : SIDES.toReversed()) pair[side] = await rateOf(crews[side]);
       if (i >= 0) rates.push(pair);
     }

@@ -1,18 +1,17 @@
 /**
- * What the kernel counted for a process (Linux): bytes it gave to write calls, bytes of them that went to
- * disks, its memory and its processor time.
+ * Reads the Linux kernel's counters for a process: bytes written, bytes written to disk, memory and CPU time.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface ProcessIo {
-  /** To sockets and files. */
+  /** The bytes written to sockets and files. */
   readonly writtenBytes: number;
-  /** To block devices. */
+  /** The bytes written to block devices. */
   readonly diskBytes: number;
 }
 
-/** Null where that cannot be known. */
+/** Returns null if the counters are unavailable. */
 export function processIo(pid: number): ProcessIo | null {
   const text = readProc(pid, 'io');
   if (text === null) return null;
@@ -20,12 +19,12 @@ export function processIo(pid: number): ProcessIo | null {
   return { writtenBytes: field('wchar'), diskBytes: field('write_bytes') - field('cancelled_write_bytes') };
 }
 
-/** Resident. Null where that cannot be known. */
+/** Returns the resident memory, or null if it is unavailable. */
 export function processMemoryBytes(pid: number): number | null {
   return statusBytes(pid, 'VmRSS');
 }
 
-/** Without mapped files, which are the system's cache: code, and up to 64 tables of each LevelDB. */
+/** Excludes mapped files, which are in the system's cache: code, and up to 64 tables of each LevelDB. */
 export function processHeapBytes(pid: number): number | null {
   return statusBytes(pid, 'RssAnon');
 }
@@ -35,12 +34,10 @@ function statusBytes(pid: number, field: string): number | null {
   return found === undefined ? null : Number(found) * 1_024;
 }
 
-/** Linux tells programs processor time in these, whatever the kernel's own clock. */
+/** Linux reports CPU time in ticks of this length, regardless of the kernel's own tick rate. */
 const TICK_MS = 10;
 
-/**
- * Processor time of these processes and of all that they have started. Null where that cannot be known.
- */
+/** Returns the CPU time of these processes and their descendants, or null if it is unavailable. */
 export function cpuTimeMs(pids: readonly number[]): number | null {
   const all = processes();
   if (all === null) return null;
@@ -49,7 +46,7 @@ export function cpuTimeMs(pids: readonly number[]): number | null {
   for (const pid of all) {
     const stat = readProc(pid, 'stat');
     if (stat === null) continue;
-    // The name before it may hold anything.
+    // The process name, which precedes these fields, may contain any character.
     const fields = stat
       .slice(stat.lastIndexOf(')') + 2)
       .split(' ')
@@ -62,10 +59,10 @@ export function cpuTimeMs(pids: readonly number[]): number | null {
   return ticks * TICK_MS;
 }
 
-/** Processes rest when, together, they use no more than this share of a core for so long. */
+/** Processes are idle when together they use at most this share of a core for this long. */
 const REST = { share: 0.15, forMs: 1_500, timeoutMs: 30_000 };
 
-/** Resolves all the same when they do not come to rest, or where that cannot be known. */
+/** Waits until the processes are idle. It also resolves on timeout, or if CPU time is unavailable. */
 export async function untilAtRest(pids: readonly number[]): Promise<void> {
   for (let waitedMs = 0; waitedMs < REST.timeoutMs; waitedMs += REST.forMs) {
     const beforeMs = cpuTimeMs(pids) ?? 0;
@@ -74,7 +71,7 @@ export async function untilAtRest(pids: readonly number[]): Promise<void> {
   }
 }
 
-/** Parents before those that they have started, but where numbers began anew. */
+/** Lists process ids in ascending order, so parents precede their children unless the ids wrapped around. */
 function processes(): readonly number[] | null {
   try {
     return readdirSync('/proc')

@@ -1,6 +1,6 @@
 /**
- * All suites, in the order in which they run, each loaded when it is wanted: what one needs may be missing
- * where another runs.
+ * Lists all suites in the order in which they run. Each is loaded on demand, so that a dependency that one
+ * suite lacks does not affect the others.
  */
 import { TidemarkError } from '../src/base/errors.ts';
 import type { Suite } from './suite.ts';
@@ -41,8 +41,8 @@ const LOADERS: Readonly<Record<string, () => Promise<Suite>>> = {
 
 export const SUITE_NAMES: readonly string[] = Object.keys(LOADERS);
 /**
- * With --quick, unless others are named: where there are targets that ten minutes suffice for. The last one
- * leaves much to be brought into page form.
+ * The default suites of --quick, whose targets can be checked in about ten minutes. The last one leaves a
+ * large coalescing backlog.
  */
 const QUICK: readonly string[] = [
   'quorum',
@@ -61,14 +61,12 @@ const QUICK: readonly string[] = [
   'recovery',
 ];
 
-/**
- * In their own order, whatever the order of `names`; when it is empty, all that `isQuick` leaves time for.
- */
+/** Loads the named suites in registry order. If `names` is empty, it loads all suites, or the quick ones. */
 export function loadSuites(names: readonly string[], isQuick: boolean): Promise<readonly Suite[]> {
   for (const name of names) {
     if (Object.hasOwn(LOADERS, name)) continue;
     throw new TidemarkError('BAD_REQUEST', `there is no benchmark '${name}'`, {
-      nextStep: `Choose of: ${SUITE_NAMES.join(', ')}.`,
+      nextStep: `Choose from: ${SUITE_NAMES.join(', ')}.`,
     });
   }
   const chosen = names.length > 0 ? names : isQuick ? QUICK : SUITE_NAMES;

@@ -1,6 +1,5 @@
 /**
- * What a run of the benchmarks found, with what it ran on: as text, and as JSON for programs. (The page to
- * look at is html/page.ts.)
+ * Formats a benchmark run's results and machine as text and as JSON. html/page.ts renders the HTML report.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -22,7 +21,7 @@ export interface SuiteReport extends SuiteOutcome {
   readonly about: string;
   readonly tookSeconds: number;
   readonly targets: readonly JudgedTarget[];
-  /** Why it could not measure; null when it did. */
+  /** The reason why the suite failed, or null if it succeeded. */
   readonly failure: string | null;
 }
 
@@ -36,11 +35,11 @@ export interface Machine {
   readonly memoryGiB: number;
   readonly node: string;
   readonly os: string;
-  /** Processes that wanted a core, over the minute before: what else ran. */
+  /** The one-minute load average before the run, which shows how busy the machine was. */
   readonly loadBefore: number;
 }
 
-/** To be called before anything is measured. */
+/** Call this before anything is measured. */
 export function describeMachine(): Machine {
   return {
     cpu: cpus()[0]?.model ?? 'unknown',
@@ -92,14 +91,14 @@ export function verdictText({ name, wanted, is, unit, found, compares, isMet: me
     : `${verdict}: the result for "${name}" is ${withUnit(found, unit)}; ${goal}.`;
 }
 
-/** What several suites found beside what was wanted, in one place. */
+/** Lists the targets of all suites, if more than one suite has targets. */
 export function targetsSummary({ suites }: BenchReport): string {
   const withTargets = suites.filter(({ targets }) => targets.length > 0);
   if (withTargets.length < 2) return '';
   return `All targets\n${withTargets.map(({ targets }) => targetsText(targets)).join('')}\n`;
 }
 
-/** The last line of a run. */
+/** Returns the last line of a run. */
 export function summaryLine({ suites }: BenchReport): string {
   const measured = suites.flatMap(({ targets }) => targets).filter(({ isMet: met }) => met !== null);
   const met = measured.filter(({ isMet: isGood }) => isGood === true).length;
@@ -113,7 +112,7 @@ export function hasFailure({ suites }: BenchReport): boolean {
   return suites.some(({ failure }) => failure !== null);
 }
 
-/** A target missed, or a suite that could not measure. */
+/** Returns true if a target was missed or a suite failed. */
 export function hasShortfall({ suites }: BenchReport): boolean {
   return suites.some(
     ({ targets, failure }) => failure !== null || targets.some(({ isMet: met }) => met === false),
@@ -131,7 +130,7 @@ export function textTable(head: readonly string[], rows: readonly (readonly stri
   return [head, ...rows].map(line).join('');
 }
 
-/** Large figures whole, small ones with two digits. */
+/** Rounds large values to integers, and small ones to two decimal places. */
 export function metric(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString('en') : String(Math.round(value * 100) / 100);
 }
@@ -140,9 +139,9 @@ function withUnit(value: number, unit: string): string {
   return `${metric(value)} ${unit}`;
 }
 
-/** Of the checkout that is measured; null outside of one. */
+/** Returns the commit of the measured checkout, or null outside a checkout. */
 export function commitName(): string | null {
-  // Around an installed package, git would find the application's repository.
+  // In an installed package, git would find the application's repository.
   if (import.meta.url.includes('/node_modules/')) return null;
   try {
     const run = (...args: string[]): string =>

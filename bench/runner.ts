@@ -1,6 +1,6 @@
 /**
- * Runs suites one after another and reports: each gets a context of its own, and what it started ends with
- * it, whatever happens. A suite that fails is part of the report; the others still run.
+ * Runs suites in sequence and reports their results. Each suite has its own context, and everything that it
+ * started is stopped when it ends. A failed suite appears in the report, and the others still run.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,13 +28,13 @@ export interface RunOptions {
   readonly shortLoad?: ShortLoad | null;
   readonly peers: SuiteContext['peers'];
   readonly beside: SuiteContext['beside'];
-  /** As it was typed. */
+  /** The command line as the user typed it. */
   readonly command: string;
-  /** The report's text, as it grows. */
+  /** Writes the next part of the report. */
   write(text: string): void;
   say(text: string): void;
   readonly host: BenchHost;
-  /** Directory for page and JSON; null: none. */
+  /** The directory for the HTML and JSON reports, or null to write none. */
   readonly reportDirectory: string | null;
 }
 
@@ -55,7 +55,7 @@ export async function runSuites(options: RunOptions): Promise<BenchReport> {
       suites.push(await runSuite(suite, options, shared));
     }
   } finally {
-    // What was measured stands.
+    // A failed cleanup does not invalidate the results.
     await shared?.end().catch((error: Error) => options.say(`The cleanup failed: ${error.message}`));
   }
   const report: BenchReport = { ...head, suites };

@@ -1,7 +1,7 @@
 /**
- * What suites run on: clusters, peers, compute nodes in this process; each started when it is first asked
- * for. A stage of its own for each suite is cleaner. With --quick one serves them all: starting costs most of
- * the time otherwise, and what is measured then has run for a while, as servers have.
+ * Provides what suites run on: clusters, other systems and in-process compute nodes, each started on first
+ * use. Normally each suite has its own stage. With --quick, all suites share one, because startup would take
+ * most of the time. The processes are then also warm, like real servers.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Ending } from './ending.ts';
 import type { BenchCluster, ClusterOptions } from './suite.ts';
 
-/** Who starts clusters: the command. */
+/** Starts clusters. The `bench` command implements this. */
 export interface BenchHost {
   cluster(directory: string, options: ClusterOptions): Promise<StartedCluster>;
 }
@@ -19,7 +19,7 @@ export interface StartedCluster extends BenchCluster {
 }
 
 export class Stage {
-  /** Removed in the end. */
+  /** The stage's directory, which is removed at the end. */
   readonly directory = mkdtempSync(join(tmpdir(), 'tidemark-bench-'));
   readonly ending = new Ending();
   readonly #host: BenchHost;
@@ -39,7 +39,7 @@ export class Stage {
     const known = this.#clusters.get(shape);
     if (known !== undefined) return known;
     const directory = join(this.directory, `cluster${this.#clusters.size}`);
-    // Another suite may want its compute node.
+    // A later suite may need the compute node of a shared cluster.
     const options = { computeArgs, withoutCompute: withoutCompute && !this.#isShared };
     const started = this.#host.cluster(directory, options);
     this.#clusters.set(shape, started);
@@ -47,12 +47,12 @@ export class Stage {
     return started;
   }
 
-  /** For one suite alone, which ends it. */
+  /** Starts a cluster for one suite, which must stop it. */
   clusterApart(options: ClusterOptions): Promise<StartedCluster> {
     return this.#host.cluster(join(this.directory, `apart${this.#apart++}`), options);
   }
 
-  /** Made once. */
+  /** Calls `make` once per name, and caches the result. */
   keep<T>(name: string, make: () => Promise<T>): Promise<T> {
     const known = this.#kept.get(name) as Promise<T> | undefined;
     if (known !== undefined) return known;
@@ -70,6 +70,6 @@ export class Stage {
     }
   }
 
-  /** Retried, as what has just been killed may still be writing there. */
+  /** Retries, because a process that was just killed may still be writing there. */
   readonly #clear = (): void => rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
 }

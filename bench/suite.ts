@@ -1,7 +1,7 @@
 /**
- * What a benchmark is to the harness: a name, one line about it, and a function that measures and says what
- * it found: tables, charts and targets. A suite is one file under suites/; it starts nothing by itself but
- * asks its context, so that what it started ends with it.
+ * The interface between the harness and a suite: a name, a description, and a function that returns tables,
+ * charts and targets. Each suite is one file under suites/. It starts resources only through its context, so
+ * that they are stopped when it ends.
  */
 import type { ClusterNode } from '../src/register/values.ts';
 import type { WsTarget } from './drivers/ws.ts';
@@ -9,7 +9,7 @@ import type { Target } from './target.ts';
 
 export interface Suite {
   readonly name: string;
-  /** One line, for lists and headings. */
+  /** A one-line description for lists and headings. */
   readonly about: string;
   run(context: SuiteContext): Promise<SuiteOutcome>;
 }
@@ -18,7 +18,7 @@ export interface SuiteOutcome {
   readonly tables: readonly Table[];
   readonly charts?: readonly Chart[];
   readonly targets: readonly Target[];
-  /** Everything measured, for programs: goes into the JSON report as it is. */
+  /** The raw measurements, which go into the JSON report unchanged. */
   readonly results: unknown;
 }
 
@@ -34,7 +34,7 @@ export interface Chart {
   readonly title: string;
   readonly xLabel: string;
   readonly yLabel: string;
-  /** Logarithmic axes. */
+  /** True for a logarithmic axis. */
   readonly xLog?: boolean;
   readonly yLog?: boolean;
   readonly series: readonly ChartSeries[];
@@ -46,44 +46,43 @@ export interface ChartSeries {
 }
 
 export interface SuiteContext {
-  /** Short phases, small tables, and only what a target needs: the whole run in ten minutes. */
+  /**
+   * Selects short phases, small tables and only what targets need, so a whole run takes about ten minutes.
+   */
   readonly isQuick: boolean;
   readonly load: LoadSettings;
   /** Replaces `load` in a suite that has a one-minute form. Null with --quick or --full. */
   readonly shortLoad: ShortLoad | null;
-  /** A directory of the suite's own, removed afterwards. */
+  /** The suite's own directory, which is removed afterwards. */
   readonly scratch: string;
-  /** What goes on, for whoever waits. */
+  /** Prints a progress message. */
   say(text: string): void;
   /**
-   * Something found before the end: told at once, and kept should the rest fail. Its `results` are an object,
-   * whose fields join those of the suite.
+   * Reports a partial outcome immediately, and keeps it even if the rest of the suite fails. Its `results`
+   * must be an object, whose fields are merged into the suite's results.
    */
   found(outcome: SuiteOutcome): void;
-  /** Started when first asked for; one for all suites with --quick (stage.ts). */
+  /** Starts the cluster on first use. With --quick, all suites share it (stage.ts). */
   cluster(options?: ClusterOptions): Promise<BenchCluster>;
-  /** Closed when the suite ends, last first, before the cluster. */
+  /** Registers a cleanup step. Steps run in reverse order when the suite ends, before the cluster stops. */
   closeLater(close: () => Promise<void> | void): void;
-  /** Made when first asked for under this name, and there as long as the cluster. */
+  /** Creates a named resource on first use, and keeps it as long as the cluster. */
   keep<T>(name: string, make: (lasting: Lasting) => Promise<T>): Promise<T>;
-  /**
-   * What to do about PostgreSQL, etcd and dqlite: leave them out, measure those that are there, or install
-   * what is missing first.
-   */
+  /** Whether to skip PostgreSQL, etcd and dqlite, measure those that are installed, or install them first. */
   readonly peers: 'none' | 'present' | 'install';
-  /** A built checkout of another release, to be compared with; null: none. */
+  /** A built checkout of another release to compare with, or null. */
   readonly beside: string | null;
 }
 
-/** For what outlives a suite. */
+/** The context for resources that outlive a suite. */
 export type Lasting = Pick<SuiteContext, 'closeLater' | 'say'>;
 
 export interface LoadSettings {
-  /** Clients at once; null: as the suite thinks fit. */
+  /** The numbers of concurrent clients, or null for the suite's defaults. */
   readonly clients: readonly number[] | null;
   readonly durationMs: number;
   readonly warmUpMs: number;
-  /** How often each contender has its turn. */
+  /** How many times each contender is measured. */
   readonly rounds: number;
 }
 
@@ -93,42 +92,42 @@ export interface ShortLoad extends LoadSettings {
 }
 
 export interface ClusterOptions {
-  /** Storage nodes only: the suite brings its own compute node. */
+  /** Starts only storage nodes, for a suite that has its own compute node. */
   readonly withoutCompute?: boolean;
-  /** Of a cluster that is the suite's own; absent: one. */
+  /** The number of compute nodes in a separate cluster. The default is one. */
   readonly computeNodes?: number;
-  /** Of a cluster that is the suite's own; absent: one for each storage node. */
+  /** The number of storage processes in a separate cluster. The default is one per storage node. */
   readonly storageProcesses?: number;
-  /** More variables for every process of a cluster that is the suite's own. */
+  /** Extra environment variables for every process of a separate cluster. */
   readonly env?: Readonly<Record<string, string>>;
-  /** More flags of the compute node. */
+  /** Extra flags for the compute node. */
   readonly computeArgs?: readonly string[];
-  /** The suite's own in any case, and gone when it ends. */
+  /** Starts a separate cluster, which is never shared and stops when the suite ends. */
   readonly isApart?: boolean;
 }
 
 /**
- * Six storage nodes and a compute node, each a process; or somebody's cluster at --url, of which no more is
- * known than its address.
+ * Either six storage nodes and a compute node in child processes, or an external cluster at --url, of which
+ * only the address is known.
  */
 export interface BenchCluster {
-  /** Of the compute node, volume `main`; null without one. */
+  /** The volume `main` on the compute node, or null if there is no compute node. */
   readonly target: WsTarget | null;
-  /** Null: not ours. */
+  /** Access to the processes, or null for an external cluster. */
   readonly own: OwnCluster | null;
 }
 
 export interface OwnCluster {
   readonly nodes: readonly ClusterNode[];
   readonly directory: string;
-  /** The first is the target's. */
+  /** The first URL is that of `target`. */
   readonly computeUrls: readonly string[];
-  /** By name: the storage nodes' ids, `compute`, `compute-2`. */
+  /** Returns a process id by name: a storage node's id, `compute` or `compute-2`. */
   pid(name: string): number;
-  /** Of all processes with storage nodes. */
+  /** The ids of all processes that run storage nodes. */
   readonly storagePids: readonly number[];
-  /** A fresh process on the same storage nodes: what it had in memory is gone. */
+  /** Restarts the compute node on the same storage nodes, which empties its caches. */
   restartCompute(): Promise<void>;
-  /** Those that were killed start again now. */
+  /** Restarts killed compute nodes immediately. */
   reviveCompute(): void;
 }

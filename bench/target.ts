@@ -1,14 +1,14 @@
-/** What was wanted, and whether it was reached. */
+/** Performance targets, and whether they were met. */
 
 export interface Target {
   readonly name: string;
   readonly wanted: number;
-  /** `at-most` for latencies and sizes, `at-least` for rates. */
+  /** Latencies and sizes use `at-most`, and rates use `at-least`. */
   readonly is: 'at-most' | 'at-least';
   readonly unit: string;
-  /** Null: not measured in this run, which counts as neither. */
+  /** The result, or null if it was not measured. The target is then neither met nor missed. */
   readonly found: number | null;
-  /** For a ratio: the two things that it compares, as the verdict names them. */
+  /** The two things that a ratio compares, as the verdict names them. */
   readonly compares?: readonly [subject: string, reference: string];
 }
 
@@ -17,7 +17,7 @@ export function isMet(target: Target): boolean | null {
   return target.is === 'at-most' ? target.found <= target.wanted : target.found >= target.wanted;
 }
 
-/** Of two figures, one of which may be missing. */
+/** Divides two results. Returns null if one is missing or the divisor is 0. */
 export function ratio(found: number | null | undefined, to: number | null | undefined): number | null {
   return found == null || to == null || to === 0 ? null : found / to;
 }

@@ -1,7 +1,4 @@
-/**
- * A process of the benchmarks' own: a module beside the built benchmarks, which says over its channel when it
- * is ready.
- */
+/** Starts a benchmark helper in a child process. The helper reports over IPC when it is ready. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -14,14 +11,14 @@ export interface BenchChild<Ready> {
   stop(): Promise<void>;
 }
 
-/** `module`: its path below bench/, without an ending. */
+/** `module` is a path below bench/, without its extension. */
 export async function startChild<Ready>(module: string, args: readonly string[]): Promise<BenchChild<Ready>> {
   const child: ChildProcess = fork(builtPath(module), args, {
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     execArgv: [],
   });
   const ended = once(child, 'exit').then(([code, signal]) => {
-    throw new Error(`${module} ended (${code ?? signal}) before it was ready`);
+    throw new Error(`${module} exited (${code ?? signal}) before it was ready`);
   });
   ended.catch(() => undefined);
   const [ready] = (await Promise.race([once(child, 'message'), ended])) as [Ready];
@@ -38,7 +35,7 @@ export async function startChild<Ready>(module: string, args: readonly string[])
   };
 }
 
-/** Beside this module when that is built too; from the sources, where the build puts it. */
+/** Finds the compiled module: next to this file in a build, or in dist/ when running from source. */
 function builtPath(module: string): string {
   const beside = fileURLToPath(new URL(`../${module}.js`, import.meta.url));
   return existsSync(beside)

@@ -1,15 +1,15 @@
 /**
- * Stands between two processes and holds back what they say, each way, for the same time: a network between
- * zones, on one machine. Run as a child: `delay-proxy.js PORT…` listens on one port for each PORT of this
- * machine, and tells which; it is told the delay.
+ * A TCP proxy that delays both directions equally, to simulate the network between zones on one machine.
+ * `delay-proxy.js PORT…` runs as a child process, listens on one port for each local PORT, and reports those
+ * ports. The parent sends it the delay.
  *
- * Delays are shorter than what Node's timers can do, so while anything is held back it sleeps in short naps
- * of its own and looks at the clock in between. Those who are measured need the cores.
+ * The delays are shorter than Node's timers can resolve. While data is queued, the proxy therefore sleeps
+ * briefly and checks the clock. It does not spin, because the measured processes need the cores.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 
-/** As short as the system's timers make it worth while. */
+/** The system's timers make shorter sleeps pointless. */
 const NAP_MS = 0.05;
 
 let delayMs = 0;
@@ -26,7 +26,7 @@ const held: Held[] = [];
 let next = 0;
 const pillow = new Int32Array(new SharedArrayBuffer(4));
 
-/** All are held for the same time: what came first is due first. */
+/** Queues a delivery. All have the same delay, so the queue is in order of due time. */
 function hold(deliver: () => void): void {
   held.push({ dueMs: performance.now() + delayMs, deliver });
   if (held.length - next === 1) setImmediate(look);

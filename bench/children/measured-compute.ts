@@ -1,6 +1,6 @@
 /**
- * A compute node whose insights can be switched off and on while it runs, so that both are the same process:
- * `node children/measured-compute.js NODES`. It is told `{measures}`; its one message is where it listens.
+ * A compute node whose insights can be switched at run time, so that both cases use the same process: `node
+ * children/measured-compute.js NODES`. It receives `{measures}`, and sends one message with its URL.
  */
 import { startComputeNode } from '../../compute-node/server/start.ts';
 import { silentLogger } from '../../src/adapters/logger.ts';
@@ -23,5 +23,5 @@ process.on('message', ({ measures }: { readonly measures: boolean }) => {
   node.insights.isMeasuring = measures;
 });
 process.send?.({ url } satisfies MeasuredCompute);
-// It ends when whoever started it does.
+// The child exits with its parent.
 process.on('disconnect', () => process.exit());

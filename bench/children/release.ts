@@ -1,6 +1,6 @@
 /**
- * What some release of this package does in a process of its own, on storage nodes of its own:
- * `node children/release.js SETTINGS`, as JSON. Its one message are the figures.
+ * Measures a given release of this package in a child process, with its own storage nodes: `node
+ * children/release.js SETTINGS`, where SETTINGS is JSON. It sends one message with the results.
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -10,14 +10,14 @@ import { LibsqlClient } from '../ways/libsql.ts';
 import { anyId, fillTable, payload } from '../workloads/rows.ts';
 
 export interface ReleaseSettings {
-  /** Of a built checkout, or of an installed package. */
+  /** The root directory of a built checkout or an installed package. */
   readonly root: string;
   readonly directory: string;
   readonly warmUpMs: number;
   readonly durationMs: number;
 }
 
-/** Operations in a second. */
+/** The results, in operations per second. */
 export interface ReleaseMetrics {
   readonly selectsBy32: number;
   readonly commitsBy1: number;
@@ -46,7 +46,7 @@ const rate = async (operation: Operation, clients: number): Promise<number> => {
   const operations = Array.from({ length: clients }, () => operation);
   return (await runLoad({ operations, warmUpMs, durationMs })).perSecond;
 };
-// V8 goes on compiling for a while.
+// These runs are a warm-up, because V8 keeps optimizing for a while.
 await rate(select, 32);
 await rate(update, 64);
 const metrics: ReleaseMetrics = {

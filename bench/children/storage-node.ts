@@ -1,6 +1,6 @@
 /**
- * A storage node as the product runs it, but for bounds of its core: `node children/storage-node.js
- * SETTINGS`, as JSON. What background work costs shows only beside a node that puts it off.
+ * A regular storage node with overridden core limits: `node children/storage-node.js SETTINGS`, where
+ * SETTINGS is JSON. The cost of background work can be measured only against a node that defers it.
  */
 import type { CoreLimits } from '../../storage-node/core/api/limits.ts';
 import { startStorageNode } from '../../storage-node/start.ts';
@@ -27,5 +27,5 @@ await startStorageNode({
   logger: silentLogger,
 });
 process.send?.({});
-// It ends when whoever started it does.
+// The child exits with its parent.
 process.on('disconnect', () => process.exit());

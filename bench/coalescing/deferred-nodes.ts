@@ -1,4 +1,4 @@
-/** Six storage nodes that bring nothing into page form while they are measured. */
+/** Starts six storage nodes that do not coalesce during the measurement. */
 import { join } from 'node:path';
 import { freePorts } from '../../client/local-cluster/ports.ts';
 import { nodeNames } from '../../client/local-cluster/layout.ts';
@@ -12,7 +12,7 @@ import type { StorageNodeSettings } from '../children/storage-node.ts';
 import type { SuiteContext } from '../suite.ts';
 
 const HOST = '127.0.0.1';
-/** No round is ever full or old enough, no chain too long. */
+/** With these limits, no round ever becomes full or old enough, and no chain too long. */
 const DEFERRED: Partial<CoreLimits> = {
   roundRecords: Number.MAX_SAFE_INTEGER,
   roundBytes: Number.MAX_SAFE_INTEGER,

@@ -1,6 +1,6 @@
 /**
- * The time of one-row updates split into its parts (parts.ts), over numbers of clients, in a compute node of
- * this process with a volume of its own.
+ * Splits the latency of one-row updates into its parts (parts.ts) for several numbers of clients. It uses a
+ * compute node in this process, with its own volume.
  */
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { ClusterNode } from '../../src/register/values.ts';
@@ -78,7 +78,7 @@ interface Writes {
   readonly micros: number;
 }
 
-/** Of each storage node that answers. */
+/** Returns the journal write counters of each storage node that responds. */
 async function journalWrites(node: ComputeNode): Promise<ReadonlyMap<string, Writes>> {
   const { nodes } = await node.status();
   return new Map(
@@ -88,7 +88,7 @@ async function journalWrites(node: ComputeNode): Promise<ReadonlyMap<string, Wri
   );
 }
 
-/** Mean of the node where it is least: mostly that is who holds a commit first. */
+/** Returns the mean write time of the fastest node, which usually acknowledges a commit first. */
 function fastestWriteMs(before: ReadonlyMap<string, Writes>, after: ReadonlyMap<string, Writes>): number {
   const means = [...after].flatMap(([nodeId, { count, micros }]) => {
     const earlier = before.get(nodeId);

@@ -1,16 +1,18 @@
 /**
- * Where the time of commits goes, from when which LSN had got how far. All times are of one process's clock:
+ * Computes where commit time is spent, from the times at which each LSN reached each stage. All times come
+ * from one process's clock:
  *
- *     called … handed over … sent … held by one … durable … answered
- *     |engine |      batch  | network, sync | quorum |  engine |
+ *     called … submitted … sent … first ack … durable … returned
+ *         engine      batch  network,    quorum    engine
+ *                            sync
  *
- * What lies between sending a commit and the first node's word that it holds it is the journal's write
- * (`syncMs`, as nodes tell it) and the rest: the way there and back, and the wait for the write before.
+ * The time from sending to the first acknowledgement is the journal write (`syncMs`, as the nodes report it)
+ * plus "network": the round trip, and the wait for the node's previous write.
  */
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { TimedCommit } from '../ways/embedded.ts';
 
-/** How far something had got when; only news counts. */
+/** Records when a stage reached each LSN. It ignores LSNs that do not advance. */
 export class Progress {
   readonly #lsns: Lsn[] = [];
   readonly #timesMs: number[] = [];
@@ -21,7 +23,7 @@ export class Progress {
     this.#timesMs.push(atMs);
   }
 
-  /** When it had got to `lsn`; never: NaN. */
+  /** Returns the time at which the stage reached `lsn`, or NaN if it never did. */
   reachedMs(lsn: Lsn): number {
     let low = 0;
     let high = this.#lsns.length;
@@ -41,12 +43,12 @@ export interface LogProgress {
   readonly durable: Progress;
 }
 
-/** In the order in which they are shown. */
+/** The parts, in display order. */
 export const PARTS = ['engine', 'batch', 'network', 'sync', 'quorum'] as const;
-/** Milliseconds, which add up to the time of a commit. */
+/** The milliseconds of each part. They add up to the latency of a commit. */
 export type TimeParts = Readonly<Record<(typeof PARTS)[number], number>>;
 
-/** Means. `syncMs`: of one write of a journal. */
+/** Returns the mean of each part. `syncMs` is the duration of one journal write. */
 export function timeParts(
   commits: readonly TimedCommit[],
   { handedOver, sent, heldByOne, durable }: LogProgress,
@@ -57,7 +59,7 @@ export function timeParts(
   const submittedMs = mean(({ lsn }) => handedOver.reachedMs(lsn));
   const sentMs = mean(({ lsn }) => sent.reachedMs(lsn));
   const durableMs = mean(({ lsn }) => durable.reachedMs(lsn));
-  // A heartbeat may have brought the word that made it durable.
+  // The acknowledgement that made the commit durable may have arrived in a heartbeat.
   const heldMs = mean(({ lsn }) => Math.min(heldByOne.reachedMs(lsn), durable.reachedMs(lsn)));
   const calledMs = mean((commit) => commit.calledMs);
   const answeredMs = mean((commit) => commit.answeredMs);

@@ -1,7 +1,7 @@
 /**
- * Notes how far the log of one volume has got, in a compute node of this process: as commits are handed over,
- * as messages leave, as nodes answer, as VDL rises. The product knows nothing of it: the way to the storage
- * nodes is an option of the compute node, and the volume's own `submit` is called through here.
+ * Records the progress of one volume's log in a compute node in this process: when commits are submitted,
+ * sent and acknowledged, and when VDL advances. The product needs no hooks for this: the watch supplies the
+ * compute node's `connect` option, and wraps the volume's `submit`.
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
@@ -17,7 +17,7 @@ export class CommitWatch {
   #submitted = new Progress();
   #heldByOne = new Progress();
   #durable = new Progress();
-  /** When each first left. Looked into afterwards, when nothing is measured. */
+  /** The time at which each boxcar was first sent. Boxcars are decoded only after the measurement. */
   #boxcars = new Map<Uint8Array, number>();
 
   readonly connect = (node: ClusterNode): StorageNodeClient => {
@@ -48,7 +48,7 @@ export class CommitWatch {
     };
   };
 
-  /** To be called once, before the first commit that is measured. */
+  /** Starts watching the volume. Call it once, before the first measured commit. */
   follow(volume: VolumeLog): void {
     const submit = volume.submit.bind(volume);
     volume.submit = (mtr) => {
@@ -59,7 +59,7 @@ export class CommitWatch {
     volume.onVdl((vdl) => this.#durable.note(vdl, performance.now()));
   }
 
-  /** What was noted since the last time. */
+  /** Returns and clears what was recorded since the last call. */
   take(): LogProgress {
     const handedOver = this.#submitted;
     const heldByOne = this.#heldByOne;

@@ -1,6 +1,6 @@
 /**
- * The compute node's administration over HTTP, as far as benchmarks use it: JSON, answers of a line per
- * event, and a database file sent.
+ * The parts of the admin API that benchmarks use: JSON requests, line-delimited responses, and the upload of
+ * a database file.
  */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -32,7 +32,7 @@ export class AdminDriver {
     return this.json('GET', '/-/status');
   }
 
-  /** Of a volume that is open. */
+  /** Returns the status of a volume, which must be open. */
   async volume(name: string): Promise<VolumeLogStatus> {
     const { volumes } = await this.status();
     const status = volumes.find((volume) => volume.name === name)?.status;
@@ -41,8 +41,8 @@ export class AdminDriver {
   }
 
   /**
-   * Until the storage nodes have brought everything into page form: what follows is not to be measured beside
-   * that.
+   * Waits until the storage nodes have coalesced everything, so that this work does not distort the next
+   * measurement.
    */
   async settled(): Promise<void> {
     const untilMs = performance.now() + SETTLE_LIMIT_MS;
@@ -56,12 +56,12 @@ export class AdminDriver {
     }
   }
 
-  /** Of an answer with a line per event, all of them. */
+  /** Returns all events of a line-delimited response. */
   async events<T>(path: string, body: object): Promise<readonly T[]> {
     return parseLines<T>(await this.#text('POST', path, body));
   }
 
-  /** Into an empty volume. */
+  /** Imports a database file into an empty volume. */
   async importFile(volume: string, filePath: string): Promise<void> {
     const { size } = await stat(filePath);
     const text = await new Promise<string>((resolve, reject) => {
@@ -76,7 +76,7 @@ export class AdminDriver {
         .pipe(request);
     });
     const last = parseLines<{ readonly done?: boolean }>(text).at(-1);
-    if (last?.done !== true) throw new TidemarkError('UNAVAILABLE', `importing into ${volume} ended early`);
+    if (last?.done !== true) throw new TidemarkError('UNAVAILABLE', `the import into ${volume} ended early`);
   }
 
   close(): void {
@@ -112,12 +112,15 @@ async function responseText(response: IncomingMessage): Promise<string> {
   const text = Buffer.concat(chunks).toString('utf8');
   const status = response.statusCode ?? 0;
   if (status < 200 || status >= 300) {
-    throw new TidemarkError('UNAVAILABLE', `the compute node answered ${status}: ${text.slice(0, 2_000)}`);
+    throw new TidemarkError(
+      'UNAVAILABLE',
+      `the compute node responded with status ${status}: ${text.slice(0, 2_000)}`,
+    );
   }
   return text;
 }
 
-/** One that tells an error is thrown. */
+/** Parses one JSON object per line. Throws if a line reports an error. */
 function parseLines<T>(text: string): readonly T[] {
   const events = text
     .split('\n')

@@ -1,4 +1,4 @@
-/** One client's connection to `dqlite-demo`, the server that comes with dqlite: puts over HTTP. */
+/** One client's HTTP connection to `dqlite-demo`, the key-value server that comes with dqlite. */
 import { Agent, request } from 'node:http';
 
 export class DqliteConnection {
@@ -9,12 +9,12 @@ export class DqliteConnection {
     this.#port = port;
   }
 
-  /** Resolves to false when the database was locked: nothing was changed. */
+  /** Resolves to false if the database was locked, in which case nothing was changed. */
   async put(key: string, value: string): Promise<boolean> {
     const output = await this.#send(key, value);
     if (output === 'done') return true;
     if (output.endsWith('database is locked')) return false;
-    throw new Error(`dqlite answered a put: ${output}`);
+    throw new Error(`dqlite rejected a put: ${output}`);
   }
 
   close(): void {

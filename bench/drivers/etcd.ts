@@ -1,6 +1,6 @@
 /**
- * etcd's Put over gRPC, as lean as the other drivers: frames written by hand on one HTTP/2 session for all
- * clients, as its own client has it.
+ * A minimal gRPC client for etcd's Put. It writes frames directly, and all clients share one HTTP/2 session,
+ * as in etcd's own client.
  */
 import { type ClientHttp2Session, connect } from 'node:http2';
 
@@ -16,7 +16,7 @@ export class EtcdConnection {
 
   constructor(port: number) {
     this.#session = connect(`http://127.0.0.1:${port}`);
-    // Told to the requests that it concerns.
+    // The affected requests report the error.
     this.#session.on('error', () => undefined);
   }
 
@@ -32,7 +32,7 @@ export class EtcdConnection {
       stream.on('error', reject);
       stream.on('end', () => {
         if (status === '0') resolve();
-        else reject(new Error(`etcd answered a put with status ${String(status)}`));
+        else reject(new Error(`etcd rejected a put with status ${String(status)}`));
       });
       stream.resume();
       stream.end(frame(key, value));
@@ -44,7 +44,7 @@ export class EtcdConnection {
   }
 }
 
-/** A gRPC message: not compressed, its length, then PutRequest { bytes key = 1; bytes value = 2 }. */
+/** Encodes a gRPC message: no compression, its length, then PutRequest { bytes key = 1; bytes value = 2 }. */
 function frame(key: string, value: string): Buffer {
   const message = Buffer.concat([field(1, key), field(2, value)]);
   const head = Buffer.alloc(5);
@@ -54,7 +54,7 @@ function frame(key: string, value: string): Buffer {
 
 function field(number: number, text: string): Buffer {
   const bytes = Buffer.from(text);
-  if (bytes.length > 127 * 128) throw new RangeError('too long for a benchmark');
+  if (bytes.length > 127 * 128) throw new RangeError('the key or value is too long for this driver');
   const length = bytes.length < 128 ? [bytes.length] : [0x80 | (bytes.length & 0x7f), bytes.length >> 7];
   return Buffer.concat([Buffer.from([(number << 3) | 2, ...length]), bytes]);
 }

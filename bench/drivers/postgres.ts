@@ -1,7 +1,7 @@
 /**
- * PostgreSQL's protocol (version 3), as lean as the WebSocket driver: prepared statements with text
- * parameters, a whole transaction in one flight where it is asked for. Trusts the server (`trust`
- * authentication on loopback); one request at a time.
+ * A minimal client for PostgreSQL's protocol (version 3), comparable to the WebSocket driver. It uses
+ * prepared statements with text parameters, and can send a whole transaction in one round trip. It needs
+ * `trust` authentication on loopback, and runs one request at a time.
  */
 import { connect, type Socket } from 'node:net';
 
@@ -18,7 +18,7 @@ export class PostgresConnection {
   #named = 0;
   #rest: Buffer = Buffer.alloc(0);
   #rows = 0;
-  /** Where rows go that somebody wants to read. */
+  /** Collects the rows if the caller wants to read them. */
   #reader: (string | null)[][] | null = null;
   #failure: Error | null = null;
   #waiting: {
@@ -46,7 +46,7 @@ export class PostgresConnection {
     return connection;
   }
 
-  /** All of them in one flight; the rows of all. */
+  /** Runs the statements in one round trip, and returns their total number of rows. */
   async execute(statements: readonly PostgresStatement[]): Promise<number> {
     const parts: Buffer[] = [];
     const parsed: string[] = [];
@@ -70,13 +70,13 @@ export class PostgresConnection {
     try {
       return await this.#flight(Buffer.concat(parts));
     } catch (error) {
-      // The server skips all that follows an error in a flight: what was to be prepared there may not be.
+      // After an error the server skips the rest of the request, so these statements may not be prepared.
       for (const sql of parsed) this.#prepared.delete(sql);
       throw error;
     }
   }
 
-  /** The rows of one statement, every value as text. */
+  /** Returns the rows of one statement, with every value as text. */
   async query(statement: PostgresStatement): Promise<readonly (readonly (string | null)[])[]> {
     const rows: (string | null)[][] = [];
     this.#reader = rows;
@@ -129,7 +129,7 @@ export class PostgresConnection {
   }
 }
 
-/** `?` → `$1`, `$2` …; texts of benchmarks hold no question marks. */
+/** Replaces each `?` with `$1`, `$2` …. Benchmark SQL has no question marks in string literals. */
 function numbered(sql: string): string {
   let count = 0;
   return sql.replaceAll('?', () => `$${++count}`);
@@ -159,7 +159,7 @@ function int32(value: number): Buffer {
   return bytes;
 }
 
-/** The number of values, then each with its length, which is −1 for NULL. */
+/** Decodes a row: the number of values, then each value after its length, which is −1 for NULL. */
 function rowValues(body: Buffer): (string | null)[] {
   let at = 2;
   return Array.from({ length: body.readInt16BE(0) }, () => {
@@ -171,15 +171,15 @@ function rowValues(body: Buffer): (string | null)[] {
   });
 }
 
-/** Fields are a letter and a text; `M` is the message. */
+/** An error response. Each field is a letter followed by text; `M` is the message. */
 export class PostgresError extends Error {
-  /** SQLSTATE. */
+  /** The SQLSTATE code. */
   readonly state: string;
 
   constructor(body: Buffer) {
     const fields = body.toString('utf8').split('\0');
     const field = (type: string) => fields.find((one) => one.startsWith(type))?.slice(1);
-    super(`PostgreSQL: ${field('M') ?? 'an error'}`);
+    super(`PostgreSQL: ${field('M') ?? 'unknown error'}`);
     this.state = field('C') ?? '';
   }
 }

@@ -1,4 +1,4 @@
-/** HTTP or HTTPS, as the target's origin says. */
+/** Chooses HTTP or HTTPS according to the target's origin. */
 import { Agent, type AgentOptions, request } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 

@@ -1,7 +1,7 @@
 /**
- * A Hrana 3 client over WebSocket as lean as can be, because it shares the machine with what it measures: raw
- * frames on a socket, requests written as ready-made JSON text, responses looked at no more than needed. One
- * request at a time on each connection.
+ * A minimal Hrana 3 client over WebSocket, because it shares the machine with what it measures. It writes raw
+ * frames and preformatted JSON, and parses as little of each response as possible. Each connection runs one
+ * request at a time.
  */
 import { randomBytes } from 'node:crypto';
 import type { Agent } from 'node:http';
@@ -10,13 +10,13 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { requestOf } from './request.ts';
 
 export interface WsTarget {
-  /** `http://host:port`, or https. */
+  /** The origin, such as `http://host:port` or `https://host:port`. */
   readonly httpOrigin: string;
-  /** For WebSockets to an https origin whose CA Node.js does not know. */
+  /** The agent for an https origin whose CA Node.js does not trust by default. */
   readonly httpsAgent?: Agent;
   readonly volume: string;
   readonly authToken: string | null;
-  /** Of the address that is connected to: `tidemark-consistency=…`. */
+  /** The query string of the connection URL, such as `tidemark-consistency=…`. */
   readonly query?: string;
 }
 
@@ -53,14 +53,14 @@ export class WsConnection {
     return connection;
   }
 
-  /** `request`: the JSON of one request. The response's JSON, or a TidemarkError when it is an error. */
+  /** Sends one JSON request, and returns the JSON response. Throws TidemarkError if it is an error. */
   async request(request: string): Promise<string> {
     const response = await this.#send(`{"type":"request","request_id":1,"request":${request}}`);
     if (!response.startsWith(OK_PREFIX)) throw refused(response);
     return response;
   }
 
-  /** Runs one statement without arguments, for setting things up. Its rows as Hrana has them. */
+  /** Runs one setup statement without arguments, and returns its rows in Hrana's encoding. */
   async execute(sql: string): Promise<readonly (readonly { readonly value?: string | number }[])[]> {
     const response = await this.request(
       JSON.stringify({ type: 'execute', stream_id: 1, stmt: { sql, want_rows: true } }),
@@ -128,7 +128,7 @@ export class WsConnection {
         this.#fail(
           new TidemarkError(
             'UNAVAILABLE',
-            `the server closed: ${frame.payload.subarray(2).toString('utf8')}`,
+            `the server closed the connection: ${frame.payload.subarray(2).toString('utf8')}`,
           ),
         );
         return;
@@ -157,7 +157,7 @@ interface Frame {
   readonly end: number;
 }
 
-/** Null: not all of it has come. Frames of a server are not masked. */
+/** Returns null if the frame is incomplete. A server's frames are not masked. */
 function readFrame(buffer: Buffer): Frame | null {
   if (buffer.length < 2) return null;
   let length = buffer[1]! & 0x7f;
@@ -182,8 +182,8 @@ function textFrame(text: string): Buffer {
 }
 
 /**
- * Clients must mask; a mask of zeros is one, and costs nothing. (Masks protect proxies from hostile scripts,
- * of which there are none here.)
+ * Clients must mask their frames. A mask of zeros is valid and costs nothing. (Masks protect proxies from
+ * hostile scripts, which do not exist here.)
  */
 function maskedFrame(opcode: number, payload: Buffer): Buffer {
   const { length } = payload;
@@ -224,7 +224,7 @@ function upgrade(target: WsTarget): Promise<Socket> {
       reject(
         new TidemarkError(
           'UNAVAILABLE',
-          `${target.httpOrigin} answered ${response.statusCode} to a WebSocket`,
+          `${target.httpOrigin} responded to the WebSocket upgrade with status ${response.statusCode}`,
         ),
       );
     });
@@ -241,7 +241,7 @@ function refused(response: string): TidemarkError {
       error?.message ?? response,
     );
   } catch {
-    return new TidemarkError('INTERNAL', `the server answered: ${response.slice(0, 200)}`);
+    return new TidemarkError('INTERNAL', `unexpected response from the server: ${response.slice(0, 200)}`);
   }
 }
 

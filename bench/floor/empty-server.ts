@@ -1,7 +1,7 @@
 /**
- * A server that speaks Hrana over WebSocket and does nothing: each request is answered with the same row at
- * once. What `@libsql/client` reaches against it is its own ceiling; our server cannot be asked for more. Run
- * as a child.
+ * A Hrana WebSocket server that does no work: it responds to every request immediately with the same row. The
+ * throughput of `@libsql/client` against it is that client's own limit, which no server can exceed. It runs
+ * as a child process.
  */
 import { WebSocketServer } from 'ws';
 

@@ -1,7 +1,7 @@
 /**
- * The floor: the least that four durable copies of six can cost from Node on this machine. Each operation
- * goes to six bare processes (node.ts) over TCP and is done when four have synced it; operations of one turn
- * of the event loop share a write. No log, no pages, no SQL: a commit cannot be faster.
+ * The baseline: the lowest cost of four durable copies out of six, from Node on this machine. Each operation
+ * goes over TCP to six bare processes (node.ts), and is done when four have synced it. Operations from one
+ * turn of the event loop share a write. There is no log, page or SQL work, so no commit can be faster.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
@@ -13,7 +13,7 @@ import type { SuiteContext } from '../suite.ts';
 
 const NODES = 6;
 const QUORUM = 4;
-/** What our own one-row update sends to each storage node, about. */
+/** Tidemark's one-row update sends about this much to each storage node. */
 const PAYLOAD_BYTES = 256;
 const HEAD_BYTES = 8;
 
@@ -42,9 +42,9 @@ export async function floorContender(context: SuiteContext): Promise<Contender> 
 class Floor {
   readonly #sockets: readonly Socket[];
   readonly #payload = randomBytes(PAYLOAD_BYTES);
-  /** By node: the highest number it has synced. */
+  /** The highest sequence number that each node has synced. */
   readonly #synced: number[];
-  /** Numbers are given in order, so those waiting are in order too. */
+  /** Sequence numbers are assigned in order, so this queue is sorted. */
   readonly #waiting: { readonly number: number; readonly resolve: () => void }[] = [];
   #frames: Buffer[] = [];
   #lastNumber = 0;

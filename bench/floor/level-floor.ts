@@ -1,6 +1,6 @@
 /**
- * What six copies of a file cost at the least: its pages go into six bare LevelDBs, a process for each zone, are
- * flushed and read back. No network, no checksum of ours, no compute node. An import cannot be faster.
+ * The baseline for imports: the file's pages are written to six bare LevelDBs (one process per zone),
+ * flushed, and read back. There is no network, Tidemark checksum or compute node, so no import can be faster.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { startChild } from '../children/child.ts';
 
 const ZONES = ['az1', 'az2', 'az3'];
 
-/** Resolves to the time that it took. `directory` is made, and removed. */
+/** Resolves to the elapsed milliseconds. `directory` is created, and removed afterwards. */
 export async function fillBareStores(file: string, directory: string): Promise<number> {
   const startedMs = performance.now();
   const children = await Promise.all(

@@ -1,4 +1,4 @@
-/** One process of level-floor.ts. Run as a child: `level-stores.js FILE DIRECTORY…` tells when it is done. */
+/** A child process of level-floor.ts. `level-stores.js FILE DIRECTORY…` sends a message when it is done. */
 import { createReadStream } from 'node:fs';
 import { KIB, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { KvOp } from '../../src/env/env.ts';

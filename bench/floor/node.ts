@@ -1,17 +1,17 @@
 /**
- * One of the floor's six processes: what it takes over TCP it appends to a file, syncs, and acknowledges by
- * number; what comes while a sync is under way is synced together next. Nothing else: no checks, no order, no
- * store. Run as a child: `node floor/node.js DIRECTORY`.
+ * One of the baseline's six child processes: `node floor/node.js DIRECTORY`. It appends what it receives over
+ * TCP to a file, syncs, and acknowledges by sequence number. Data that arrives during a sync shares the next
+ * sync. It has no checks, no ordering and no store.
  */
 import { open } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 
-/** Length of what follows, sequence number; then the payload. */
+/** The header has the payload's length and the sequence number. */
 const HEAD_BYTES = 8;
 
 const directory = process.argv[2];
-if (directory === undefined) throw new Error('a directory is missing');
+if (directory === undefined) throw new Error('the directory argument is missing');
 const file = await open(join(directory, 'log'), 'a');
 
 const server = createServer((socket) => {
@@ -21,7 +21,7 @@ const server = createServer((socket) => {
 server.listen(0, '127.0.0.1', () => {
   process.send?.({ port: (server.address() as { port: number }).port });
 });
-// It ends when whoever started it does.
+// The child exits with its parent.
 process.on('disconnect', () => process.exit());
 
 function serve(socket: Socket): void {

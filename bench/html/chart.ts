@@ -1,7 +1,6 @@
 /**
- * A chart of lines as SVG, drawn on the server's side: it needs no script, prints well, and follows the
- * page's light or dark colours. Each line carries its name at its end, where there is room, and every point
- * its figures in a tooltip.
+ * Renders a line chart as static SVG, which needs no script, prints well, and follows the page's light or
+ * dark colours. Each line is labelled at its end, and each point has a tooltip with its values.
  */
 import { metric } from '../report.ts';
 import type { Chart, ChartSeries } from '../suite.ts';
@@ -16,9 +15,9 @@ const TOP = 14;
 const BOTTOM = 44;
 const PLOT_WIDTH = WIDTH - LEFT - RIGHT;
 const PLOT_HEIGHT = HEIGHT - TOP - BOTTOM;
-/** Lines of text beside each other's ends do not overlap at this distance. */
+/** Labels that are this far apart do not overlap. */
 const LABEL_PITCH = 14;
-/** Colours are the page's, `--s0` to `--s7`. */
+/** The page defines the colours `--s0` to `--s7`. */
 const COLOURS = 8;
 
 export function chartSvg(chart: Chart): string {
@@ -45,7 +44,7 @@ export function chartSvg(chart: Chart): string {
   );
 }
 
-/** A logarithm's axis has no place for 0. */
+/** A logarithmic axis cannot show 0. */
 function isDrawable(chart: Chart): (point: readonly [number, number]) => boolean {
   return ([x, y]) =>
     Number.isFinite(x) &&
@@ -106,7 +105,7 @@ function distinct(values: readonly number[]): number[] {
   return [...new Set(values)].sort((a, b) => a - b);
 }
 
-/** Moves labels apart that would lie on each other, keeping their order. */
+/** Moves overlapping labels apart, and keeps their order. */
 export function spread(wanted: readonly number[]): number[] {
   const order = wanted.map((at, index) => ({ at, index })).sort((a, b) => a.at - b.at);
   for (let i = 1; i < order.length; i++) {

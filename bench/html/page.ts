@@ -1,4 +1,4 @@
-/** The report as one page that needs nothing else: no script, no font, no picture from elsewhere. */
+/** Renders the report as one self-contained page, without scripts, fonts or external images. */
 import {
   type BenchReport,
   type JudgedTarget,

@@ -1,12 +1,12 @@
-/** Axes: where a value lies between two ends, and which values to write beside the axis. */
+/** Chart axes, which map values to positions and choose the tick values. */
 
 export interface Scale {
-  /** 0 at the low end, 1 at the high end. */
+  /** Returns 0 at the low end of the axis and 1 at the high end. */
   position(value: number): number;
   readonly ticks: readonly number[];
 }
 
-/** `values`: those that are to fit. A linear scale begins at 0. */
+/** Returns a scale that fits all `values`. A linear scale begins at 0. */
 export function makeScale(values: readonly number[], isLog: boolean): Scale {
   return isLog && values.every((value) => value > 0) ? logScale(values) : linearScale(values);
 }
@@ -24,7 +24,7 @@ function linearScale(values: readonly number[]): Scale {
   };
 }
 
-/** 1, 2 or 5 times a power of ten, not below `least`. */
+/** Returns the smallest step that is 1, 2 or 5 times a power of ten and at least `least`. */
 function niceStep(least: number): number {
   const power = 10 ** Math.floor(Math.log10(least));
   const times = [1, 2, 5, 10].find((factor) => factor * power >= least - 1e-12) ?? 10;
@@ -46,7 +46,7 @@ function logScale(values: readonly number[]): Scale {
   return { position: (value) => Math.log(value / low) / span, ticks };
 }
 
-/** As short as it can be said: 12k, 0.5, 3M. */
+/** Formats a tick compactly: 12k, 0.5, 3M. */
 export function tickText(value: number): string {
   const [divisor, unit] = value >= 1e6 ? [1e6, 'M'] : value >= 1e4 ? [1e3, 'k'] : [1, ''];
   return `${Number((value / divisor).toPrecision(3))}${unit}`;

@@ -1,6 +1,6 @@
 /**
- * The page's colours and type, light and dark. The series' colours keep apart for the colour-blind (Okabe and
- * Ito's, a little deeper).
+ * The page's light and dark styles. The series use a slightly darker version of Okabe and Ito's palette,
+ * which colour-blind readers can distinguish.
  */
 export const STYLE = `
 :root{color-scheme:light dark;--bg:#fbfaf8;--card:#fff;--ink:#1c2430;--soft:#667085;--rule:#e6e4df;--good:#0b7a53;--bad:#c2371f;

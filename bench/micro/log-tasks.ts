@@ -1,6 +1,6 @@
 /**
- * The work per redo record: page diff, sealing, boxcar codec, apply. Shapes are those of a one-row indexed
- * update (three pages).
+ * Measures the work per redo record: page diff, checksum, boxcar codec and apply. The data resembles a
+ * one-row update with an index (three pages).
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -21,7 +21,7 @@ function somePage(): Uint8Array {
   return page;
 }
 
-/** `base` with `count` changes of `bytes` bytes each, spread over the page. */
+/** Returns `base` with `count` changes of `bytes` bytes each, spread over the page. */
 function changedPage(base: Uint8Array, count: number, bytes: number): Uint8Array {
   const next = base.slice();
   for (let i = 0; i < count; i += 1) {
@@ -101,7 +101,7 @@ export function logTasks(): MicroTask[] {
       run: () => applyChanges(base, deltas),
     },
     {
-      name: 'seal a record',
+      name: 'checksum a record',
       perCall: 1,
       unit: 'records',
       leastPerS: 500_000,

@@ -1,6 +1,6 @@
 /**
- * The work per commit in the writer's trackers: three records sent, six segments' acknowledgements in, VDL
- * out.
+ * Measures the work per commit in the writer's trackers: three records are sent, six segments acknowledge
+ * them, and VDL advances.
  */
 import { type NodeId, NO_LSN, toLsn, toPgIndex } from '../../src/log/lsn.ts';
 import { QuorumSet } from '../../src/quorum/quorum-set.ts';

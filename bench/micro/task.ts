@@ -1,6 +1,6 @@
 /**
- * One thing measured: what a call does, how much of it, and the least that is good enough on one core of a
- * small machine.
+ * One microbenchmark: a function, the units of work per call, and the minimum acceptable rate on one core of
+ * a small machine.
  */
 export interface MicroTask {
   readonly name: string;

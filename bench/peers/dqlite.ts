@@ -1,7 +1,7 @@
 /**
- * dqlite, SQLite over Raft, by the server that its Go library brings (`dqlite-demo`): an INSERT OR REPLACE
- * for each put, acknowledged when a majority of the voters has it on disk. That server has three voters
- * however many members there are, so that is two copies, where the others here have four.
+ * Runs dqlite (SQLite over Raft) through `dqlite-demo`, the server of its Go library. Each put is an INSERT
+ * OR REPLACE, acknowledged when a majority of the voters has it on disk. That server always has three voters,
+ * so it waits for two copies, whereas the other contenders wait for four.
  */
 import { execFile, spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -17,22 +17,22 @@ import { findProgram, install } from './system.ts';
 const VOTERS = 3;
 const KEYS = 10_000;
 const READY_TIMEOUT_MS = 60_000;
-/** It has no line for writers: who finds the database locked comes again, later each time. */
+/** dqlite does not queue writers, so a client that finds the database locked retries with backoff. */
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 500;
 
 const run = promisify(execFile);
 
-/** Puts of the updates' payload. Null: it is not installed, and may not be. */
+/** Puts the same payload as the updates. Returns null if dqlite is not installed. */
 export async function dqliteContender(context: SuiteContext): Promise<Contender | null> {
   const find = (): readonly (string | null)[] => ['dqlite-demo', 'dqlite'].map(findProgram);
   if (context.peers === 'install' && find().includes(null)) await install(['go-dqlite'], context.say);
   const [server, shell] = find();
   if (server == null || shell == null) {
-    context.say('dqlite is not installed (--peers install does it): left out');
+    context.say('Skipping dqlite, which is not installed (--peers install installs it).');
     return null;
   }
-  context.say(`starting dqlite with ${VOTERS} voters…`);
+  context.say(`Starting dqlite with ${VOTERS} voters…`);
   const port = await startMembers(server, shell, context);
   let puts = 0;
   let refusals = 0;
@@ -56,11 +56,11 @@ export async function dqliteContender(context: SuiteContext): Promise<Contender 
       };
     },
     note: () =>
-      `dqlite has two durable copies, not four. It said "database is locked" ${refusals} times to ${puts} puts, which were sent again.`,
+      `dqlite has two durable copies, not four. It responded "database is locked" ${refusals} times during ${puts} puts, and those puts were retried.`,
   };
 }
 
-/** Of the first one, which leads. */
+/** Returns the port of the first member, which is the leader. */
 async function startMembers(server: string, shell: string, context: SuiteContext): Promise<number> {
   const ports = await freePorts('127.0.0.1', 2 * VOTERS, new Set());
   const addressOf = (member: number): string => `127.0.0.1:${ports[VOTERS + member]}`;
@@ -76,10 +76,10 @@ async function startMembers(server: string, shell: string, context: SuiteContext
       { stdio: 'ignore' },
     );
     context.closeLater(killedAtTheEnd(child));
-    // The next one joins this one, or finds its place beside it.
-    await until(`member ${member + 1} of dqlite did not come up`, () => isServing(ports[member]!));
+    // The next member can join only when this one is serving.
+    await until(`member ${member + 1} of dqlite did not start`, () => isServing(ports[member]!));
   }
-  await until(`dqlite has no ${VOTERS} voters`, async () => {
+  await until(`dqlite did not reach ${VOTERS} voters`, async () => {
     const { stdout } = await run(shell, ['--servers', addressOf(0), 'demo', '.cluster']);
     return stdout.split('\n').filter((line) => line.endsWith('|voter')).length === VOTERS;
   });
@@ -97,7 +97,7 @@ async function isServing(port: number): Promise<boolean> {
 
 async function until(failure: string, isSo: () => Promise<boolean>): Promise<void> {
   const deadlineMs = performance.now() + READY_TIMEOUT_MS;
-  // What it says before it is up is no answer yet.
+  // Errors are expected until the server is up.
   while (!(await isSo().catch(() => false))) {
     if (performance.now() > deadlineMs) throw new Error(failure);
     await pause(100);

@@ -1,7 +1,4 @@
-/**
- * etcd with six members on this machine: a put is acknowledged when four of them, its quorum, have it on
- * disk.
- */
+/** Runs etcd with six members on this machine. A put is acknowledged when a quorum of four has it on disk. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Contender } from '../contest.ts';
@@ -16,16 +13,16 @@ const MEMBERS = 6;
 const KEYS = 10_000;
 const READY_TIMEOUT_MS = 60_000;
 
-/** Puts of the updates' payload. Null: it is not installed, and may not be. */
+/** Puts the same payload as the updates. Returns null if etcd is not installed. */
 export async function etcdContender(context: SuiteContext): Promise<Contender | null> {
   if (context.peers === 'install' && findProgram('etcd') === null)
     await install(['etcd-server'], context.say);
   const program = findProgram('etcd');
   if (program === null) {
-    context.say('etcd is not installed (--peers install does it): left out');
+    context.say('Skipping etcd, which is not installed (--peers install installs it).');
     return null;
   }
-  context.say(`starting etcd with ${MEMBERS} members…`);
+  context.say(`Starting etcd with ${MEMBERS} members…`);
   const port = await startMembers(program, context);
   const connection = new EtcdConnection(port);
   context.closeLater(() => connection.close());
@@ -41,7 +38,7 @@ export async function etcdContender(context: SuiteContext): Promise<Contender | 
   };
 }
 
-/** The leader's port: the others would only pass requests on to it. */
+/** Returns the leader's port, because the other members would only proxy requests to it. */
 async function startMembers(program: string, context: SuiteContext): Promise<number> {
   const members: {
     readonly name: string;
@@ -88,7 +85,7 @@ async function leaderPort(
     for (const { client, port } of members) {
       if (await isLeader(client)) return port;
     }
-    if (performance.now() > deadlineMs) throw new Error('etcd elected no leader');
+    if (performance.now() > deadlineMs) throw new Error('etcd did not elect a leader in time');
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
 }
@@ -102,7 +99,7 @@ async function isLeader(client: string): Promise<boolean> {
     };
     return response.ok && leader !== undefined && leader !== '0' && leader === header?.member_id;
   } catch {
-    // Not up yet.
+    // The member is not up yet.
     return false;
   }
 }

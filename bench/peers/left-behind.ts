@@ -1,6 +1,6 @@
 /**
- * Servers and directories of peers that must not outlive the benchmark. Whoever ends it with Ctrl-C gives
- * nobody the time to close them in order, and no other process knows of them.
+ * Tracks the servers and directories of other systems, which must not outlive the benchmark. Ctrl-C leaves no
+ * time for an orderly shutdown, and no other process knows about them.
  */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ const servers = new Set<ChildProcess>();
 const directories = new Set<string>();
 
 process.once('exit', () => {
-  // To PostgreSQL it says: stop at once, with all that belongs to you.
+  // SIGQUIT makes PostgreSQL and all its child processes stop immediately.
   for (const server of servers) server.kill('SIGQUIT');
   for (const directory of directories) remove(directory);
 });
@@ -20,7 +20,7 @@ export function endWithBenchmark(server: ChildProcess): void {
   server.once('exit', () => servers.delete(server));
 }
 
-/** The same for one that leaves nothing worth an orderly stop. Gives back how to end it earlier. */
+/** Like `endWithBenchmark`, for a server that needs no orderly stop. Returns a function that kills it. */
 export function killedAtTheEnd(server: ChildProcess): () => Promise<void> {
   endWithBenchmark(server);
   return async () => {
@@ -31,7 +31,7 @@ export function killedAtTheEnd(server: ChildProcess): () => Promise<void> {
   };
 }
 
-/** Gives back how to remove it earlier. */
+/** Removes the directory at exit. Returns a function that removes it earlier. */
 export function removeWithBenchmark(directory: string): () => void {
   directories.add(directory);
   return () => {
@@ -40,7 +40,7 @@ export function removeWithBenchmark(directory: string): () => void {
   };
 }
 
-/** A server that is just ending may still write into it. */
+/** Retries, because a server that is exiting may still write to the directory. */
 function remove(directory: string): void {
   rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 });
 }

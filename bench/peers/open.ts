@@ -1,6 +1,6 @@
 /**
- * The peers that this machine has: what a user would run instead, with as many durable copies. Those that are
- * missing are left out, and said.
+ * Opens the other systems on this machine that a user might run instead, configured for comparable
+ * durability. Systems that are not installed are skipped with a message.
  */
 import type { Contender } from '../contest.ts';
 import type { SuiteContext } from '../suite.ts';
@@ -9,13 +9,13 @@ import { dqliteContender } from './dqlite.ts';
 import { etcdContender } from './etcd.ts';
 import { postgresWay } from './postgres.ts';
 
-/** Those that speak SQL. */
+/** Opens the SQL databases. */
 export async function openSqlPeers(context: SuiteContext): Promise<readonly SqlWay[]> {
   const postgres = context.peers === 'none' ? null : await postgresWay(context);
   return postgres === null ? [] : [postgres];
 }
 
-/** Those that only put. */
+/** Opens the key-value stores. */
 export async function openPutPeers(context: SuiteContext): Promise<readonly Contender[]> {
   if (context.peers === 'none') return [];
   const found = [await etcdContender(context), await dqliteContender(context)];

@@ -1,7 +1,7 @@
 /**
- * PostgreSQL as one would run it for the same promise: a primary and five streaming standbys on this machine,
- * a commit acknowledged when three of them have it on disk beside the primary (`ANY 3`): four durable copies
- * of six. Its own programs, on loopback, in a directory of its own.
+ * Runs PostgreSQL with the same durability as Tidemark: a primary and five streaming standbys on this
+ * machine. A commit is acknowledged when the primary and three standbys have it on disk (`ANY 3`), which
+ * makes four durable copies of six. It uses PostgreSQL's own programs, on loopback, in a temporary directory.
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,24 +20,24 @@ const STANDBYS = 5;
 const SYNCED_STANDBYS = 3;
 const PROGRAMS = '/usr/lib/postgresql';
 const READY_TIMEOUT_MS = 60_000;
-/** Serialization failure, deadlock, and a row put back by somebody else between a DELETE and an INSERT. */
+/** Retryable errors: serialization failure, deadlock, and a row reinserted between a DELETE and an INSERT. */
 const CONFLICTS: ReadonlySet<string> = new Set(['40001', '40P01', '23505']);
 
 const run = promisify(execFile);
 
-/** Where standbys find the primary, which listens on `port`. */
+/** Returns the port through which standbys reach the primary, which listens on `port`. */
 export type ReplicationRoute = (port: number, context: Lasting) => Promise<number>;
 
 export interface PostgresWay extends SqlWay {
-  /** Each with the processes that it starts. */
+  /** The server processes, each of which has child processes. */
   readonly pids: readonly number[];
-  /** For reads at one of the standbys. */
+  /** Connects to one of the standbys, for reads. */
   connectToStandby(): Promise<SqlClient>;
 }
 
 /**
- * Null: it is not installed, and may not be. `route`: the standbys' way to the primary is another than the
- * straight one; such a PostgreSQL is the suite's own.
+ * Returns null if PostgreSQL is not installed. With `route`, the standbys reach the primary indirectly, and
+ * the servers are not shared with other suites.
  */
 export async function postgresWay(
   context: SuiteContext,
@@ -63,7 +63,7 @@ export async function postgresWay(
   };
 }
 
-/** The newest version's. */
+/** Returns the program directory of the newest installed version, or null. */
 function programs(): string | null {
   if (!existsSync(PROGRAMS)) return null;
   const versions = readdirSync(PROGRAMS).sort((a, b) => Number(b) - Number(a));
@@ -109,7 +109,7 @@ class PostgresGroup {
         'max_wal_senders = 12',
         'max_connections = 400',
         `synchronous_standby_names = 'ANY ${SYNCED_STANDBYS} (${names.join(', ')})'`,
-        // The standbys are yet to come.
+        // The standbys do not exist yet.
         'synchronous_commit = local',
       ]),
     );
@@ -147,7 +147,6 @@ function settings(directory: string, port: number, more: readonly string[]): str
     `unix_socket_directories = '${directory}'`,
     'fsync = on',
     'shared_buffers = 128MB',
-    // As many as a program of the other contenders would keep prepared.
     'log_min_messages = fatal',
     ...more,
   ];
@@ -158,12 +157,12 @@ async function untilStreaming(admin: PostgresConnection): Promise<void> {
   const deadlineMs = performance.now() + READY_TIMEOUT_MS;
   const sql = "SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'";
   while ((await admin.execute([{ sql, args: [] }])) < STANDBYS) {
-    if (performance.now() > deadlineMs) throw new Error("PostgreSQL's standbys did not come up");
+    if (performance.now() > deadlineMs) throw new Error("PostgreSQL's standbys did not start in time");
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 }
 
-/** Resolves to its process once it answers. */
+/** Starts a server, and resolves to its process id when it accepts connections. */
 async function serve(
   folder: string,
   user: User | null,
@@ -177,13 +176,14 @@ async function serve(
   context.closeLater(async () => {
     if (child.exitCode !== null || child.signalCode !== null) return;
     const gone = once(child, 'exit');
-    // Fast shutdown: its clients are gone already.
+    // SIGINT requests a fast shutdown. The clients have already disconnected.
     child.kill('SIGINT');
     await gone;
   });
   const deadlineMs = performance.now() + READY_TIMEOUT_MS;
   for (;;) {
-    if (child.exitCode !== null) throw new Error(`PostgreSQL ended with ${child.exitCode} at its start`);
+    if (child.exitCode !== null)
+      throw new Error(`PostgreSQL exited with code ${child.exitCode} during startup`);
     try {
       (await PostgresConnection.open(port)).close();
       return child.pid!;
@@ -228,7 +228,7 @@ class PostgresClient implements SqlClient {
     });
   }
 
-  /** Again when it met another transaction: the application's part of the bargain, and sysbench's. */
+  /** Retries after a conflict with another transaction, as applications and sysbench do. */
   async #untilCommitted(attempt: () => Promise<void>): Promise<void> {
     for (;;) {
       try {
@@ -254,7 +254,7 @@ function plain(sql: string): SqlStatement {
   return { sql, args: [] };
 }
 
-/** SQLite's INTEGER has 64 bits. */
+/** Uses BIGINT, because SQLite's INTEGER has 64 bits. */
 function dialect(sql: string): string {
   return sql.startsWith('CREATE TABLE') ? sql.replaceAll('INTEGER', 'BIGINT') : sql;
 }

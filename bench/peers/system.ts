@@ -1,4 +1,4 @@
-/** What peers need of the system: packages of Debian's, and users to run as. */
+/** Installs Debian packages for the other systems, and finds the users to run them as. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -10,7 +10,7 @@ export interface User {
   readonly gid: number;
 }
 
-/** Some programs refuse to run as root. Null: we are not root, and run them as we are. */
+/** Some programs refuse to run as root. Returns null if this process is not root and needs no other user. */
 export function findUser(name: string): User | null {
   if (process.getuid?.() !== 0) return null;
   const id = (flag: string): number => Number(execFileSync('id', [flag, name], { encoding: 'utf8' }));
@@ -18,7 +18,7 @@ export function findUser(name: string): User | null {
 }
 
 export async function install(packages: readonly string[], print: (text: string) => void): Promise<void> {
-  print(`installing ${packages.join(', ')}…`);
+  print(`Installing ${packages.join(', ')}…`);
   const child = spawn('apt-get', ['install', '--yes', '--no-install-recommends', ...packages], {
     stdio: ['ignore', 'ignore', 'pipe'],
     env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' },
@@ -30,11 +30,11 @@ export async function install(packages: readonly string[], print: (text: string)
   const [code] = (await once(child, 'exit')) as [number | null];
   if (code === 0) return;
   throw new TidemarkError('UNAVAILABLE', `${packages.join(', ')} could not be installed: ${output.trim()}`, {
-    nextStep: 'Install it by hand, or use --peers present.',
+    nextStep: 'Install it manually, or use --peers present.',
   });
 }
 
-/** On the PATH; null: nowhere. */
+/** Returns the program's path, or null if it is not on the PATH. */
 export function findProgram(name: string): string | null {
   const folders = (process.env.PATH ?? '').split(delimiter).filter((folder) => folder !== '');
   return folders.map((folder) => join(folder, name)).find((path) => existsSync(path)) ?? null;

@@ -1,6 +1,6 @@
 /**
- * What a continuous backup to a directory costs commits, and how far behind it is; what encryption at rest
- * costs them; and how fast a backup becomes a volume again.
+ * Measures how continuous backup to a directory and encryption at rest affect commits, how far the backup
+ * lags, and how fast it is restored.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ import { workloadContender } from '../workloads/workload.ts';
 const MB = 1e6;
 const FULL = { warmUpPairs: 8, pairs: 25, lagMs: 20_000, restoredBytes: 1_000 * MB };
 const QUICK = { warmUpPairs: 3, pairs: 7, lagMs: 8_000, restoredBytes: 250 * MB };
-/** The upload of a turn's last commits falls into the next one's warm-up; each turn that counts has its own. */
+/** A phase's last commits are uploaded during the next warm-up, so each measured phase has only its own. */
 const TURN = { warmUpMs: 500, durationMs: 500 };
 const FULL_LOAD = 64;
 const SAMPLE_PAUSE_MS = 70;
@@ -32,12 +32,12 @@ const UPDATES = updates('bench_backup', 10_000);
 
 export const backup: Suite = {
   name: 'backup',
-  about: 'commits with a continuous backup, and with encryption at rest; how far behind it is; a restore',
+  about: 'commit throughput with continuous backup and with encryption at rest; backup lag; restore speed',
   run: async (context) => {
     const size = context.isQuick ? QUICK : FULL;
     const start = async (env: Readonly<Record<string, string>>) =>
       (
-        await ownCluster(context, 'backups of a cluster at --url cannot be switched', {
+        await ownCluster(context, 'this suite cannot configure backups on a cluster at --url', {
           isApart: true,
           storageProcesses: 3,
           env,
@@ -50,7 +50,7 @@ export const backup: Suite = {
     const encrypted = await start({ TIDEMARK_ENCRYPTION_KEY: newKeyText() });
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
-    // First, while both clusters are equally warm.
+    // This runs first, while both clusters are equally warm.
     context.found(
       await cost(context, 'encryption at rest', { off: wsWay(target), on: wsWay(encrypted) }, size),
     );
@@ -72,7 +72,7 @@ async function cost(
 ): Promise<SuiteOutcome> {
   const found = [];
   for (const clients of [FULL_LOAD, 1]) {
-    context.say(`with ${what} and without, ${clients} at once…`);
+    context.say(`Measuring with and without ${what}, concurrency ${clients}…`);
     found.push({ clients, ...(await comparePairs(UPDATES, ways, { ...size, clients, turn: TURN })) });
   }
   return {
@@ -86,11 +86,11 @@ async function cost(
           metric(on),
           `${(100 * share).toFixed(1)} %`,
         ]),
-        note: 'One-row updates over WebSocket, a storage process for each zone; medians of pairs of turns.',
+        note: 'One-row updates over WebSocket, with one storage process per zone. Values are medians of paired phases.',
       },
     ],
     targets: found.map(({ clients, share }) => ({
-      name: `commits with ${what}, to those without, ${clients} at once`,
+      name: `commits with ${what}, relative to without, at concurrency ${clients}`,
       wanted: 0.95,
       is: 'at-least',
       unit: '×',
@@ -100,7 +100,7 @@ async function cost(
   };
 }
 
-/** Under full load something is committed at every instant: the age of the newest restorable commit is the lag. */
+/** Under full load commits are continuous, so the age of the newest restorable commit is the lag. */
 async function lag(admin: AdminDriver, way: SqlWay, durationMs: number): Promise<SuiteOutcome> {
   const agesMs: number[] = [];
   const sample = async (): Promise<void> => {
@@ -120,9 +120,7 @@ async function lag(admin: AdminDriver, way: SqlWay, durationMs: number): Promise
   const title = 'Age of the newest restorable commit under full load';
   const mostMs = Math.max(...agesMs);
   return {
-    tables: [
-      { title, head: ['median, ms', 'at most, ms'], rows: [[metric(median(agesMs)), metric(mostMs)]] },
-    ],
+    tables: [{ title, head: ['median ms', 'max ms'], rows: [[metric(median(agesMs)), metric(mostMs)]] }],
     targets: [{ name: title.toLowerCase(), wanted: 1_000, is: 'at-most', unit: 'ms', found: mostMs }],
     results: { agesMs },
   };
@@ -130,7 +128,7 @@ async function lag(admin: AdminDriver, way: SqlWay, durationMs: number): Promise
 
 async function restore(context: SuiteContext, admin: AdminDriver, bytes: number): Promise<SuiteOutcome> {
   const path = join(context.scratch, 'large.sqlite');
-  context.say(`importing ${metric(bytes / MB)} MB…`);
+  context.say(`Importing ${metric(bytes / MB)} MB…`);
   const { sizeBytes } = await writeDatabaseFile(path, 'bench_large', Math.ceil(bytes / PAGE_SIZE_BYTES));
   await admin.importFile('large', path);
   await rm(path);
@@ -140,7 +138,7 @@ async function restore(context: SuiteContext, admin: AdminDriver, bytes: number)
     await act();
     return sizeBytes / MB / ((performance.now() - startedMs) / 1_000);
   };
-  const copied = await rateOf('backing it up…', async () => {
+  const copied = await rateOf('Backing up…', async () => {
     while (!(await admin.json<{ isCurrent: boolean }>('POST', '/-/volumes/large/backup', {})).isCurrent) {
       const error = (await admin.json<BackupStatus>('GET', '/-/backup')).volumes.find(
         ({ error }) => error,
@@ -148,7 +146,7 @@ async function restore(context: SuiteContext, admin: AdminDriver, bytes: number)
       if (error) throw new Error(error.message);
     }
   });
-  const restored = await rateOf('restoring it…', async () => {
+  const restored = await rateOf('Restoring…', async () => {
     const lines = await admin.events<{ restored?: RebuiltState }>('/-/restores', {
       volume: 'large',
       name: 'restored',

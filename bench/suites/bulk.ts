@@ -1,7 +1,7 @@
 /**
- * Single statements that write much: a million rows, and an index on them, beside the same SQLite on a database
- * in memory. On a local cluster as `tidemark up` starts it; each statement begins when the storage nodes have
- * brought the one before into page form.
+ * Measures single statements that write a lot (a million rows, and an index on them) against the same SQLite
+ * with an in-memory database. The cluster is laid out as by `tidemark up`. Each statement starts after the
+ * storage nodes have coalesced the previous one.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
@@ -30,10 +30,10 @@ const JOBS = [
 
 interface Cost {
   readonly answerMs: number;
-  /** Processor time until the answer. */
+  /** The CPU time until the response. */
   readonly computeMs: number;
   readonly storageMs: number;
-  /** Processor time from then on, until they rest. */
+  /** The CPU time from the response until the storage nodes are idle. */
   readonly storageLaterMs: number;
 }
 
@@ -41,9 +41,9 @@ type Round = Cost & { readonly job: string; readonly inMemoryMs: number };
 
 export const bulk: Suite = {
   name: 'bulk',
-  about: 'a million rows by one statement, and an index on them, beside the same SQLite in memory',
+  about: 'a million rows in one statement, and an index on them, compared with in-memory SQLite',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'processor time is read of processes of this machine', {
+    const { own, target } = await ownCluster(context, 'this suite reads the CPU time of local processes', {
       isApart: true,
       storageProcesses: DEFAULT_STORAGE_PROCESSES,
     });
@@ -75,16 +75,16 @@ export const bulk: Suite = {
       tables: [
         {
           title: 'One statement, in seconds',
-          head: ['', 'SQLite in memory', 'here', 'compute node', 'storage nodes', 'those afterwards'],
+          head: ['', 'SQLite in memory', 'Tidemark', 'compute node', 'storage nodes', 'storage, afterwards'],
           rows: JOBS.map(({ name }) => [
             name,
             ...fields.map((field) => (ms(name, field) / 1_000).toFixed(2)),
           ]),
-          note: 'The last three are processor time: until the answer, and from then until the storage nodes rest.',
+          note: 'The last three columns are CPU time: two until the response, and one from then until the storage nodes are idle.',
         },
       ],
       targets: JOBS.map(({ name }) => ({
-        name: `${name}, to the same SQLite in memory`,
+        name: `${name}, time relative to in-memory SQLite`,
         wanted: 3,
         is: 'at-most',
         unit: '×',

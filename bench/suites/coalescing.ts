@@ -1,7 +1,7 @@
 /**
- * What bringing the log into page form costs those who write, beside storage nodes that put it off; and how
- * well it keeps up under their full load: by how many records a page read from storage is made, how long that
- * takes, and how steady commits are meanwhile.
+ * Measures what coalescing costs writers, compared with storage nodes that defer it. It also measures how
+ * well coalescing keeps up under full load: how many records a page read must apply, how long that read
+ * takes, and how steady commits are.
  */
 import type { ComputeNode } from '../../compute-node/node.ts';
 import type { PageNumber } from '../../src/log/lsn.ts';
@@ -20,19 +20,19 @@ const READERS = 4;
 const NAME = 'bench-coalescing';
 const USUAL = 'as usual';
 const DEFERRED = 'put off';
-/** Long enough for many rounds of it. */
+/** This is long enough for many coalescing rounds. */
 const LEAST_LOAD_MS = 5_000;
 const SLICES = 20;
 
 export const coalescing: Suite = {
   name: 'coalescing',
-  about: 'what background work costs commits, and cold reads while it keeps up with them',
+  about: 'the cost of coalescing to commits, and cold reads under write load',
   run: async (context) => {
-    const own = await ownStorageNodes(context, 'storage nodes of a cluster at --url do not put work off');
+    const own = await ownStorageNodes(context, 'this suite cannot defer coalescing on a cluster at --url');
     const usual = await openEmbedded(context, own.nodes, NAME);
     const deferred = await openEmbedded(context, await startDeferredNodes(context), NAME);
     const contenders = [updaters(USUAL, usual), updaters(DEFERRED, deferred)];
-    // Some of the nodes were started just now.
+    // Some of the nodes have only just started.
     for (const contender of contenders) await warmUp(contender, WRITERS, context);
     const standings = await contest({
       contenders,
@@ -45,7 +45,7 @@ export const coalescing: Suite = {
       tables: [standingsTable('One-row updates, coalescing', 'commits', standings)],
       targets: [
         {
-          name: 'commits beside coalescing, to those without it',
+          name: 'commits with coalescing, relative to without',
           wanted: 0.85,
           is: 'at-least',
           unit: '×',
@@ -71,10 +71,10 @@ function updaters(name: string, volume: EmbeddedVolume): Contender {
   };
 }
 
-/** Pages are asked for past the page cache, as after a start. */
+/** Reads bypass the page cache, as they would after a restart. */
 async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Promise<SuiteOutcome> {
   const { node, log, engine } = volume;
-  context.say(`${READERS} cold readers beside ${WRITERS} writers…`);
+  context.say(`Running ${READERS} cold readers and ${WRITERS} writers…`);
   const durationMs = Math.max(LEAST_LOAD_MS, context.load.durationMs * 2);
   const connections = await connectWriters(volume, WRITERS);
   const pages = engine.status().databasePages;
@@ -108,10 +108,10 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
   return {
     tables: [
       {
-        title: `Pages read from storage beside ${WRITERS} writers`,
-        head: ['', 'median', 'p99', 'most'],
+        title: `Page reads from storage during load from ${WRITERS} writers`,
+        head: ['', 'median', 'p99', 'max'],
         rows: [
-          ['records put on an image', ...[0.5, 0.99, 1].map((share) => String(percentileOf(chains, share)))],
+          ['records applied', ...[0.5, 0.99, 1].map((share) => String(percentileOf(chains, share)))],
           ['ms', ...[reads.p50Ms, reads.p99Ms, reads.maxMs].map((ms) => ms.toFixed(2))],
         ],
         note: `${metric(reads.perSecond)} reads/s, ${metric((commits / lengthMs) * 1_000)} commits/s at the same time.`,
@@ -119,7 +119,7 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
     ],
     charts: [
       {
-        title: 'commits over time, while coalescing runs',
+        title: 'Commit latency over time during coalescing',
         xLabel: 'seconds',
         yLabel: 'ms',
         series: ([0.5, 0.99] as const).map((share) => ({
@@ -130,14 +130,14 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
     ],
     targets: [
       {
-        name: 'records put on an image for a page read, p99',
+        name: 'records applied per page read, p99',
         wanted: 16,
         is: 'at-most',
         unit: '',
         found: percentileOf(chains, 0.99),
       },
       {
-        name: 'cold reads, p99 to p50',
+        name: 'cold reads, p99 relative to p50',
         wanted: 4,
         is: 'at-most',
         unit: '×',
@@ -148,7 +148,7 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
   };
 }
 
-/** Of all storage nodes together: StatusReply.readChains. */
+/** Returns the sum of StatusReply.readChains over all storage nodes. */
 async function readChains(node: ComputeNode): Promise<readonly number[]> {
   const { nodes } = await node.status();
   const sum: number[] = [];
@@ -159,7 +159,7 @@ async function readChains(node: ComputeNode): Promise<readonly number[]> {
   return sum;
 }
 
-/** `counts[n]`: how often n came up. */
+/** `counts[n]` is the number of times that the value n occurred. */
 function percentileOf(counts: readonly number[], share: number): number {
   const wanted = share * counts.reduce((sum, count) => sum + count, 0);
   let seen = 0;

@@ -1,7 +1,4 @@
-/**
- * Many connections: one-row updates by 1 to 5,000 WebSockets, each with rows of its own; and all of them on
- * one and the same row.
- */
+/** Measures one-row updates over 1 to 5,000 WebSockets, both on different rows and on a single hot row. */
 import { contest, findStanding, type Standing, standingsCharts, standingsTable } from '../contest.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
@@ -12,7 +9,7 @@ import { prepareWorkload, type Workload, workloadContender } from '../workloads/
 const MOST = 5_000;
 const MANY = 500;
 const ROWS = 10_000;
-/** So many take their time: each must have had its turn before counting begins. */
+/** With this many connections, each needs time to complete an operation before counting begins. */
 const LEAST_WARM_UP_MS = 2_000;
 const LEAST_DURATION_MS = 4_000;
 
@@ -24,11 +21,11 @@ export const connections: Suite = {
     const standings = await overClients(context, updates('bench_connections', ROWS), clients);
     const best = Math.max(...standings.map(({ median }) => median.perSecond));
     return {
-      tables: [standingsTable('Updates of rows of their own', 'commits', standings)],
+      tables: [standingsTable('Updates of different rows', 'commits', standings)],
       charts: standingsCharts('commits', standings).slice(0, 2),
       targets: [
         {
-          name: `commits over ${MOST} connections, to the best number of them`,
+          name: `commits with ${MOST} connections, relative to the best connection count`,
           wanted: 0.9,
           is: 'at-least',
           unit: '×',
@@ -42,7 +39,7 @@ export const connections: Suite = {
 
 export const hotrow: Suite = {
   name: 'hotrow',
-  about: 'updates of one row by everybody',
+  about: 'all clients update the same row',
   run: async (context) => {
     const standings = await overClients(
       context,
@@ -54,7 +51,7 @@ export const hotrow: Suite = {
       charts: standingsCharts('commits', standings).slice(0, 2),
       targets: [
         {
-          name: `commits on one row, ${MOST} clients to ${MANY}`,
+          name: `commits on one row with ${MOST} clients, relative to ${MANY}`,
           wanted: 0.9,
           is: 'at-least',
           unit: '×',

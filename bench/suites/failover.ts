@@ -1,7 +1,7 @@
 /**
- * How long a volume cannot be written to when its compute node dies, stands still, or hands it over, for a
- * client that speaks to another one; and whether anything that was acknowledged is missing afterwards, or
- * in the first answer of a holder that wakes up.
+ * Measures how long a client of another compute node cannot write when the primary is killed, freezes, or
+ * does a planned failover. It also checks that no acknowledged write is lost, and that a frozen primary's
+ * first read after it resumes is not stale.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
@@ -16,9 +16,9 @@ type Way = 'killed' | 'frozen' | 'planned';
 
 const WAYS: Readonly<Record<Way, { readonly title: string; readonly quick: number; readonly full: number }>> =
   {
-    killed: { title: 'its process is killed', quick: 5, full: 100 },
-    frozen: { title: 'its process stands still', quick: 2, full: 10 },
-    planned: { title: 'it hands the volume over', quick: 8, full: 30 },
+    killed: { title: 'primary killed', quick: 5, full: 100 },
+    frozen: { title: 'primary frozen', quick: 2, full: 10 },
+    planned: { title: 'planned failover', quick: 8, full: 30 },
   };
 const NEWEST = 'SELECT coalesce(max(id), 0) FROM written';
 
@@ -29,13 +29,17 @@ interface Found {
 
 export const failover: Suite = {
   name: 'failover',
-  about: 'a volume changes hands: the pause, for clients of other compute nodes',
+  about: 'the write pause during a failover, for clients of other compute nodes',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'compute nodes of a cluster at --url are not killed', {
-      isApart: true,
-      computeNodes: 2,
-      storageProcesses: DEFAULT_STORAGE_PROCESSES,
-    });
+    const { own, target } = await ownCluster(
+      context,
+      'this suite cannot kill the compute nodes of a cluster at --url',
+      {
+        isApart: true,
+        computeNodes: 2,
+        storageProcesses: DEFAULT_STORAGE_PROCESSES,
+      },
+    );
     const names = ['compute', 'compute-2'];
     const setUp = await WsConnection.open(target);
     await setUp.execute('CREATE TABLE written (id INTEGER PRIMARY KEY)');
@@ -66,7 +70,7 @@ export const failover: Suite = {
               longestMs = Math.max(longestMs, performance.now() - last.atMs);
               last = { id, atMs: performance.now() };
             } catch (error) {
-              // Under way when its holder died: it may be there, or not.
+              // A write that was in flight when the primary died may or may not have committed.
               if (
                 way === 'planned' ||
                 !(error instanceof TidemarkError && /OUTCOME_UNKNOWN/.test(error.message + error.code))
@@ -77,7 +81,7 @@ export const failover: Suite = {
         })();
         await sleep(200);
         await change(way, own, primary, names[at] as string);
-        // Until it writes again.
+        // Wait until writes succeed again.
         const before = acknowledged.size;
         while (acknowledged.size < before + 3) await sleep(5);
         await sleep(100);
@@ -86,7 +90,7 @@ export const failover: Suite = {
         client.close();
         found[way].pauses.recordMs(longestMs);
         if (atPrimary !== null) {
-          // The question is there when it wakes up. A refusal is no stale answer.
+          // The read is already queued when the old primary resumes. An error does not count as stale.
           const response = atPrimary.execute(NEWEST).catch(() => null);
           process.kill(own.pid(names[at] as string), 'SIGCONT');
           const rows = await response;
@@ -114,7 +118,7 @@ async function change(way: Way, own: OwnCluster, primary: WsTarget, name: string
   process.kill(pid, way === 'killed' ? 'SIGKILL' : 'SIGSTOP');
 }
 
-/** Its place among the compute nodes. */
+/** Returns the primary's index among the compute nodes. */
 async function primaryOf(own: OwnCluster, target: WsTarget): Promise<number> {
   for (;;) {
     for (const [i, httpOrigin] of own.computeUrls.entries()) {
@@ -130,7 +134,7 @@ async function primaryOf(own: OwnCluster, target: WsTarget): Promise<number> {
   }
 }
 
-/** One that was killed is started again. */
+/** Restarts a killed compute node, and waits until both are ready. */
 async function untilBothRespond(own: OwnCluster): Promise<void> {
   own.reviveCompute();
   for (const url of own.computeUrls) {
@@ -169,7 +173,7 @@ function outcome(
     tables: [
       {
         title: 'The longest time between two acknowledged writes of each round, at another compute node',
-        head: ['the holder…', 'rounds', 'p50 ms', 'p99 ms', 'failed writes'],
+        head: ['event', 'rounds', 'p50 ms', 'p99 ms', 'failed writes'],
         rows: (Object.keys(WAYS) as Way[]).map((way) => [
           WAYS[way].title,
           String(found[way].pauses.count),
@@ -177,26 +181,26 @@ function outcome(
           ms(found[way], 0.99).toFixed(0),
           String(found[way].failed),
         ]),
-        note: `${written} writes were acknowledged, ${lost} of them are missing. A write under way when its holder died, whose outcome nobody can know, is not counted as failed.`,
+        note: `${written} writes were acknowledged, and ${lost} of them are missing. A write that was in flight when the primary died has an unknown outcome, and does not count as failed.`,
       },
     ],
     targets: [
       {
-        name: 'holder killed, to the next write: p50',
+        name: 'write pause after the primary is killed, p50',
         wanted: 800,
         is: 'at-most',
         unit: 'ms',
         found: ms(killed, 0.5),
       },
       {
-        name: 'holder killed, to the next write: p99',
+        name: 'write pause after the primary is killed, p99',
         wanted: 2_000,
         is: 'at-most',
         unit: 'ms',
         found: ms(killed, 0.99),
       },
       {
-        name: 'holder frozen, to the next write: p99',
+        name: 'write pause after the primary freezes, p99',
         wanted: 4_000,
         is: 'at-most',
         unit: 'ms',
@@ -212,7 +216,7 @@ function outcome(
       },
       { name: 'acknowledged writes lost', wanted: 0, is: 'at-most', unit: '', found: lost },
       {
-        name: 'stale reads at a holder that wakes up',
+        name: 'stale reads at a frozen primary after it resumes',
         wanted: 0,
         is: 'at-most',
         unit: '',

@@ -1,7 +1,7 @@
 /**
- * Commit latency while storage nodes are slow or do not answer at all: stopped (SIGSTOP) like one whose
- * machine hangs, which is worse than one that is gone. Each fault is measured beside healthy phases right
- * before and after it, from one second after it began.
+ * Measures commit latency while storage nodes are slow or unresponsive. Nodes are stopped with SIGSTOP, like
+ * a hung machine, which is worse than a dead one. Each fault is measured from one second after it begins, and
+ * compared with the healthy phases around it.
  */
 import { contenderOf } from '../ways/crew.ts';
 import { measure, median } from '../contest.ts';
@@ -16,14 +16,14 @@ import { prepareWorkload } from '../workloads/workload.ts';
 
 const CLIENTS = 32;
 const SETTLE_MS = 1_000;
-/** What piled up for a stopped node must have been taken before the next is stopped. */
+/** A resumed node must catch up on its backlog before the next fault begins. */
 const RECOVER_MS = 2_000;
-/** A slow node stands still for half of the time. */
+/** A slow node is stopped for half of the time. */
 const SLOW_STOP_MS = 50;
 
 interface Fault {
   readonly name: string;
-  /** Ends it. */
+  /** Starts the fault, and returns a function that ends it. */
   begin(own: OwnCluster): () => void;
   readonly isTarget: boolean;
 }
@@ -39,7 +39,10 @@ export const faults: Suite = {
   name: 'faults',
   about: 'commit latency with slow and dead storage nodes, 32 clients over WebSocket',
   run: async (context) => {
-    const { own } = await ownCluster(context, 'storage nodes of a cluster at --url are not stopped');
+    const { own } = await ownCluster(
+      context,
+      'this suite cannot stop the storage nodes of a cluster at --url',
+    );
     const [way] = await openWays(context, ['WebSocket']);
     const workload = updates('bench_faults', 10_000);
     await prepareWorkload(workload, way!);
@@ -73,7 +76,7 @@ export const faults: Suite = {
       tables: [
         {
           title: `Updates by ${CLIENTS} clients`,
-          head: ['', 'commits/s', 'p50 ms', 'p99 ms', 'max ms', 'p99 to healthy'],
+          head: ['', 'commits/s', 'p50 ms', 'p99 ms', 'max ms', 'p99 vs healthy'],
           rows: [
             ...healthy.map((result) => row('healthy', result, '')),
             ...found.map(({ fault, result }) => row(fault.name, result, `${metric(result.p99Ms / usual)} ×`)),
@@ -83,7 +86,7 @@ export const faults: Suite = {
       targets: found
         .filter(({ fault }) => fault.isTarget)
         .map(({ fault, result }) => ({
-          name: `p99 with ${fault.name}, to healthy`,
+          name: `p99 with ${fault.name}, relative to healthy`,
           wanted: 1.3,
           is: 'at-most',
           unit: '×',

@@ -1,7 +1,7 @@
 /**
- * A database file becomes a new volume, whose pages are written once to each of the six disks; and, for
- * comparison, a smaller one goes into an empty volume that is there, through the log. Memory of all processes
- * is looked at meanwhile: it must not depend on the size of the file.
+ * Imports a database file as a new volume, which writes each page once to each of the six disks. For
+ * comparison, a smaller file is imported through the log into an existing empty volume. The suite also
+ * samples the memory of all processes, which must not depend on the file's size.
  */
 import { join } from 'node:path';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
@@ -28,18 +28,18 @@ const SAMPLE_PAUSE_MS = 250;
 interface Imported {
   readonly sizeBytes: number;
   readonly tookMs: number;
-  /** Of all processes of the cluster. */
+  /** The CPU time of all processes in the cluster. */
   readonly processorMs: number | null;
   readonly computeBytes: readonly number[];
-  /** Of the largest process with storage nodes. */
+  /** Memory samples of the largest storage process. */
   readonly storageBytes: readonly number[];
 }
 
 export const fill: Suite = {
   name: 'fill',
-  about: 'a database file into a new volume, six disks’ worth of writes on one; and through the log',
+  about: 'import of a database file by bulk load and through the log, with all six copies on one disk',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'memory is read of processes of this machine', {
+    const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
       isApart: true,
       storageProcesses: DEFAULT_STORAGE_PROCESSES,
     });
@@ -47,9 +47,9 @@ export const fill: Suite = {
     context.closeLater(() => admin.close());
     const imported = async (volume: string, bytes: number): Promise<Imported> => {
       const path = join(context.scratch, `${volume}.sqlite`);
-      context.say(`writing a file of ${metric(bytes / MB)} MB…`);
+      context.say(`Writing a file of ${metric(bytes / MB)} MB…`);
       const { rows, sizeBytes } = await writeDatabaseFile(path, TABLE, Math.ceil(bytes / PAGE_BYTES));
-      context.say(`importing it into ${volume}…`);
+      context.say(`Importing it into ${volume}…`);
       const found = await watched(own, () => admin.importFile(volume, path));
       const counted = await countRows({ ...target, volume });
       if (counted !== rows) throw new Error(`${volume} has ${counted} rows, not ${rows}`);
@@ -58,7 +58,7 @@ export const fill: Suite = {
     await admin.json('POST', '/-/volumes', { name: 'through-log' });
     const throughLog = await imported('through-log', THROUGH_LOG_BYTES);
     const filled = await imported('filled', context.isQuick ? QUICK_BYTES : FULL_BYTES);
-    context.say('the same into six bare LevelDBs…');
+    context.say('Writing the same file to six bare LevelDBs…');
     const floorMs = await fillBareStores(
       join(context.scratch, 'filled.sqlite'),
       join(context.scratch, 'bare'),
@@ -73,25 +73,18 @@ export const fill: Suite = {
       tables: [
         {
           title: 'Importing a database file',
-          head: [
-            'into',
-            'MB',
-            'MB/s',
-            'processor ms per MB',
-            'compute node, MiB at most',
-            'storage process, MiB at most',
-          ],
+          head: ['into', 'MB', 'MB/s', 'CPU ms per MB', 'compute node, max MiB', 'storage process, max MiB'],
           rows: [
             ['a new volume', ...rowOf(filled)],
-            ['an empty volume that is there', ...rowOf(throughLog)],
+            ['an existing empty volume', ...rowOf(throughLog)],
           ],
-          note: `From the first byte sent to the last answer; all six copies on one disk, a process for each zone. Six bare LevelDBs take ${floor.toFixed(1)} MB/s. Memory is without mapped files.`,
+          note: `Timed from the first byte sent to the end of the response, with all six copies on one disk and one process per zone. Six bare LevelDBs reach ${floor.toFixed(1)} MB/s. Memory excludes mapped files.`,
         },
       ],
       targets: [
         { name: 'import into a new volume', wanted: 20, is: 'at-least', unit: 'MB/s', found: rateOf(filled) },
         ...(['computeBytes', 'storageBytes'] as const).map((which) => ({
-          name: `memory of the ${which === 'computeBytes' ? 'compute node' : 'largest storage process'} in the last quarter of that, to the second`,
+          name: `memory of the ${which === 'computeBytes' ? 'compute node' : 'largest storage process'} in the last quarter of the import, relative to the second`,
           wanted: 1.25,
           is: 'at-most' as const,
           unit: '×',

@@ -1,9 +1,8 @@
 /**
- * What a second compute node shows of a volume that the first one holds: how old its reads are while the
- * volume is written to, and what following it costs the holder.
+ * Measures a read replica: how stale its reads are under write load, and what it costs the primary.
  *
- * Each writer counts its commits in a row of its own. Who reads the rows at the follower knows by the next
- * numbers, if one of them was acknowledged already, for how long the read was behind.
+ * Each writer counts its commits in its own row. If the commit after the one that a read sees was already
+ * acknowledged, the time since that acknowledgement is the read's lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
@@ -20,17 +19,17 @@ import type { SqlClient, SqlWay } from '../ways/way.ts';
 import { wsWay } from '../ways/ws.ts';
 
 const WRITERS = 16;
-/** While the lag is measured. */
+/** The commit rate while the lag is measured. */
 const COMMITS_PER_SECOND = 1_000;
 const READS_AFTER_WRITES = 200;
-/** Phases for each round: a few per cent are seen only in many turns. */
+/** The phases per round. A difference of a few per cent shows only over many phases. */
 const COST_TURNS = 3;
 const WARM_UP_PHASES = 4;
 const COUNT = 'UPDATE beat SET n = n + 1 WHERE id = ?';
 
 interface Writer {
   readonly client: SqlClient;
-  /** Of each of its commits. */
+  /** The acknowledgement time of each of the writer's commits. */
   readonly acknowledgedAtMs: number[];
 }
 
@@ -44,12 +43,11 @@ interface Replicated {
 
 export const replicas: Suite = {
   name: 'followers',
-  about:
-    'reads at a second compute node, beside a standby of PostgreSQL: how old they are, what they cost the first',
+  about: 'the lag of a read replica and its cost to the primary, compared with a PostgreSQL standby',
   run: async (context) => {
     const { own, target } = await ownCluster(
       context,
-      'who holds a volume is not known of a cluster at --url',
+      'this suite cannot choose the primary in a cluster at --url',
       {
         isApart: true,
         computeNodes: 2,
@@ -58,8 +56,8 @@ export const replicas: Suite = {
     );
     const { durationMs } = context.load;
     const replicaUrl = own.computeUrls[1]!;
-    // A follower stays once it is there, so what is compared with it is a volume that never had one. Both are
-    // made here, and so held here.
+    // A read replica stays attached, so the comparison uses a volume that never had one. Both volumes are
+    // created through this node, which makes it their primary.
     const setUp = new AdminDriver(target);
     for (const name of ['followed', 'alone']) await setUp.json('POST', '/-/volumes', { name });
     setUp.close();
@@ -73,16 +71,16 @@ export const replicas: Suite = {
     });
     const lag = new Histogram();
     const systems: Replicated[] = [
-      { name: 'a follower', writers, reader: await nearby.connect(), lag, rates: [] },
+      { name: 'Tidemark read replica', writers, reader: await nearby.connect(), lag, rates: [] },
     ];
     const postgres = context.peers === 'none' ? null : await postgresWay(context);
     if (postgres !== null) {
       const [writers, reader] = [await writersAt(postgres, context), await postgres.connectToStandby()];
-      systems.push({ name: 'a standby of PostgreSQL', writers, reader, lag: new Histogram(), rates: [] });
+      systems.push({ name: 'PostgreSQL standby', writers, reader, lag: new Histogram(), rates: [] });
     }
     for (const { reader } of systems) context.closeLater(() => reader.close());
 
-    context.say('warming up…');
+    context.say('Warming up…');
     for (const each of [writers, unfollowed]) await write(each, WARM_UP_PHASES * durationMs);
     for (const system of systems)
       await readBehind({ ...system, lag: new Histogram(), rates: [] }, 2 * durationMs);
@@ -94,20 +92,20 @@ export const replicas: Suite = {
     };
     const rounds: Record<'alone' | 'followed', Awaited<ReturnType<typeof costOf>>>[] = [];
     for (let round = 0; round < context.load.rounds; round += 1) {
-      context.say(`round ${round + 1} of ${context.load.rounds}…`);
+      context.say(`Round ${round + 1} of ${context.load.rounds}…`);
       for (let turn = 0; turn < COST_TURNS; turn += 1) {
         rounds.push({ alone: await costOf(unfollowed), followed: await costOf(writers) });
       }
       for (const system of systems) await readBehind(system, durationMs);
     }
-    context.say('reads after a write…');
+    context.say('Measuring reads after a write…');
     const { afterWrite, again } = await readAfterWrites(writers[0]!.client, replica);
     const kept = median(rounds.map(({ alone, followed }) => followed.perSecond / alone.perSecond));
     return {
       tables: [
         {
-          title: 'How far reads are behind what was acknowledged',
-          head: ['', 'commits/s meanwhile', 'reads', 'p50 ms', 'p99 ms', 'longest ms'],
+          title: 'Lag of reads behind acknowledged commits',
+          head: ['', 'commits/s', 'reads', 'p50 ms', 'p99 ms', 'max ms'],
           rows: systems.map(({ name, rates, lag }) => [
             name,
             median(rates).toFixed(0),
@@ -117,48 +115,48 @@ export const replicas: Suite = {
           ]),
         },
         {
-          title: 'Commits at full load, with and without a follower that takes the feed',
-          head: ['', 'commits/s', 'processor time of the holder for each, µs'],
+          title: 'Commits at full load, with and without a read replica',
+          head: ['', 'commits/s', 'primary CPU µs per commit'],
           rows: (['alone', 'followed'] as const).map((how) => [
-            how,
+            how === 'alone' ? 'without' : 'with',
             median(rounds.map((round) => round[how].perSecond)).toFixed(0),
             median(rounds.map((round) => round[how].holderMicros)).toFixed(0),
           ]),
           note: 'Both compute nodes, the clients and all storage nodes share this machine.',
         },
         {
-          title: 'Strong reads at a follower',
+          title: 'Strong reads at a read replica',
           head: ['', 'p50 ms', 'p99 ms'],
           rows: [
-            ['right after a write at the holder', ...metricsOf(afterWrite)],
-            ['once more', ...metricsOf(again)],
+            ['right after a write at the primary', ...metricsOf(afterWrite)],
+            ['repeated', ...metricsOf(again)],
           ],
         },
       ],
       targets: [
         {
-          name: 'lag of a follower’s reads, p50',
+          name: 'read replica lag, p50',
           wanted: 2,
           is: 'at-most',
           unit: 'ms',
           found: lag.percentileMs(0.5),
         },
         {
-          name: 'lag of a follower’s reads, p99',
+          name: 'read replica lag, p99',
           wanted: 20,
           is: 'at-most',
           unit: 'ms',
           found: lag.percentileMs(0.99),
         },
         {
-          name: 'commits with a follower, to those without',
+          name: 'commits with a read replica, relative to without',
           wanted: 0.95,
           is: 'at-least',
           unit: '×',
           found: kept,
         },
         {
-          name: 'a follower’s read after a write, to the same once more, p50',
+          name: 'read replica’s read after a write, relative to a repeated read, p50',
           wanted: 3,
           is: 'at-most',
           unit: '×',
@@ -178,7 +176,7 @@ export const replicas: Suite = {
   },
 };
 
-/** The write ends what the follower had kept of the page; the second read finds it kept again. */
+/** The write invalidates the replica's cached page, and the second read finds it cached again. */
 async function readAfterWrites(
   writer: SqlClient,
   replica: WsTarget,
@@ -210,7 +208,7 @@ async function writersAt(way: SqlWay, context: SuiteContext): Promise<readonly W
   return writers;
 }
 
-/** One phase of reads beside paced commits. */
+/** Runs one phase of reads during rate-limited commits. */
 async function readBehind({ writers, reader, lag, rates }: Replicated, durationMs: number): Promise<void> {
   const read = async (untilMs: number): Promise<void> => {
     while (performance.now() < untilMs) {

@@ -1,7 +1,7 @@
 /**
- * Selects and updates of single rows, any of them, while the table grows from the size of the compute node's
- * page cache to a hundred times that. Half of the clients read, half write: commits make SQLite forget the
- * pages that each connection keeps for itself, so that the page cache is what counts.
+ * Measures selects and updates of random rows while the table grows from the size of the page cache to a
+ * hundred times that. Half of the clients read and half write. Commits make SQLite drop each connection's
+ * private cache, so the compute node's page cache determines the result.
  */
 import type { ComputeNodeStatus } from '../../compute-node/monitoring/status.ts';
 import type { EngineStatus } from '../../compute-node/engine/api.ts';
@@ -19,19 +19,19 @@ import type { SqlClient } from '../ways/way.ts';
 import { anyId, fillTable, insertRows, payload, rowsFrom } from '../workloads/rows.ts';
 
 const TABLE = 'bench_growth';
-/** Small, so that a hundred times as much is loaded in seconds, or in minutes at full length. */
+/** The cache is small, so that a hundred times its size loads in seconds, or in minutes in a full run. */
 const QUICK_CACHE_BYTES = MIB / 4;
 const FULL_CACHE_BYTES = 4 * MIB;
 const FACTORS = [1, 3, 10, 30, 100];
-/** With its share of the page around it. */
+/** The size of a row, including its share of the page overhead. */
 const ROW_BYTES = 114;
 const KINDS = ['select', 'update'] as const;
 
 interface Step {
-  /** Data to page cache, as found. */
+  /** The measured ratio of data size to page cache size. */
   readonly ratio: number;
   readonly sizeBytes: number;
-  /** Of the pages that SQLite asked for. */
+  /** The share of SQLite's page requests that hit the cache. */
   readonly cachedShare: number;
   readonly standings: readonly Standing[];
 }
@@ -43,16 +43,20 @@ export const growth: Suite = {
     const cacheBytes = context.isQuick ? QUICK_CACHE_BYTES : FULL_CACHE_BYTES;
     const { target } = await ownCluster(
       context,
-      'the page cache of a cluster at --url is as large as it is',
+      'this suite cannot set the page cache size of a cluster at --url',
       {
         computeArgs: ['--page-cache-bytes', String(cacheBytes)],
       },
     );
     const clients = context.load.clients ?? [8];
     if (Math.min(...clients) < 2) {
-      throw new TidemarkError('BAD_REQUEST', 'half of the clients read and half write: one is not enough', {
-        nextStep: 'Give --clients numbers of 2 and more.',
-      });
+      throw new TidemarkError(
+        'BAD_REQUEST',
+        'this suite needs at least two clients, because half read and half write',
+        {
+          nextStep: 'Use --clients with numbers of 2 or more.',
+        },
+      );
     }
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
@@ -63,7 +67,7 @@ export const growth: Suite = {
     const steps: Step[] = [];
     let rows = 0;
     for (const factor of FACTORS) {
-      context.say(`growing to ${factor} × the page cache…`);
+      context.say(`Growing the table to ${factor} × the page cache…`);
       const wanted = Math.ceil((factor * cacheBytes) / ROW_BYTES);
       await insertRows(loader, TABLE, rowsFrom(rows + 1, wanted));
       rows = wanted;
@@ -89,8 +93,8 @@ export const growth: Suite = {
     return {
       tables: KINDS.map((kind) => tableOf(kind, steps, cacheBytes)),
       charts: [
-        chartOf('operations per second', '/s', steps, ({ perSecond }) => perSecond),
-        chartOf('99 of 100 answered within', 'ms', steps, ({ p99Ms }) => p99Ms),
+        chartOf('Operations per second', '/s', steps, ({ perSecond }) => perSecond),
+        chartOf('Tail latency (p99)', 'ms', steps, ({ p99Ms }) => p99Ms),
       ],
       targets: [],
       results: { cacheBytes, steps },
@@ -122,8 +126,8 @@ async function engineStatus(admin: AdminDriver, volume: string): Promise<EngineS
 
 function tableOf(kind: (typeof KINDS)[number], steps: readonly Step[], cacheBytes: number): Table {
   return {
-    title: `One-row ${kind}s over the size of the data`,
-    head: ['data : cache', 'MB', 'from the cache', 'clients', `${kind}s/s`, 'p50 ms', 'p99 ms'],
+    title: `One-row ${kind}s by data size`,
+    head: ['data : cache', 'MB', 'cache hits', 'clients', `${kind}s/s`, 'p50 ms', 'p99 ms'],
     rows: steps.flatMap(({ ratio, sizeBytes, cachedShare, standings }) =>
       placingsIn(kind, standings).map(({ clients, median }) => [
         `${metric(ratio)} ×`,

@@ -1,6 +1,6 @@
 /**
- * What volumes cost that nobody uses: a thousand on one compute node, ten of them busy. All were in use once,
- * or a part of them with --quick; each was closed when it had been idle, and is opened again by who asks.
+ * Measures the cost of idle volumes, with a thousand on one compute node, ten of them busy. Every volume is
+ * used once (only some with --quick), closes when idle, and is reopened by the next request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MIB } from '../../src/base/limits.ts';
@@ -15,13 +15,13 @@ import { ratio } from '../target.ts';
 
 const VOLUMES = 1_000;
 const BUSY = 10;
-/** Opened once by the way, so that there is something to give back. */
+/** With --quick this many are opened once, so that they have memory to release. */
 const USED_WHEN_QUICK = 50;
 const REQUESTED_AGAIN = 100;
 const REQUESTED_AGAIN_WHEN_QUICK = 30;
-/** Between two of them: the usual guest of a volume that nobody uses comes alone. */
+/** The pause between requests to idle volumes, because such a request usually arrives alone. */
 const ALONE_PAUSE_MS = 1_000;
-/** At once. Opening one starts a thread, which takes a processor for a while. */
+/** The number of concurrent opens. Each starts a thread, which occupies a CPU for a while. */
 const OPENERS = 2;
 const MAKERS = BUSY;
 const IDLE_CLOSE_MS = 5_000;
@@ -33,9 +33,9 @@ const SAMPLE_PAUSE_MS = 200;
 export const idle: Suite = {
   name: 'idle',
   about:
-    'a thousand volumes on one compute node, ten of them busy: memory, and the first answer of the others',
+    'a thousand volumes on one compute node, ten of them busy: memory, and the first response of idle ones',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'memory is read of processes of this machine', {
+    const { own, target } = await ownCluster(context, 'this suite reads the memory use of local processes', {
       isApart: true,
       computeArgs: [`--idle-close-ms=${IDLE_CLOSE_MS}`],
     });
@@ -47,7 +47,7 @@ export const idle: Suite = {
     const volume = (i: number): WsTarget => ({ ...target, volume: `idle-${i}` });
     const make = (from: number, to: number): Promise<void> =>
       inParallel(MAKERS, from, to, async (i) => {
-        // Each parent notes its clones: ten of them take that in turns. One that rests would be closed.
+        // Each parent records its clones, so ten parents share that work. The query keeps the parent open.
         const parent = i < BUSY ? target : volume(i % BUSY);
         await request(parent, 'SELECT n FROM t');
         await admin.json('POST', '/-/clones', { source: parent.volume, name: volume(i).volume });
@@ -61,7 +61,7 @@ export const idle: Suite = {
         await sleep(SAMPLE_PAUSE_MS);
       }
     };
-    /** Of the compute node, while ten volumes are written to. */
+    /** Returns the compute node's memory while ten volumes are being written. */
     const memoryBytes = async (): Promise<number> => {
       await onlyBusyAreOpen();
       let isOver = false;
@@ -85,8 +85,8 @@ export const idle: Suite = {
     };
 
     await make(0, BUSY);
-    // Both times in a process that has just started: what making volumes leaves in V8's heap is no cost of
-    // having them.
+    // Both measurements use a new process, because the garbage from creating volumes is not a cost of having
+    // them.
     await own.restartCompute();
     const fewBytes = await memoryBytes();
 
@@ -95,11 +95,11 @@ export const idle: Suite = {
     const madePerSecond = (1_000 * (VOLUMES - BUSY)) / (performance.now() - startMs);
     const used = context.isQuick ? BUSY + USED_WHEN_QUICK : VOLUMES;
     await own.restartCompute();
-    context.say('each is used once…');
+    context.say('Using each volume once…');
     await inParallel(OPENERS, BUSY, used, (i) => request(volume(i), 'UPDATE t SET n = n + 1'));
     const manyBytes = await memoryBytes();
 
-    context.say('idle ones are asked…');
+    context.say('Querying idle volumes…');
     const requested = context.isQuick ? REQUESTED_AGAIN_WHEN_QUICK : REQUESTED_AGAIN;
     const firstResponses = async (from: number, pauseMs: number): Promise<Histogram> => {
       const responses = new Histogram();
@@ -125,19 +125,19 @@ export const idle: Suite = {
             [String(BUSY), (fewBytes / MIB).toFixed(0)],
             [String(VOLUMES), (manyBytes / MIB).toFixed(0)],
           ],
-          note: `${used - BUSY} of the idle ones had been in use; ${madePerSecond.toFixed(0)} clones were made per second.`,
+          note: `${used - BUSY} of the idle volumes had been used. Clones were created at ${madePerSecond.toFixed(0)} per second.`,
         },
         {
-          title: 'An idle volume’s first answer',
-          head: ['asked', 'volumes', 'p50 ms', 'p99 ms', 'longest ms'],
-          rows: [responseRow('one each second', firstResponse), responseRow('one after another', inARow)],
+          title: 'First response of an idle volume',
+          head: ['requests', 'volumes', 'p50 ms', 'p99 ms', 'max ms'],
+          rows: [responseRow('one per second', firstResponse), responseRow('back to back', inARow)],
         },
       ],
       targets: [
-        { name: 'idle volume to first answer, p50', wanted: 150, is: 'at-most', unit: 'ms', found: p50 },
-        { name: 'idle volume to first answer, p99', wanted: 150, is: 'at-most', unit: 'ms', found: p99 },
+        { name: 'first response of an idle volume, p50', wanted: 150, is: 'at-most', unit: 'ms', found: p50 },
+        { name: 'first response of an idle volume, p99', wanted: 150, is: 'at-most', unit: 'ms', found: p99 },
         {
-          name: 'memory with a thousand volumes, to that with ten',
+          name: 'memory with a thousand volumes, relative to ten',
           wanted: 1.3,
           is: 'at-most',
           unit: '×',
@@ -159,7 +159,7 @@ function responseRow(how: string, responses: Histogram): readonly string[] {
   return [how, String(responses.count), ...ms.map((value) => value.toFixed(0))];
 }
 
-/** On a connection of its own. */
+/** Runs one statement on a new connection. */
 async function request(target: WsTarget, sql: string): Promise<void> {
   const connection = await WsConnection.open(target);
   try {

@@ -1,6 +1,6 @@
 /**
- * What it costs to measure all statements: one compute node, with its insights switched on and off in turns.
- * Its processor time is what counts: the clients and the storage nodes share the machine.
+ * Measures the cost of statement metrics, by switching insights on and off in one compute node. It compares
+ * that node's CPU time, because the clients and storage nodes share the machine.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startChild } from '../children/child.ts';
@@ -12,7 +12,7 @@ import type { Suite } from '../suite.ts';
 
 const CLIENTS = 16;
 const ROWS = 10_000;
-/** Short turns, many of them: a machine is not the same from one second to the next. */
+/** Phases are short and numerous, because a machine's speed varies from second to second. */
 const TURN_MS = 250;
 const PAIRS = 80;
 const PAIRS_WHEN_QUICK = 40;
@@ -23,9 +23,9 @@ const UPDATE = 'UPDATE bench_insights SET v = v + 1 WHERE id = ?';
 
 export const insights: Suite = {
   name: 'insights',
-  about: 'what measuring every statement costs',
+  about: 'the cost of collecting metrics for every statement',
   run: async (context) => {
-    const own = await ownStorageNodes(context, 'the compute node of a cluster at --url cannot be switched');
+    const own = await ownStorageNodes(context, 'this suite cannot switch insights off in a cluster at --url');
     const list = own.nodes.map(({ nodeId, az, address }) => `${nodeId}=${az}@${address}`).join(',');
     const child = await startChild<MeasuredCompute>('children/measured-compute', [list]);
     context.closeLater(() => child.stop());
@@ -41,7 +41,7 @@ export const insights: Suite = {
        INSERT OR REPLACE INTO bench_insights SELECT i, 0 FROM n`,
     );
 
-    /** Microseconds of processor time for each statement. */
+    /** Runs one phase, and returns the microseconds of CPU time per statement. */
     const turn = async (sql: string, measures: boolean): Promise<number> => {
       child.tell({ measures });
       await sleep(20);
@@ -71,7 +71,7 @@ export const insights: Suite = {
       for (let i = 0; i < WARM_UP_TURNS; i += 1) await turn(sql, i % 2 === 0);
       const pairs: (readonly [without: number, measured: number])[] = [];
       for (let i = 0; i < (context.isQuick ? PAIRS_WHEN_QUICK : PAIRS); i += 1) {
-        // Who comes first changes, too.
+        // The order within a pair alternates too.
         const isFirst = i % 2 === 0;
         const [a, b] = [await turn(sql, isFirst), await turn(sql, !isFirst)];
         pairs.push(isFirst ? [b, a] : [a, b]);
@@ -86,7 +86,7 @@ export const insights: Suite = {
     return {
       tables: [
         {
-          title: 'Processor time of the compute node for a statement',
+          title: 'Compute node CPU time per statement',
           head: ['', 'without insights, µs', 'with, µs', 'throughput kept'],
           rows: found.map((one) => [
             one.name,
@@ -94,11 +94,11 @@ export const insights: Suite = {
             one.with.toFixed(1),
             `${(100 * one.share).toFixed(1)} %`,
           ]),
-          note: `Turns of ${TURN_MS} ms in one process, ${CLIENTS} clients; medians of pairs.`,
+          note: `Phases of ${TURN_MS} ms in one process, with ${CLIENTS} clients. Values are medians of pairs.`,
         },
       ],
       targets: found.map((one) => ({
-        name: `throughput with insights, to that without: ${one.name}`,
+        name: `throughput with insights, relative to without: ${one.name}`,
         wanted: 0.98,
         is: 'at-least' as const,
         unit: '×',
@@ -109,7 +109,7 @@ export const insights: Suite = {
   },
 };
 
-/** As the compute node tells it: the kernel's files for others count in hundredths of a second. */
+/** Reads the CPU time from the node's metrics, because /proc counts only hundredths of a second. */
 async function cpuMicros({ httpOrigin }: WsTarget): Promise<number> {
   const text = await (await fetch(`${httpOrigin}/metrics`)).text();
   const seconds = /^tidemark_cpu_seconds_total (\S+)$/m.exec(text)?.[1];

@@ -1,10 +1,10 @@
 /**
- * What the round trip between zones costs: everything between the compute node and the storage nodes is held
- * back by a proxy (the nodes among themselves are not). What a commit must cost is one round trip to the
- * fourth of six, which here is every one's.
+ * Measures the cost of the round trip between zones. A proxy delays all traffic between the compute node and
+ * the storage nodes, but not among storage nodes. A commit needs at least one round trip to the fourth
+ * fastest of six nodes, and here all have the same delay.
  *
- * Interactive transactions, a request for each statement, are where it could cost most, since writers take
- * turns. Beside them stands PostgreSQL, with the same delay between it and its standbys.
+ * Interactive transactions, with one request per statement, could suffer most, because writers queue for the
+ * lock. They are compared with PostgreSQL, which has the same delay to its standbys.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { type BenchChild, startChild } from '../children/child.ts';
@@ -23,20 +23,20 @@ import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 const WORKLOAD = updates('bench_latency', 1_000);
 const CLIENTS: readonly number[] = [1, 8];
 const ROUND_TRIPS_MS = [0.5, 1, 2] as const;
-/** The target's. */
+/** The round trip that the targets refer to. */
 const LONGEST_MS = 2;
 
-/** Enough that two of them seldom change the same page: one that does waits for the other's commit. */
+/** With this many rows, two transactions rarely change the same page and wait for each other's commit. */
 const ROWS = 100_000;
 const TRANSACTIONS = sysbench('write-only', 'interactive', ROWS);
 const WRITERS: readonly number[] = [1, 32];
 
 export const latency: Suite = {
   name: 'latency',
-  about: 'commits and interactive transactions over injected round trips to storage nodes, in process',
+  about: 'commits and interactive transactions with added latency to the storage nodes, in process',
   run: async (context) => {
-    const why = 'delays are put before storage nodes of this machine';
-    // The first to come tells the cluster where its nodes are: behind the proxy.
+    const why = 'this suite can delay only the traffic to local storage nodes';
+    // The first compute node registers the storage nodes' addresses, which here are those of the proxy.
     const own = await ownStorageNodes(context, why, {
       isApart: true,
       storageProcesses: DEFAULT_STORAGE_PROCESSES,
@@ -50,7 +50,7 @@ export const latency: Suite = {
       own.nodes.map((node, i) => ({ ...node, address: `127.0.0.1:${ports[i]}` })),
     );
     context.closeLater(() => way.close());
-    context.say(`filling ${way.name}…`);
+    context.say(`Loading data (${way.name})…`);
     await prepareWorkload(TRANSACTIONS, way);
     await warmUp(workloadContender(TRANSACTIONS, way), Math.max(...WRITERS), context);
     context.found(await commits(context, way, delays));
@@ -58,7 +58,7 @@ export const latency: Suite = {
   },
 };
 
-/** All that is held back, each way for half of the round trip. */
+/** Controls all delay proxies. Each direction is delayed by half of the round trip. */
 class Delays {
   readonly #proxies: BenchChild<{ readonly ports: readonly number[] }>[] = [];
 
@@ -92,15 +92,15 @@ async function commits(context: SuiteContext, way: SqlWay, delays: Delays): Prom
   return {
     tables: results.map(({ roundTripMs, standings }) =>
       standingsTable(
-        roundTripMs === 0 ? 'Without a delay' : `Round trip of ${roundTripMs} ms more`,
+        roundTripMs === 0 ? 'Without a delay' : `With a round trip of ${roundTripMs} ms added`,
         'commits',
         standings,
       ),
     ),
     charts: [
       {
-        title: 'half of the commits answered within, over the round trip',
-        xLabel: 'ms more',
+        title: 'Median commit latency by added round trip',
+        xLabel: 'ms added',
         yLabel: 'ms',
         series: clients.map((count) => ({
           name: `${count} clients`,
@@ -116,11 +116,11 @@ async function commits(context: SuiteContext, way: SqlWay, delays: Delays): Prom
   };
 }
 
-/** A way in, and the processes behind it. */
+/** A way to connect, and the processes that serve it. */
 type Measured = SqlWay & { readonly pids: readonly number[] };
 
 interface TransactionStanding extends Standing {
-  /** Of all processes, for each transaction. Null where that cannot be known. */
+  /** The CPU time of all processes per transaction, or null if it is unavailable. */
   readonly processorMs: number | null;
 }
 
@@ -131,7 +131,7 @@ async function transactions(context: SuiteContext, ours: Measured, delays: Delay
       ? null
       : await postgresWay(context, async (port, lasting) => (await delays.before([port], lasting))[0]!);
   if (peer !== null) {
-    context.say(`filling ${peer.name}…`);
+    context.say(`Loading data (${peer.name})…`);
     await prepareWorkload(TRANSACTIONS, peer);
   }
   const ways: readonly Measured[] = peer === null ? [ours] : [ours, peer];
@@ -140,7 +140,7 @@ async function transactions(context: SuiteContext, ours: Measured, delays: Delay
   for (const roundTripMs of context.isQuick ? [LONGEST_MS] : ROUND_TRIPS_MS) {
     delays.set(roundTripMs);
     const contenders = ways.map((way) => new Metered(workloadContender(TRANSACTIONS, way), way.pids));
-    const say = (text: string): void => context.say(`transactions, ${roundTripMs} ms: ${text}`);
+    const say = (text: string): void => context.say(`Transactions, ${roundTripMs} ms: ${text}`);
     const standings = await contest({ contenders, clients, load: context.load, say });
     const spentMs = (standing: Standing): number | null =>
       contenders.find(({ name }) => name === standing.contender)!.spentMs(standing.clients);
@@ -157,14 +157,14 @@ async function transactions(context: SuiteContext, ours: Measured, delays: Delay
     tables: results.map(({ roundTripMs, standings }) => transactionsTable(roundTripMs, standings)),
     targets: [
       {
-        name: `interactive write-only transactions, 32 clients, ${LONGEST_MS} ms round trips: processor time of each`,
+        name: `interactive write-only transactions, 32 clients, ${LONGEST_MS} ms round trips: CPU time per transaction`,
         wanted: 6,
         is: 'at-most',
         unit: 'ms',
         found: mine?.processorMs ?? null,
       },
       {
-        name: `interactive write-only transactions, 32 clients, ${LONGEST_MS} ms round trips, to PostgreSQL's`,
+        name: `interactive write-only transactions, 32 clients, ${LONGEST_MS} ms round trips, relative to PostgreSQL`,
         wanted: 1.2,
         is: 'at-least',
         unit: '×',
@@ -177,11 +177,11 @@ async function transactions(context: SuiteContext, ours: Measured, delays: Delay
 
 function transactionsTable(roundTripMs: number, standings: readonly TransactionStanding[]): Table {
   const table = standingsTable(
-    `Interactive write-only transactions, round trips of ${roundTripMs} ms more`,
+    `Interactive write-only transactions, with a round trip of ${roundTripMs} ms added`,
     'transactions',
     standings,
   );
-  const head = [...table.head, 'processor ms'];
+  const head = [...table.head, 'CPU ms'];
   const rows = table.rows.map((row, i) => [...row, standings[i]!.processorMs?.toFixed(1) ?? '']);
   return withNotes(
     { ...table, head, rows },

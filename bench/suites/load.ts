@@ -1,6 +1,6 @@
 /**
- * Filling an empty table: rows of 100 bytes in batches of a thousand, one after another, by every way in that
- * one would use for it.
+ * Loads an empty table with rows of 100 bytes, in consecutive batches of a thousand, through each interface
+ * that suits this task.
  */
 import { metric } from '../report.ts';
 import type { Suite } from '../suite.ts';
@@ -16,7 +16,7 @@ const STATEMENTS_PER_BATCH = 10;
 
 export const load: Suite = {
   name: 'load',
-  about: 'bulk load in batches of a thousand rows',
+  about: 'loading a table in batches of a thousand rows',
   run: async (context) => {
     const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
     const ways = [

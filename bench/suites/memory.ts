@@ -1,7 +1,7 @@
 /**
- * Memory of every process under full load: half an hour of it, or ten seconds with --quick (which say
- * little). What is resident goes up and down: LevelDB maps its tables, and lets go of them when it has merged
- * them. So quarters of the time are compared, by their medians.
+ * Samples the memory of every process under full load for half an hour, or for ten seconds with --quick,
+ * which proves little. Resident memory fluctuates, because LevelDB maps its tables and unmaps them after
+ * compaction. The suite therefore compares the medians of quarters of the run.
  */
 import { MIB } from '../../src/base/limits.ts';
 import { measure, median } from '../contest.ts';
@@ -22,7 +22,7 @@ const SAMPLES = 60;
 interface Sample {
   readonly atSeconds: number;
   readonly compute: number;
-  /** Of the largest. */
+  /** The memory of the largest storage node. */
   readonly storage: number;
 }
 
@@ -30,7 +30,7 @@ export const memory: Suite = {
   name: 'memory',
   about: 'memory over time, 64 clients over WebSocket at full load',
   run: async (context) => {
-    const { own } = await ownCluster(context, 'memory is read of processes of this machine');
+    const { own } = await ownCluster(context, 'this suite reads the memory use of local processes');
     const [way] = await openWays(context, ['WebSocket']);
     const workload = updates('bench_memory', 10_000);
     await prepareWorkload(workload, way!);
@@ -60,7 +60,7 @@ export const memory: Suite = {
       tables: [
         {
           title: 'Resident memory, MiB',
-          head: ['', 'second quarter of the time', 'last quarter'],
+          head: ['', 'second quarter of the run', 'last quarter'],
           rows: (['compute', 'storage'] as const).map((name) => [
             name === 'compute' ? 'compute node' : 'largest storage node',
             inMib(quarter(2, name)),
@@ -70,7 +70,7 @@ export const memory: Suite = {
       ],
       charts: [chartOf(samples)],
       targets: (['compute', 'storage'] as const).map((name) => ({
-        name: `memory of the ${name === 'compute' ? 'compute node' : 'largest storage node'} in the last quarter, to the second`,
+        name: `memory of the ${name === 'compute' ? 'compute node' : 'largest storage node'} in the last quarter of the run, relative to the second`,
         wanted: 1.1,
         is: 'at-most',
         unit: '×',
@@ -91,7 +91,7 @@ function chartOf(samples: readonly Sample[]): Chart {
     points: samples.map((sample) => [sample.atSeconds, pick(sample) / MIB] as const),
   });
   return {
-    title: 'resident memory',
+    title: 'Resident memory',
     xLabel: 'seconds',
     yLabel: 'MiB',
     series: [line('compute node', ({ compute }) => compute), line('storage node', ({ storage }) => storage)],

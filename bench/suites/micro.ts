@@ -1,6 +1,6 @@
 /**
- * The work per redo record and per acknowledgement, on one core, by tinybench: what a change of the code is
- * felt in first.
+ * Measures the work per redo record and per acknowledgement on one core, with tinybench. The effect of a code
+ * change shows here first.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { logTasks } from '../micro/log-tasks.ts';
@@ -30,7 +30,7 @@ export const micro: Suite = {
       tables: [
         {
           title: 'On one core',
-          head: ['', 'per second', 'of', 'p50 µs', 'p99 µs'],
+          head: ['', 'per second', 'unit', 'p50 µs', 'p99 µs'],
           rows: results.map(({ name, unit, perS, p50Micros, p99Micros }) => [
             name,
             Math.round(perS).toLocaleString('en'),
@@ -68,7 +68,7 @@ async function measureTask(task: MicroTask, timeMs: number): Promise<MicroResult
   return {
     name: task.name,
     unit: task.unit,
-    // The median is what the machine can do; the mean is what else ran beside it.
+    // The median shows what the machine can do, whereas the mean includes interference from other work.
     perS: (task.perCall * 1000) / result.latency.p50,
     leastPerS: task.leastPerS,
     p50Micros: result.latency.p50 * 1000,

@@ -1,7 +1,6 @@
 /**
- * Long reads beside everything else: what they cost point selects and commits, whether several use several
- * cores, and what a thread for them weighs. With --beside, selects and commits without any, to what another
- * release does.
+ * Measures long reads: their effect on point selects and commits, whether they scale across cores, and the
+ * memory of a reader thread. With --beside, it also compares plain selects and commits with another release.
  */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -25,7 +24,7 @@ import { anyId, fillTable, payload } from '../workloads/rows.ts';
 const TABLE = 'bench_readers';
 const ROWS = 50_000;
 const ROW_CHARS = 1_000;
-/** A scan takes some tenths of a second: it is no point select, whatever the machine. */
+/** This scan takes tenths of a second, so it counts as a long read on any machine. */
 const SCAN = `SELECT sum(length(v) + instr(v, 'no such text')) FROM ${TABLE}`;
 const SCANNERS = 2;
 const SCANS_AT_ONCE = 4;
@@ -41,9 +40,9 @@ interface Round {
 
 export const readers: Suite = {
   name: 'readers',
-  about: 'selects and commits beside long reads; long reads beside each other',
+  about: 'selects and commits during long reads; concurrent long reads',
   run: async (context) => {
-    const { target, own } = await ownCluster(context, 'a thread’s memory is seen on this machine only');
+    const { target, own } = await ownCluster(context, 'this suite reads the memory use of local processes');
     const loader = new WsClient(await WsConnection.open(target));
     await fillTable(loader, TABLE, ROWS, ROW_CHARS);
     loader.close();
@@ -56,7 +55,7 @@ export const readers: Suite = {
     const threadBytes = await threadWeight(connections, target, () => processMemoryBytes(own.pid('compute')));
     const rounds: Round[] = [];
     for (let i = 0; i < context.load.rounds; i += 1) {
-      context.say(`round ${i + 1} of ${context.load.rounds}…`);
+      context.say(`Round ${i + 1} of ${context.load.rounds}…`);
       rounds.push(await measureRound(connections, context));
     }
     for (const connection of connections) connection.close();
@@ -68,29 +67,29 @@ export const readers: Suite = {
     const releases = context.beside === null ? null : await compareReleases(context, context.beside);
     const targets: Target[] = [
       {
-        name: `p99 of point selects beside ${SCANNERS} scans, to alone`,
+        name: `p99 of point selects during ${SCANNERS} scans, relative to no scans`,
         wanted: 3,
         is: 'at-most',
         unit: '×',
         found: ratio(of('selectP99BesideMs'), of('selectP99Ms')),
       },
       {
-        name: `commits beside ${SCANNERS} scans, to alone`,
+        name: `commits during ${SCANNERS} scans, relative to no scans`,
         wanted: 0.8,
         is: 'at-least',
         unit: '×',
-        // Scans take all of two cores: what is left says nothing about waiting.
+        // On two cores the scans use all the CPU, so the result would say nothing about blocking.
         found: availableParallelism() > SCANNERS ? ratio(of('commitsBeside'), of('commits')) : null,
       },
       {
-        name: `${SCANS_AT_ONCE} scans at once on ${cores} cores, to one after the other`,
+        name: `speed of ${SCANS_AT_ONCE} concurrent scans on ${cores} cores, relative to sequential scans`,
         wanted: 0.8 * cores,
         is: 'at-least',
         unit: '×',
         found: cores < 2 ? null : ratio(of('scansInTurnMs'), of('scansAtOnceMs')),
       },
       {
-        name: 'memory of a further reader thread',
+        name: 'memory of each additional reader thread',
         wanted: 64,
         is: 'at-most',
         unit: 'MiB',
@@ -106,7 +105,7 @@ export const readers: Suite = {
   },
 };
 
-/** What one more takes, once one has run. Null where that cannot be known. */
+/** Returns the memory of each reader thread after the first, or null if it is unavailable. */
 async function threadWeight(
   connections: readonly WsConnection[],
   target: WsTarget,
@@ -157,7 +156,7 @@ async function measureRound(connections: readonly WsConnection[], context: Suite
   };
 }
 
-/** Each scans without a pause, and has to get on. */
+/** Runs `work` while each connection scans continuously. Every connection must complete a scan. */
 async function besideScansOf<T>(scanning: readonly WsConnection[], work: () => Promise<T>): Promise<T> {
   let isOver = false;
   const scans = scanning.map(async (connection) => {
@@ -169,7 +168,7 @@ async function besideScansOf<T>(scanning: readonly WsConnection[], work: () => P
     isOver = true;
   });
   const least = Math.min(...(await Promise.all(scans)));
-  if (least < 1) throw new TidemarkError('TIMEOUT', 'a scan did not end beside the load');
+  if (least < 1) throw new TidemarkError('TIMEOUT', 'a scan did not complete during the load');
   return done;
 }
 
@@ -181,8 +180,8 @@ async function timeOf(work: () => Promise<unknown>): Promise<number> {
 
 function besideScans(of: (field: keyof Round) => number): Table {
   return {
-    title: 'Beside long reads',
-    head: ['', 'alone', `beside ${SCANNERS} scans`],
+    title: 'Effect of long reads',
+    head: ['', 'alone', `during ${SCANNERS} scans`],
     rows: [
       ['point select, p99 ms', of('selectP99Ms').toFixed(2), of('selectP99BesideMs').toFixed(2)],
       ['commits/s by one client', of('commits').toFixed(0), of('commitsBeside').toFixed(0)],
@@ -190,12 +189,12 @@ function besideScans(of: (field: keyof Round) => number): Table {
   };
 }
 
-/** Both in turns, each with a fresh cluster in its own process. */
+/** Measures both releases alternately, each with a new cluster in its own process. */
 async function compareReleases(context: SuiteContext, root: string) {
   const here = fileURLToPath(new URL('../../..', import.meta.url));
   const found: { readonly ours: ReleaseMetrics; readonly theirs: ReleaseMetrics }[] = [];
   for (let i = 0; i < context.load.rounds; i += 1) {
-    context.say(`beside ${root}, round ${i + 1} of ${context.load.rounds}…`);
+    context.say(`Comparing with ${root}, round ${i + 1} of ${context.load.rounds}…`);
     const ours = await metricsOf(context, here, join(context.scratch, `ours-${i}`));
     found.push({ ours, theirs: await metricsOf(context, root, join(context.scratch, `theirs-${i}`)) });
   }
@@ -203,7 +202,7 @@ async function compareReleases(context: SuiteContext, root: string) {
     const ours = median(found.map((round) => round.ours[field]));
     const theirs = median(found.map((round) => round.theirs[field]));
     const target: Target = {
-      name: `${name}, to ${root}`,
+      name: `${name}, relative to ${root}`,
       wanted,
       is: 'at-least',
       unit: '×',
@@ -217,8 +216,8 @@ async function compareReleases(context: SuiteContext, root: string) {
     row('commits by 64 clients in process', 'commitsBy64', 0.97),
   ];
   const table: Table = {
-    title: 'Beside another release',
-    head: ['per second', 'this one', root],
+    title: 'Compared with another release',
+    head: ['per second', 'this release', root],
     rows: rows.map(({ cells }) => cells),
   };
   return { table, targets: rows.map(({ target }) => target), results: found };

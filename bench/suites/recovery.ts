@@ -1,8 +1,8 @@
 /**
- * How long another compute node needs from being asked for a volume to its first commit there, over the
- * number of redo records that the one before it wrote just now: it wins the epoch, fences, computes, and
- * replays nothing. The taker runs already, and holds another volume; its read lease is waited for by reads,
- * not by commits.
+ * Measures the time from a request at another compute node to its first commit, by the number of redo records
+ * that the previous primary has just written. The new primary wins the epoch, fences and computes VDL, but
+ * replays nothing. It is already running with another volume open. Only reads wait for its read lease;
+ * commits do not.
  */
 import { open } from '../../client/open.ts';
 import type { Client } from '../../client/types.ts';
@@ -12,10 +12,10 @@ import { ownStorageNodes } from '../own-cluster.ts';
 import type { Suite, SuiteContext } from '../suite.ts';
 import { ratio } from '../target.ts';
 
-/** Four rows on each page, and one statement changes a few bytes on all of them. */
+/** Each page has four rows, and one statement changes a few bytes on every page. */
 const ROWS = 6_000;
 const ROW_CHARS = 1_000;
-/** So many take more than a minute to write. */
+/** Writing this many records takes more than a minute. */
 const LONG_RECORDS = 1_000_000;
 
 interface Recovery {
@@ -26,9 +26,12 @@ interface Recovery {
 
 export const recovery: Suite = {
   name: 'recovery',
-  about: 'take-over to first commit, over the length of the log',
+  about: 'time from takeover to the first commit, by log length',
   run: async (context) => {
-    const own = await ownStorageNodes(context, 'volumes of a cluster at --url are not taken over');
+    const own = await ownStorageNodes(
+      context,
+      'this suite cannot take over the volumes of a cluster at --url',
+    );
     const lengths = context.isQuick ? [10_000, 1_000_000] : [10_000, 100_000, 1_000_000];
     const taker = await open({ nodes: own.nodes, volume: 'recovery-taker', create: true });
     context.closeLater(() => taker.close());
@@ -56,7 +59,7 @@ export const recovery: Suite = {
     return {
       tables: [
         {
-          title: `Take-over to first commit, median of ${context.load.rounds}`,
+          title: `Takeover to first commit, median of ${context.load.rounds}`,
           head: ['records', 'ms', 'fastest', 'slowest'],
           rows: recoveries.map(({ records, rounds, medianMs }) => [
             records.toLocaleString('en'),
@@ -70,7 +73,7 @@ export const recovery: Suite = {
         target(short),
         target(long),
         {
-          name: `recovery after ${long.records.toLocaleString('en')} records, to that after ${short.records.toLocaleString('en')}`,
+          name: `recovery after ${long.records.toLocaleString('en')} records, relative to ${short.records.toLocaleString('en')}`,
           wanted: 1.3,
           is: 'at-most',
           unit: '×',
@@ -104,7 +107,7 @@ async function writeRecords(
   }
 }
 
-/** Milliseconds. */
+/** Returns the milliseconds until the first commit. */
 async function takeOver(taker: Client, volume: string): Promise<number> {
   const client = taker.volume(volume);
   const startedMs = performance.now();

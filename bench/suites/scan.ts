@@ -1,6 +1,6 @@
 /**
- * A full scan of a table right after the compute node was started anew, so that every page comes from storage
- * nodes; then once more.
+ * Scans a table right after a restart of the compute node, so that every page comes from the storage nodes,
+ * and then again with a warm cache.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { WsConnection } from '../drivers/ws.ts';
@@ -22,21 +22,18 @@ interface ScanRound {
 
 export const scan: Suite = {
   name: 'scan',
-  about: 'a full scan, cold (right after a start of the compute node) and warm',
+  about: 'a full scan, cold (right after a restart of the compute node) and warm',
   run: async (context) => {
-    const { target, own } = await ownCluster(
-      context,
-      'a cold scan needs a compute node that may be restarted',
-    );
+    const { target, own } = await ownCluster(context, 'a cold scan needs a compute node that it can restart');
     const rows = context.isQuick ? QUICK_ROWS : FULL_ROWS;
     const megabytes = (rows * ROW_CHARS) / 1_000_000;
-    context.say(`loading ${megabytes} MB…`);
+    context.say(`Loading ${megabytes} MB…`);
     const loader = new WsClient(await WsConnection.open(target));
     await fillTable(loader, TABLE, rows, ROW_CHARS);
     loader.close();
     const rounds: ScanRound[] = [];
     for (let round = 0; round < context.load.rounds; round++) {
-      context.say(`scan, round ${round + 1} of ${context.load.rounds}…`);
+      context.say(`Scan, round ${round + 1} of ${context.load.rounds}…`);
       await own.restartCompute();
       const reader = await WsConnection.open(target);
       rounds.push({
@@ -64,7 +61,7 @@ export const scan: Suite = {
   },
 };
 
-/** Seconds. */
+/** Returns the duration of the scan in seconds. */
 async function scanOnce(connection: WsConnection, rows: number): Promise<number> {
   const startedMs = performance.now();
   const found = Number((await connection.execute(`SELECT sum(length(v)) FROM ${TABLE}`))[0]?.[0]?.value);

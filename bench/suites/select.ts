@@ -1,6 +1,6 @@
 /**
- * Point selects by primary key of a table that is in the page cache, beside PostgreSQL, and beside what
- * `@libsql/client` reaches against an empty server.
+ * Measures point selects by primary key on a cached table. It compares them with PostgreSQL, and with the
+ * throughput of `@libsql/client` against a server that does no work.
  */
 import { startChild } from '../children/child.ts';
 import { type Contender, contest, findStanding, standingsCharts, standingsTable } from '../contest.ts';
@@ -43,9 +43,19 @@ export const select: Suite = {
       tables: [standingsTable('Point selects', 'selects', standings)],
       charts: standingsCharts('selects', standings),
       targets: [
-        target("selects at 32 clients in process, to PostgreSQL's", 1.5, 'in process', 'PostgreSQL'),
-        target("selects at 32 clients over WebSocket, to PostgreSQL's", 0.5, 'WebSocket', 'PostgreSQL'),
-        target('selects at 32 by @libsql/client, to what it does alone', 0.7, '@libsql/client', EMPTY),
+        target('selects at 32 clients in process, relative to PostgreSQL', 1.5, 'in process', 'PostgreSQL'),
+        target(
+          'selects at 32 clients over WebSocket, relative to PostgreSQL',
+          0.5,
+          'WebSocket',
+          'PostgreSQL',
+        ),
+        target(
+          'selects at 32 clients with @libsql/client, relative to an empty server',
+          0.7,
+          '@libsql/client',
+          EMPTY,
+        ),
       ],
       results: standings,
     };

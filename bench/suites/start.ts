@@ -1,4 +1,4 @@
-/** How long somebody waits who types `npm start`: until its shell has answered a first statement. */
+/** Measures the time from `npm start` until its shell returns the result of a first statement. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -7,22 +7,22 @@ import { fileURLToPath } from 'node:url';
 import { median } from '../contest.ts';
 import type { Suite } from '../suite.ts';
 
-/** As seen from dist/bench/suites. */
+/** This path is relative to dist/bench/suites. */
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const QUESTION = "SELECT 'it ' || 'answers';\n";
 const RESPONSE = 'it answers';
 
 export const start: Suite = {
   name: 'start',
-  about: 'from `npm start` to the first answer of its shell',
+  about: 'time from `npm start` to the first result in its shell',
   run: async (context) => {
-    // An installed package has no build to look after.
+    // An installed package has no build step.
     const [name, command] = existsSync(join(ROOT, 'scripts/compile.mjs'))
       ? ['npm start', ['npm', 'start', '--']]
       : ['tidemark up --sql', [process.execPath, 'dist/cli/main.js', 'up', '--sql']];
     const startsMs: number[] = [];
     for (let i = 0; i <= context.load.rounds; i += 1) {
-      context.say(`start ${i + 1} of ${context.load.rounds + 1}…`);
+      context.say(`Start ${i + 1} of ${context.load.rounds + 1}…`);
       startsMs.push(
         await firstResponseMs([...command, '--port=0', `--data=${join(context.scratch, 'data')}`]),
       );
@@ -31,14 +31,14 @@ export const start: Suite = {
     return {
       tables: [
         {
-          title: 'Seconds to the first answer',
+          title: 'Seconds to the first result',
           head: ['', 'in a new directory', 'later starts'],
           rows: [[name, first.toFixed(2), later.toFixed(2)]],
         },
       ],
       targets: [
         {
-          name: `${name} to a first answer, second start`,
+          name: `${name} to the first result, on later starts`,
           wanted: 3,
           is: 'at-most',
           unit: 's',
@@ -50,7 +50,7 @@ export const start: Suite = {
   },
 };
 
-/** Resolves when the command has ended, which it does with its input. */
+/** Resolves when the command has exited, which it does at the end of its input. */
 async function firstResponseMs([program, ...args]: readonly string[]): Promise<number> {
   const startMs = performance.now();
   const child = spawn(program!, args, { cwd: ROOT });
@@ -64,6 +64,6 @@ async function firstResponseMs([program, ...args]: readonly string[]): Promise<n
   }
   child.stdin.end(QUESTION);
   await once(child, 'close');
-  if (tookMs === null) throw new Error(`${program} ended without an answer: ${output}`);
+  if (tookMs === null) throw new Error(`${program} exited without a result: ${output}`);
   return tookMs;
 }

@@ -1,6 +1,6 @@
 /**
- * sysbench's OLTP transactions, as batches (one request) and interactively (one request for each statement),
- * beside PostgreSQL.
+ * Compares sysbench's OLTP transactions with PostgreSQL, as batches (one request) and interactively (one
+ * request per statement).
  */
 import {
   type Contender,
@@ -33,7 +33,7 @@ export const sysbench: Suite = {
       ...(await openSqlPeers(context)),
     ];
     for (const way of ways) {
-      context.say(`filling ${way.name}…`);
+      context.say(`Loading data (${way.name})…`);
       await prepareWorkload({ prepare: (client) => prepareSysbench(client, rows) }, way);
     }
     const results: { readonly mix: Mix; readonly standings: readonly Standing[] }[] = [];
@@ -45,7 +45,7 @@ export const sysbench: Suite = {
         })),
       );
       const clients = context.load.clients ?? (context.isQuick ? [32] : [1, 8, 32, 64]);
-      // Ours, as a batch: these transactions go through code that one-row updates have not warmed up.
+      // Warm up Tidemark's batches, which run code that one-row updates have not exercised.
       await warmUp(contenders[0]!, Math.max(...clients), context);
       const standings = await contest({
         contenders,
@@ -66,7 +66,7 @@ export const sysbench: Suite = {
           ),
       targets: [
         {
-          name: "write-only transactions as one batch, in process, 32 clients, to PostgreSQL's",
+          name: 'write-only transactions as one batch, in process, 32 clients, relative to PostgreSQL',
           wanted: 3,
           is: 'at-least',
           unit: '×',

@@ -1,6 +1,6 @@
 /**
- * Clones, backtracks, diffs and the window at 1×, 10× and 100× volume size. Each part is a file under
- * timeline/.
+ * Measures clones, backtracks, diffs and the history window at 1×, 10× and 100× volume size. Each part is a
+ * file under timeline/.
  */
 import type { Suite, SuiteOutcome } from '../suite.ts';
 import { backtracks } from '../timeline/backtracks.ts';
@@ -16,11 +16,11 @@ const PARTS: readonly Part[] = [clones, difference, backtracks, depth, window, m
 
 export const timeline: Suite = {
   name: 'timeline',
-  about: 'clones, backtracks, diffs and the window, at 1×, 10× and 100× volume size',
+  about: 'clones, backtracks, diffs and the history window, at 1×, 10× and 100× volume size',
   run: async (context) => {
     const setting = await prepareSetting(context);
     context.found(volumes(setting));
-    // One that fails says nothing about the others, and a run at full length takes half an hour.
+    // The parts are independent and a full run takes half an hour, so one failure does not stop the rest.
     const failures: unknown[] = [];
     for (const { name, run } of PARTS) {
       try {

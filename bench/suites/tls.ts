@@ -1,6 +1,6 @@
 /**
- * What TLS costs: two clusters take turns, one plain, one with TLS for its clients and mutual TLS between its
- * processes. The clients share the machine, so their part of the work counts, too.
+ * Measures the cost of TLS by alternating between two clusters: one without TLS, and one with TLS for clients
+ * and mutual TLS between processes. The clients share the machine, so their TLS work counts too.
  */
 import { writeFileSync } from 'node:fs';
 import { Agent } from 'node:https';
@@ -24,7 +24,7 @@ const DAY_MS = 86_400_000;
 
 export const tls: Suite = {
   name: 'tls',
-  about: 'throughput with TLS on every connection, beside that without',
+  about: 'throughput with TLS on every connection, compared with no TLS',
   run: async (context) => {
     const ways = await startBoth(context);
     const turns = { clients: CLIENTS, turn: TURN, ...(context.isQuick ? QUICK : FULL) };
@@ -44,11 +44,11 @@ export const tls: Suite = {
             metric(on),
             `${(100 * share).toFixed(1)} %`,
           ]),
-          note: `Turns of ${TURN.durationMs} ms; medians of pairs. Clients and all processes share the machine.`,
+          note: `Phases of ${TURN.durationMs} ms; values are medians of pairs. Clients and all processes share the machine.`,
         },
       ],
       targets: found.map(({ name, share }) => ({
-        name: `throughput with TLS, to that without: ${name}`,
+        name: `throughput with TLS, relative to without: ${name}`,
         wanted: 0.9,
         is: 'at-least' as const,
         unit: '×',
@@ -72,7 +72,7 @@ async function startBoth(context: SuiteContext): Promise<Pair<SqlWay>> {
     TIDEMARK_TLS_KEY: fileOf('node.key', key),
     TIDEMARK_CLUSTER_CA: fileOf('ca.crt', ca.cert),
   };
-  const why = 'TLS of a cluster at --url cannot be switched';
+  const why = 'this suite cannot configure TLS on a cluster at --url';
   const plain = await ownCluster(context, why, { isApart: true });
   const secure = await ownCluster(context, why, { isApart: true, env });
   return {

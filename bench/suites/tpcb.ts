@@ -1,4 +1,4 @@
-/** TPC-B's transaction as one batch, beside PostgreSQL. The balances must agree at the end. */
+/** Compares TPC-B's transaction, sent as one batch, with PostgreSQL. The balances must agree at the end. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { contest, standingsCharts, standingsTable } from '../contest.ts';
 import { openSqlPeers } from '../peers/open.ts';
@@ -18,7 +18,7 @@ export const tpcb: Suite = {
       ...(await openSqlPeers(context)),
     ];
     for (const way of ways) {
-      context.say(`filling ${way.name}…`);
+      context.say(`Loading data (${way.name})…`);
       await prepareWorkload(bank, way);
     }
     const standings = await contest({

@@ -1,6 +1,6 @@
 /**
- * TPC-C's mix, each statement a request of its own, beside PostgreSQL. The standard's consistency conditions
- * must hold at the end.
+ * Compares TPC-C's mix, with one request per statement, with PostgreSQL. The standard's consistency
+ * conditions must hold at the end.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { contest, placingsIn, type Placing, standingsCharts, standingsTable } from '../contest.ts';
@@ -16,12 +16,12 @@ import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
 const QUICK: Scale = { warehouses: 1, items: 5_000, customersPerDistrict: 100 };
 const FULL: Scale = { warehouses: 2, items: 100_000, customersPerDistrict: 3_000 };
-/** Some kinds come up four times in a hundred. */
+/** Some transaction types make up only 4 % of the mix. */
 const LEAST_DURATION_MS = 4_000;
 
 export const tpcc: Suite = {
   name: 'tpcc',
-  about: "TPC-C's mix of five transactions, interactively, without time to think",
+  about: "TPC-C's mix of five transactions, interactively, without think time",
   run: async (context) => {
     const scale = context.isQuick ? QUICK : FULL;
     const ways = [
@@ -29,7 +29,7 @@ export const tpcc: Suite = {
       ...(await openSqlPeers(context)),
     ];
     for (const way of ways) {
-      context.say(`filling ${way.name}…`);
+      context.say(`Loading data (${way.name})…`);
       await prepareWorkload(workload(scale), way);
     }
     const standings = await contest({
@@ -71,7 +71,7 @@ function newOrdersTable(scale: Scale, newOrders: readonly Placing[]): Table {
   const size = `${warehouses} warehouse${warehouses === 1 ? '' : 's'}, ${metric(items)} items, ${metric(customersPerDistrict)} customers in each district`;
   const standard =
     scale === FULL
-      ? 'as the standard has them'
+      ? 'as in the standard'
       : `the standard has ${metric(FULL.items)} and ${metric(FULL.customersPerDistrict)}`;
   return {
     title: 'TPC-C',
@@ -82,7 +82,7 @@ function newOrdersTable(scale: Scale, newOrders: readonly Placing[]): Table {
       metric(median.perSecond * 60),
     ]),
     note:
-      `${size} (${standard}); no time to think, so this is no tpmC. ` +
-      'PostgreSQL isolates as it does by default (READ COMMITTED), Tidemark fully.',
+      `${size} (${standard}). There is no think time, so this is not a tpmC result. ` +
+      'PostgreSQL uses its default isolation (READ COMMITTED), and Tidemark is serializable.',
   };
 }

@@ -1,6 +1,6 @@
 /**
- * How soon a cluster says how it is: status, pulse and metrics of a compute node, under full load and with three
- * storage nodes stopped.
+ * Measures the response time of a compute node's status, live status and metrics, under full load and with
+ * three storage nodes stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { measure } from '../contest.ts';
@@ -16,29 +16,34 @@ import { prepareWorkload } from '../workloads/workload.ts';
 const CLIENTS = 64;
 const STOPPED = ['az1-a', 'az2-a', 'az3-a'];
 const PAGES = ['/-/status', '/-/pulse?volume=main', '/metrics'];
-/** Whoever looks for the first time after something has gone is told once it is known. */
+/** The first requests after a failure wait until it is detected, so they are not measured. */
 const SETTLE_MS = 3_000;
 const PAUSE_MS = 50;
 const WANTED_MS = 100;
 
 export const watching: Suite = {
   name: 'watching',
-  about: 'status, pulse and metrics under full load, and with three storage nodes stopped',
+  about:
+    'response time of status, live status and metrics under full load, and with three storage nodes stopped',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'storage nodes of a cluster at --url are not stopped', {
-      isApart: true,
-    });
+    const { own, target } = await ownCluster(
+      context,
+      'this suite cannot stop the storage nodes of a cluster at --url',
+      {
+        isApart: true,
+      },
+    );
     const [way] = await openWays(context, ['WebSocket']);
     const workload = updates('bench_watching', 10_000);
     await prepareWorkload(workload, way!);
     const contender = contenderOf(way!, (client, index) => workload.operation(client, index));
     const durationMs = Math.max(5_000, 2 * context.load.durationMs);
 
-    context.say('under full load…');
+    context.say('Measuring under full load…');
     const load = measure(contender, CLIENTS, { warmUpMs: 1_000, durationMs });
     const loaded = await look(target, durationMs);
     await load;
-    context.say('three storage nodes stopped…');
+    context.say('Measuring with three storage nodes stopped…');
     const pids = STOPPED.map((name) => own.pid(name));
     for (const pid of pids) process.kill(pid, 'SIGSTOP');
     let without: readonly Histogram[];
@@ -55,8 +60,8 @@ export const watching: Suite = {
     return {
       tables: [
         {
-          title: 'Answers to whoever watches',
-          head: ['', 'p50 ms', 'p99 ms', 'longest ms'],
+          title: 'Response time of the monitoring routes',
+          head: ['', 'p50 ms', 'p99 ms', 'max ms'],
           rows: found.map(({ name, answers }) => [
             name,
             ...[answers.percentileMs(0.5), answers.percentileMs(0.99), answers.maxMs].map((ms) =>
@@ -78,7 +83,7 @@ export const watching: Suite = {
   },
 };
 
-/** By page, in their order. */
+/** Returns one histogram per route, in the order of PAGES. */
 async function look({ httpOrigin }: WsTarget, durationMs: number): Promise<readonly Histogram[]> {
   const responses = PAGES.map(() => new Histogram());
   const untilMs = performance.now() + durationMs;

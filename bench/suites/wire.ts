@@ -1,7 +1,7 @@
 /**
- * What one commit costs beside time: bytes and messages from the compute node to the six storage nodes, bytes
- * on their disks; and what a system that ships pages would have sent for the same commits, with a table that
- * it can keep changing in memory and with one that is large beside what changes.
+ * Measures the I/O of one commit: bytes and messages from the compute node to the six storage nodes, and
+ * bytes on their disks. It also computes what a page-shipping system would send for the same commits, with a
+ * small table whose pages keep changing in memory, and with a table that is large relative to the changes.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,15 +19,15 @@ import { updates } from '../workloads/update.ts';
 const TABLE = 'bench_wire';
 const ROWS = 10_000;
 const LARGE_VOLUME = 'wire-large';
-/** Pages of rows: 27 and 205 MB, which the compute node's cache holds. */
+/** These numbers of leaf pages make 27 and 205 MB, which fit in the compute node's cache. */
 const QUICK_LARGE_LEAVES = 6_500;
 const FULL_LARGE_LEAVES = 50_000;
 
 export const wire: Suite = {
   name: 'wire',
-  about: 'bytes and messages for each one-row update, beside a system that ships pages',
+  about: 'bytes and messages per one-row update, compared with a system that ships pages',
   run: async (context) => {
-    const { own, target } = await ownCluster(context, 'bytes are counted on processes of this machine');
+    const { own, target } = await ownCluster(context, 'this suite reads the I/O counters of local processes');
     const admin = new AdminDriver(target);
     context.closeLater(() => admin.close());
     const measured = { own, admin, target, load: context.load };
@@ -56,7 +56,7 @@ function costs(counted: readonly Counted[]): SuiteOutcome {
   return {
     tables: [
       {
-        title: 'For each one-row update of 100 bytes',
+        title: 'Per one-row update of 100 bytes',
         head: ['clients', 'bytes to six nodes', 'messages to six nodes', 'bytes on six disks'],
         rows: spent.map((one) => [
           String(one.clients),
@@ -64,19 +64,19 @@ function costs(counted: readonly Counted[]): SuiteOutcome {
           per(one, one.messages).toFixed(2),
           metric(per(one, one.diskBytes)),
         ]),
-        note: 'Heartbeats and framing included; disks: journal, store and what is made of the log in the background.',
+        note: 'Network figures include heartbeats and framing. Disk figures include the journal, the store and background coalescing.',
       },
     ],
     targets: [
       {
-        name: 'bytes to all six nodes for each update at 64 clients',
+        name: 'bytes to all six nodes per update at 64 clients',
         wanted: 1_000,
         is: 'at-most',
         unit: 'B',
         found: at64 === undefined ? null : per(at64, at64.networkBytes),
       },
       {
-        name: 'messages to all six nodes for each update at 64 clients',
+        name: 'messages to all six nodes per update at 64 clients',
         wanted: 0.5,
         is: 'at-most',
         unit: '',
@@ -99,19 +99,19 @@ async function countLarge(
     context.isQuick ? QUICK_LARGE_LEAVES : FULL_LARGE_LEAVES,
   );
   const size = `${Math.round(sizeBytes / 1e6)} MB`;
-  context.say(`importing ${size}…`);
+  context.say(`Importing ${size}…`);
   await measured.admin.importFile(LARGE_VOLUME, file);
   rmSync(file);
   await measured.admin.settled();
   const target = { ...measured.target, volume: LARGE_VOLUME };
-  // Now they are in the cache: what is read from storage would count as ours alone.
+  // This also fills the cache. Otherwise reads from storage would count against Tidemark only.
   const leaves = await readLeaves(target);
   context.say(`${clients} clients, a table of ${size}…`);
   const counted = await count({ ...measured, target }, updates(TABLE, rows), clients);
   return { name: `${rows.toLocaleString('en')} rows`, leaves, counted };
 }
 
-/** Reads the whole table: how many pages have rows. */
+/** Reads the whole table, and returns its number of leaf pages. */
 async function readLeaves(target: WsTarget): Promise<number> {
   const connection = await WsConnection.open(target);
   const [row] = await connection.execute(

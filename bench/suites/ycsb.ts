@@ -1,4 +1,4 @@
-/** YCSB A to F, in process and over WebSocket. */
+/** Runs YCSB A to F, in process and over WebSocket. */
 import { contest, type Standing, standingsTable, withNotes } from '../contest.ts';
 import type { Suite } from '../suite.ts';
 import { openWays } from '../ways/open.ts';
@@ -15,7 +15,7 @@ export const ycsb: Suite = {
     const ways = await openWays(context, ['in process', 'WebSocket']);
     const tables = new Map(ways.map((way) => [way, new Ycsb(context.isQuick ? QUICK_ROWS : FULL_ROWS)]));
     for (const [way, table] of tables) {
-      context.say(`filling ${way.name}…`);
+      context.say(`Loading data (${way.name})…`);
       await prepareWorkload(table.workload('A'), way);
     }
     const standings: Standing[] = [];

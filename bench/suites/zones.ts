@@ -1,7 +1,7 @@
 /**
- * A local cluster as `tidemark up` and `open({ directory })` start it, where the two nodes of a zone share a
- * process: one-row updates and write-only transactions beside PostgreSQL, and its memory afterwards. Other
- * suites give each node a process, as peers have one for each of their members.
+ * Measures a local cluster as `tidemark up` and `open({ directory })` start it, where the two nodes of a zone
+ * share a process. It compares one-row updates and write-only transactions with PostgreSQL, and then measures
+ * memory. Other suites use one process per node, as the other systems do.
  */
 import { DEFAULT_STORAGE_PROCESSES } from '../../client/local-cluster/storage-processes.ts';
 import { MIB } from '../../src/base/limits.ts';
@@ -24,16 +24,16 @@ const WRITERS = 32;
 
 export const zones: Suite = {
   name: 'zones',
-  about: 'updates and write-only transactions where the nodes of a zone share a process, beside PostgreSQL',
+  about: 'updates and write-only transactions with one storage process per zone, compared with PostgreSQL',
   run: async (context) => {
-    const why = 'the processes of a cluster at --url are what they are';
+    const why = 'this suite cannot choose the process layout of a cluster at --url';
     const options = { isApart: true, storageProcesses: DEFAULT_STORAGE_PROCESSES };
     const { own, target } = await ownCluster(context, why, options);
     const ours: readonly SqlWay[] = [await inProcessWay(own.nodes), await wsWay(target)];
     for (const way of ours) context.closeLater(() => way.close());
     const ways = [...ours, ...(await openSqlPeers(context))];
     for (const way of ways) {
-      context.say(`filling ${way.name}…`);
+      context.say(`Loading data (${way.name})…`);
       await prepareWorkload(UPDATES, way);
       await prepareWorkload({ prepare: (client) => prepareSysbench(client, ROWS) }, way);
     }
@@ -54,7 +54,7 @@ export const zones: Suite = {
     await warmUp(writing[0]!, WRITERS, context);
     const transactions = await contest({ contenders: writing, clients: [WRITERS], load, say });
     context.found(compared(commits, transactions));
-    say('coming to rest…');
+    say('Waiting until the storage nodes are idle…');
     await untilAtRest(own.storagePids);
     return memoryOf(own);
   },
@@ -69,7 +69,7 @@ function memoryOf(own: OwnCluster): SuiteOutcome {
   return {
     tables: [
       {
-        title: 'Resident memory at rest, after that load',
+        title: 'Resident memory when idle after the load',
         head: ['', 'MiB'],
         rows: [
           [`${own.storagePids.length} storage processes`, storageMib?.toFixed(0) ?? '?'],
@@ -79,7 +79,7 @@ function memoryOf(own: OwnCluster): SuiteOutcome {
     ],
     targets: [
       {
-        name: 'a process for each zone: memory of the storage processes at rest after load',
+        name: 'one process per zone: memory of the storage processes when idle after load',
         wanted: 500,
         is: 'at-most',
         unit: 'MiB',
@@ -96,33 +96,33 @@ function compared(commits: readonly Standing[], transactions: readonly Standing[
   const p50 = (name: string) => ratio(at(name, 1)?.p50Ms, at('PostgreSQL', 1)?.p50Ms);
   return {
     tables: [
-      standingsTable('One-row updates, one process for each zone', 'commits', commits),
-      standingsTable('Write-only transactions, one process for each zone', 'transactions', transactions),
+      standingsTable('One-row updates, one process per zone', 'commits', commits),
+      standingsTable('Write-only transactions, one process per zone', 'transactions', transactions),
     ],
     targets: [
       {
-        name: "a process for each zone: commit p50 at 1 client in process, to PostgreSQL's",
+        name: 'one process per zone: commit p50 at 1 client in process, relative to PostgreSQL',
         wanted: 1.3,
         is: 'at-most',
         unit: '×',
         found: p50('in process'),
       },
       {
-        name: "a process for each zone: commit p50 at 1 client over WebSocket, to PostgreSQL's",
+        name: 'one process per zone: commit p50 at 1 client over WebSocket, relative to PostgreSQL',
         wanted: 1.8,
         is: 'at-most',
         unit: '×',
         found: p50('WebSocket'),
       },
       {
-        name: "a process for each zone: updates at 64 clients in process, to PostgreSQL's",
+        name: 'one process per zone: updates at 64 clients in process, relative to PostgreSQL',
         wanted: 3,
         is: 'at-least',
         unit: '×',
         found: ratio(at('in process', 64)?.perSecond, at('PostgreSQL', 64)?.perSecond),
       },
       {
-        name: "a process for each zone: write-only transactions as one batch, 32 clients, to PostgreSQL's",
+        name: 'one process per zone: write-only transactions as one batch, 32 clients, relative to PostgreSQL',
         wanted: 3,
         is: 'at-least',
         unit: '×',

@@ -1,6 +1,6 @@
 /**
- * A backtrack from the request to the answer of the first statement: at the three sizes, and over short and
- * long distances; in between it is gone forward again, which is a backtrack as well.
+ * Measures a backtrack from the request to the first statement's result, at three sizes and over short and
+ * long distances. Between measurements, another backtrack moves the volume forward again.
  */
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
@@ -18,7 +18,7 @@ export const backtracks: Part = {
     const took: { factor: number; distance: 'near' | 'far'; ms: number[] }[] = [];
     const points: { readonly volume: string; readonly near: number; readonly far: number }[] = [];
     for (const { volume, rows } of sizes) {
-      context.say(`${farCommits} commits to go back over…`);
+      context.say(`Writing ${farCommits} commits to backtrack over…`);
       const client = await connect(setting, volume);
       const durable = async (): Promise<number> => (await setting.admin.volume(volume)).vdl;
       await commitUpdates(client, rows, 1);
@@ -30,7 +30,7 @@ export const backtracks: Part = {
       points.push({ volume, near, far });
     }
     for (let round = 0; round <= rounds; round++) {
-      context.say(`backtracks, round ${round} of ${rounds}…`);
+      context.say(`Backtracks, round ${round} of ${rounds}…`);
       for (const distance of ['near', 'far'] as const) {
         for (const [i, { factor }] of sizes.entries()) {
           const { volume } = points[i]!;
@@ -56,7 +56,7 @@ export const backtracks: Part = {
     return {
       tables: [
         {
-          title: `Backtrack, request to first statement answered, median of ${rounds}`,
+          title: `Time from a backtrack request to the first result, median of ${rounds}`,
           head: ['', `${NEAR_COMMITS} commits, ms`, `${farCommits} commits, ms`],
           rows: sizes.map(({ factor }) => [
             `${factor}×`,
@@ -66,9 +66,9 @@ export const backtracks: Part = {
         },
       ],
       targets: [
-        atMost('backtrack, first statement answered, at 100×, far', 250, 'ms', at(100, 'far')),
-        atMost("backtrack at 100×, to 1×'s", 1.2, '×', ratio(at(100, 'far'), at(1, 'far'))),
-        atMost('backtrack far, to near', 1.2, '×', ratio(at(100, 'far'), at(100, 'near'))),
+        atMost('long backtrack at 100×, until the first result', 250, 'ms', at(100, 'far')),
+        atMost('backtrack at 100×, relative to 1×', 1.2, '×', ratio(at(100, 'far'), at(1, 'far'))),
+        atMost('long backtrack, relative to a short one', 1.2, '×', ratio(at(100, 'far'), at(100, 'near'))),
       ],
       results: took,
     };

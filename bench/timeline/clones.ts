@@ -1,12 +1,12 @@
-/** A clone at the three sizes, from the request to the answer of the first query, the sizes taking turns. */
+/** Measures a clone from the request to the first query's result, alternating between the three sizes. */
 import { median } from '../contest.ts';
 import { ratio } from '../target.ts';
 import { atMost, type Part } from './part.ts';
 import { cloneOf, dropVolume, firstResponse, sleep, timed } from './setting.ts';
 
-/** Not counted: until the code for it is compiled, which eight processes on few cores take their time for. */
+/** These rounds are not counted. V8 needs a while to optimize the code in eight processes on few cores. */
 const WARM_UP_ROUNDS = 15;
-/** What a dropped clone leaves to do is no part of the next one. */
+/** This pause keeps the cleanup of a dropped clone out of the next measurement. */
 const AFTER_DROP_MS = 100;
 
 export const clones: Part = {
@@ -18,7 +18,7 @@ export const clones: Part = {
     for (const { volume } of sizes) await firstResponse(setting, volume);
     const first = new Map<number, number>();
     for (let round = 1 - WARM_UP_ROUNDS; round <= rounds; round++) {
-      context.say(round > 0 ? `clones, round ${round} of ${rounds}…` : 'clones, to warm up…');
+      context.say(round > 0 ? `Clones, round ${round} of ${rounds}…` : 'Warming up clones…');
       for (const { factor, volume } of sizes) {
         const clone = `clone-${factor}-${round}`;
         const ms = await timed(async () => {
@@ -35,8 +35,8 @@ export const clones: Part = {
     return {
       tables: [
         {
-          title: `Clone, request to first query answered, median of ${rounds}`,
-          head: ['', 'MB', 'ms', 'the very first, ms'],
+          title: `Time from a clone request to the first result, median of ${rounds}`,
+          head: ['', 'MB', 'ms', 'first clone, ms'],
           rows: sizes.map(({ factor, sizeBytes }, i) => [
             `${factor}×`,
             (sizeBytes / 1e6).toFixed(1),
@@ -46,8 +46,8 @@ export const clones: Part = {
         },
       ],
       targets: [
-        atMost('clone, first query answered, at 100×', 100, 'ms', medians.at(-1)!),
-        atMost("clone at 100×, to 1×'s", 1.2, '×', ratio(medians.at(-1), medians[0])),
+        atMost('clone at 100×, until the first result', 100, 'ms', medians.at(-1)!),
+        atMost('clone at 100×, relative to 1×', 1.2, '×', ratio(medians.at(-1), medians[0])),
       ],
       results: Object.fromEntries(took),
     };

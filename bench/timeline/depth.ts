@@ -1,7 +1,7 @@
 /**
- * Reads of a clone ten clones deep beside those of the root, each level with changes of its own, as many as
- * the root had meanwhile: warm, of rows in the page cache; and cold, right after a start of the compute node,
- * rows here and there and all of them.
+ * Compares reads of a clone ten levels deep with reads of the root. Each level has its own changes, and the
+ * root gets as many in total. Warm reads select cached rows. Cold reads follow a restart of the compute node,
+ * and select random rows and then all rows.
  */
 import { contest, findStanding, median } from '../contest.ts';
 import { ratio } from '../target.ts';
@@ -14,7 +14,7 @@ import { cloneOf, connect, SELECT, type Setting, sleep, TABLE, timed, updateRows
 const DEPTH = 10;
 const WARM_ROWS = 2_000;
 const WARM_CLIENTS = 8;
-/** For what was written to come into page form. */
+/** This is the time allowed for coalescing. */
 const SETTLE_MS = 5_000;
 
 interface Cold {
@@ -32,7 +32,7 @@ export const depth: Part = {
     const selects = context.isQuick ? 50 : 500;
     let deepest = root;
     for (let level = 1; level <= DEPTH; level++) {
-      context.say(`clone ${level} of clones…`);
+      context.say(`Cloning level ${level}…`);
       const clone = `deep-${level}`;
       await cloneOf(setting, deepest, clone);
       await update(setting, clone, rows, updates);
@@ -55,9 +55,9 @@ export const depth: Part = {
 
     const colds: Cold[] = [];
     for (let round = 0; round < context.load.rounds; round++) {
-      context.say(`cold reads, round ${round + 1} of ${context.load.rounds}…`);
+      context.say(`Cold reads, round ${round + 1} of ${context.load.rounds}…`);
       await own.restartCompute();
-      // Who comes second finds warm disks and code: so each is second now and then.
+      // The second volume benefits from warm disks and code, so the order alternates.
       const order = round % 2 === 0 ? [root, deepest] : [deepest, root];
       for (const volume of order) colds.push(await readCold(setting, volume, rows, selects));
     }
@@ -72,21 +72,21 @@ export const depth: Part = {
     return {
       tables: [
         {
-          title: `Reads of a clone ${DEPTH} deep, at ${factor}×`,
+          title: `Reads of a clone ${DEPTH} levels deep, at ${factor}×`,
           head: ['', 'warm selects/s', `${selects} cold selects, ms`, 'cold scan, ms'],
-          rows: [row('root', root), row(`${DEPTH} deep`, deepest)],
+          rows: [row('root', root), row(`${DEPTH} levels deep`, deepest)],
         },
       ],
       targets: [
         atMost(
-          "warm reads, time to the root's",
+          'warm reads, time relative to the root',
           1.1,
           '×',
           ratio(warm(root)?.perSecond, warm(deepest)?.perSecond),
         ),
         ...(['selectsMs', 'scanMs'] as const).map((field) =>
           atMost(
-            `cold ${field === 'selectsMs' ? 'selects' : 'scan'}, time to the root's`,
+            `cold ${field === 'selectsMs' ? 'selects' : 'scan'}, time relative to the root`,
             1.5,
             '×',
             ratio(cold(deepest, field), cold(root, field)),
@@ -107,7 +107,7 @@ async function update(setting: Setting, volume: string, rows: number, count: num
 async function readCold(setting: Setting, volume: string, rows: number, selects: number): Promise<Cold> {
   const client = await connect(setting, volume);
   try {
-    // The volume is open, and its schema read.
+    // This opens the volume and reads its schema before the measurement.
     await client.run(SELECT, [1]);
     const selectsMs = await timed(async () => {
       for (let i = 0; i < selects; i++) await client.run(SELECT, [anyId(rows)]);

@@ -1,4 +1,4 @@
-/** The difference between the largest volume and a clone of it in which a hundred rows were changed. */
+/** Measures a diff between the largest volume and a clone of it with a hundred changed rows. */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { median } from '../contest.ts';
 import { payload } from '../workloads/rows.ts';
@@ -16,7 +16,7 @@ export const difference: Part = {
     const rounds = context.isQuick ? 3 : 5;
     await cloneOf(setting, volume, CLONE);
     const client = await connect(setting, CLONE);
-    // Far from each other, so that each is on a page of its own.
+    // The rows are far apart, so that each is on a different page.
     await client.batch(
       Array.from({ length: CHANGED_ROWS }, (_, i) => ({
         sql: `UPDATE ${TABLE} SET v = ? WHERE id = ?`,
@@ -27,7 +27,7 @@ export const difference: Part = {
     client.close();
     const took: number[] = [];
     for (let round = 0; round < rounds; round++) {
-      context.say(`diff, round ${round + 1} of ${rounds}…`);
+      context.say(`Diff, round ${round + 1} of ${rounds}…`);
       took.push(
         await timed(async () => {
           const events = await admin.events<{ readonly kind: string }>('/-/diff', {
@@ -48,7 +48,7 @@ export const difference: Part = {
           title: `Diff of ${CHANGED_ROWS} changed rows in ${Math.round(sizeBytes / 1e6)} MB`,
           head: ['', 'ms'],
           rows: [
-            ['the first', firstMs!.toFixed(0)],
+            ['first run', firstMs!.toFixed(0)],
             [`median of ${rounds}`, median(took).toFixed(0)],
           ],
         },

@@ -1,6 +1,6 @@
 /**
- * A thousand live clones of one volume: made in one go, every one of them read; what they cost the storage
- * nodes in memory and on disk.
+ * Creates a thousand clones of one volume, reads each of them, and measures what they cost the storage nodes
+ * in memory and on disk.
  */
 import { atMost, type Part } from './part.ts';
 import { cloneOf, firstResponse, sleep, timed } from './setting.ts';
@@ -8,7 +8,7 @@ import { mostGrown, storageUse } from './storage-use.ts';
 
 const KIB = 1_024;
 const MIB = 1_024 * KIB;
-/** Requests at a time. */
+/** The number of concurrent requests. */
 const CONCURRENCY = 4;
 const SETTLE_MS = 5_000;
 
@@ -21,9 +21,9 @@ export const many: Part = {
     const names = Array.from({ length: count }, (_, i) => `many-${i + 1}`);
     await firstResponse(setting, volume);
     const before = storageUse(own);
-    context.say(`${count} clones…`);
+    context.say(`Creating ${count} clones…`);
     const madeMs = await timed(() => inTurns(names, (name) => cloneOf(setting, volume, name)));
-    context.say('asking every one of them…');
+    context.say('Querying each clone…');
     const askedMs = await timed(() => inTurns(names, (name) => firstResponse(setting, name)));
     await sleep(SETTLE_MS);
     const after = storageUse(own);
@@ -36,17 +36,17 @@ export const many: Part = {
           title: `${count} clones of one volume, ${CONCURRENCY} requests at a time`,
           head: ['', ''],
           rows: [
-            ['made, per second', rate(madeMs)],
+            ['created, per second', rate(madeMs)],
             ['opened and read, per second', rate(askedMs)],
-            ['memory of a storage node grew by, MiB', (memory / MIB).toFixed(1)],
+            ['storage node memory growth, MiB', (memory / MIB).toFixed(1)],
             ['disk per segment, KiB', (perSegment / KIB).toFixed(2)],
           ],
-          note: 'Of the storage node where it is most.',
+          note: 'Memory and disk are those of the storage node that grew most.',
         },
       ],
       targets: [
-        atMost(`memory of a storage node, after ${count} clones`, 64, 'MiB', memory / MIB),
-        atMost('disk of a clone, per segment', 8, 'KiB', perSegment / KIB),
+        atMost(`storage node memory growth after ${count} clones`, 64, 'MiB', memory / MIB),
+        atMost('disk space of a clone, per segment', 8, 'KiB', perSegment / KIB),
       ],
       results: { count, madeMs, askedMs, before, after },
     };

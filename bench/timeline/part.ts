@@ -1,4 +1,4 @@
-/** One figure or two of the suite `timeline`, measured by itself. */
+/** An independent part of the `timeline` suite. */
 import type { SuiteOutcome } from '../suite.ts';
 import type { Target } from '../target.ts';
 import type { Setting } from './setting.ts';

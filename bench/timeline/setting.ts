@@ -1,6 +1,6 @@
 /**
- * What the parts of the suite `timeline` work on: one cluster, and the same table in three volumes, of sizes
- * 1×, 10× and 100×; at full length the largest is above a gigabyte.
+ * Prepares what the parts of the `timeline` suite share: one cluster, and the same table in three volumes of
+ * sizes 1×, 10× and 100×. In a full run, the largest is over a gigabyte.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ export const TABLE = 'bench_timeline';
 export const SELECT = `SELECT v FROM ${TABLE} WHERE id = ?`;
 const UPDATE = `UPDATE ${TABLE} SET v = ? WHERE id = ?`;
 const MEGABYTE = 1_000_000;
-/** Pages of rows at 1×. */
+/** The number of leaf pages at 1×. */
 const QUICK_LEAVES = 65;
 const FULL_LEAVES = 2_620;
 const UPDATES_PER_TRANSACTION = 100;
@@ -26,14 +26,14 @@ export interface Setting {
   readonly context: SuiteContext;
   readonly own: OwnCluster;
   readonly admin: AdminDriver;
-  /** Smallest first. */
+  /** The volumes, smallest first. */
   readonly sizes: readonly SizedVolume[];
-  /** Volume by name. */
+  /** Returns the target for the named volume. */
   target(volume: string): WsTarget;
 }
 
 export interface SizedVolume {
-  /** 1, 10, 100. */
+  /** The size factor: 1, 10 or 100. */
   readonly factor: number;
   readonly volume: string;
   readonly rows: number;
@@ -44,7 +44,7 @@ export interface SizedVolume {
 export async function prepareSetting(context: SuiteContext): Promise<Setting> {
   const { target, own } = await ownCluster(
     context,
-    'timelines are measured at storage nodes that can be looked into',
+    'this suite inspects the files and memory of local storage nodes',
   );
   const admin = new AdminDriver(target);
   context.closeLater(() => admin.close());
@@ -52,7 +52,7 @@ export async function prepareSetting(context: SuiteContext): Promise<Setting> {
   for (const factor of [1, 10, 100]) {
     sizes.push(await load(context, admin, factor));
   }
-  context.say('waiting until what was imported is in page form…');
+  context.say('Waiting until the imported data is coalesced…');
   await admin.settled();
   return { context, own, admin, sizes, target: (volume) => ({ ...target, volume }) };
 }
@@ -63,7 +63,7 @@ async function load(context: SuiteContext, admin: AdminDriver, factor: number): 
   const file = join(directory, `${factor}.sqlite`);
   const leaves = factor * (context.isQuick ? QUICK_LEAVES : FULL_LEAVES);
   const { rows, sizeBytes } = await writeDatabaseFile(file, TABLE, leaves);
-  context.say(`importing ${Math.round(sizeBytes / MEGABYTE)} MB…`);
+  context.say(`Importing ${Math.round(sizeBytes / MEGABYTE)} MB…`);
   const volume = `x${factor}`;
   const startedMs = performance.now();
   await admin.importFile(volume, file);
@@ -72,7 +72,7 @@ async function load(context: SuiteContext, admin: AdminDriver, factor: number): 
   return { factor, volume, rows, sizeBytes, importSeconds };
 }
 
-/** A new connection, and one row by its key. */
+/** Opens a new connection, and selects one row by its key. */
 export async function firstResponse(setting: Setting, volume: string): Promise<void> {
   const client = await connect(setting, volume);
   try {
@@ -88,12 +88,12 @@ export async function connect(setting: Setting, volume: string): Promise<WsClien
   return new WsClient(await WsConnection.open(setting.target(volume)));
 }
 
-/** One after another, each a commit. */
+/** Runs updates in sequence, each in its own commit. */
 export async function commitUpdates(client: WsClient, rows: number, count: number): Promise<void> {
   for (let done = 0; done < count; done++) await client.run(UPDATE, [payload(), anyId(rows)]);
 }
 
-/** In few commits. */
+/** Runs updates in a few large transactions. */
 export async function updateRows(client: WsClient, rows: number, count: number): Promise<void> {
   for (let done = 0; done < count; done += UPDATES_PER_TRANSACTION) {
     const updates = Math.min(UPDATES_PER_TRANSACTION, count - done);

@@ -1,6 +1,5 @@
 /**
- * What the storage nodes take: memory of each process, as the kernel counts it, and bytes of the files of
- * each store.
+ * Measures each storage node's resident memory, as the kernel counts it, and the size of its store's files.
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,11 +8,11 @@ import type { OwnCluster } from '../suite.ts';
 export interface NodeUse {
   readonly nodeId: string;
   readonly residentBytes: number;
-  /** Without the journal, whose size is fixed. */
+  /** The size excludes the journal, whose size is fixed. */
   readonly storeBytes: number;
 }
 
-/** Pages, and log, which a cluster of its own has apart soon after its first start. */
+/** The stores for pages and for the log. A new cluster separates them soon after its first start. */
 export const STORES = ['store', 'log-store'] as const;
 
 export function storageUse(own: OwnCluster): readonly NodeUse[] {
@@ -27,7 +26,7 @@ export function storageUse(own: OwnCluster): readonly NodeUse[] {
   }));
 }
 
-/** Of the node where `field` grew most. */
+/** Returns the largest growth of `field` on any node. */
 export function mostGrown(
   before: readonly NodeUse[],
   after: readonly NodeUse[],
@@ -45,7 +44,7 @@ function folderBytes(folder: string): number {
   let bytes = 0;
   if (!existsSync(folder)) return 0;
   for (const name of readdirSync(folder)) {
-    // Files come and go while they are looked at.
+    // A file may be deleted while the folder is being read.
     bytes += statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
   }
   return bytes;

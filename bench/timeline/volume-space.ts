@@ -1,10 +1,9 @@
 /**
- * What one volume takes on the disk of a storage node: its entries, written into a store of their own, as the
- * files of that. How much a node's own store grows says it only after gigabytes: up to 4 MiB of it are
- * LevelDB's write-ahead log, and some 30 MiB are deleted and yet to be dropped by its compaction, whatever
- * was written.
+ * Measures one volume's disk space on a storage node, by copying its entries into a separate store and
+ * measuring that store's files. The growth of the node's own store is accurate only at gigabyte scale: up to
+ * 4 MiB of it is LevelDB's write-ahead log, and about 30 MiB is deleted data that awaits compaction.
  *
- * The entries are read from a copy of both parts of the store, made while the process stands still for a moment.
+ * The entries are read from a copy of both parts of the store, made while the process is briefly stopped.
  */
 import { copyFileSync, linkSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,13 +17,13 @@ import { STORES } from './storage-use.ts';
 const ENTRIES_PER_STEP = 256;
 
 export interface VolumeSpace {
-  /** History of the pages, and all indexes. */
+  /** The size of the page history and all indexes. */
   readonly historyBytes: number;
-  /** What is left of the log beside it. */
+  /** The size of the remaining log. */
   readonly logBytes: number;
 }
 
-/** Of a volume with one protection group. */
+/** The volume must have only one protection group. */
 export async function volumeSpace(own: OwnCluster, scratch: string, volume: VolumeId): Promise<VolumeSpace> {
   const { nodeId } = own.nodes[0]!;
   const directory = join(scratch, 'space');
@@ -48,13 +47,13 @@ export async function volumeSpace(own: OwnCluster, scratch: string, volume: Volu
   }
 }
 
-/** As it would be found after a crash now. */
+/** Copies the store in the state that a crash would leave now. */
 function copyStore(pid: number, from: string, to: string): void {
   process.kill(pid, 'SIGSTOP');
   try {
     while (!/^State:\s+T/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')));
     for (const name of readdirSync(from)) {
-      // Tables are never written again.
+      // Table files are immutable, so a hard link is enough.
       if (name.endsWith('.ldb')) linkSync(join(from, name), join(to, name));
       else if (name !== 'LOCK') copyFileSync(join(from, name), join(to, name));
     }
@@ -63,7 +62,7 @@ function copyStore(pid: number, from: string, to: string): void {
   }
 }
 
-/** Returns the bytes of the log, which is left out. */
+/** Copies everything except the log, and returns the log's size. */
 async function copyHistory(from: LevelStore, to: LevelStore, keys: SegmentKeys): Promise<number> {
   let logBytes = 0;
   for (const whole of keys.all()) {

@@ -1,10 +1,10 @@
 /**
- * What the storage nodes keep for the window: one-row commits over a volume whose window holds all of them,
- * beside the redo that they were. It is read from the disk, after what was written has come into page form.
+ * Compares the storage that the history window needs with the redo that was written, for one-row commits that
+ * all stay in the window. The size is read from disk after coalescing.
  *
- * The end of the log stays beside the pages, a few MiB of each volume however much its window takes
- * (storage-node/core/pages/collect.ts): so much is not counted against the window. What is left of the log
- * beyond that is.
+ * Storage nodes also keep the last few MiB of each volume's log, regardless of its window
+ * (storage-node/core/pages/collect.ts). That amount is not counted against the window, but any further log
+ * is.
  */
 import { DEFAULT_CORE_LIMITS } from '../../storage-node/core/api/limits.ts';
 import { atMost, type Part } from './part.ts';
@@ -14,9 +14,9 @@ import { volumeSpace } from './volume-space.ts';
 
 const CLIENTS = 16;
 const VOLUME = 'window';
-/** Coalescing, collection and the store's own compaction follow behind. */
+/** This is the time allowed for coalescing, garbage collection and LevelDB's compaction. */
 const SETTLE_MS = 15_000;
-/** As a round is remembered as a whole, or not at all. */
+/** The limit includes one extra round, because a round's log is kept entirely or not at all. */
 const LOG_END_BYTES = DEFAULT_CORE_LIMITS.cachedLogBytes + DEFAULT_CORE_LIMITS.roundBytes;
 
 export const window: Part = {
@@ -29,7 +29,7 @@ export const window: Part = {
     const clients = await Promise.all(Array.from({ length: CLIENTS }, () => connect(setting, VOLUME)));
     await sleep(SETTLE_MS);
     const before = storageUse(own);
-    context.say(`${commits} commits…`);
+    context.say(`Writing ${commits} commits…`);
     await Promise.all(clients.map((client) => commitUpdates(client, rows, Math.ceil(commits / CLIENTS))));
     const { redoBytes, volume: id } = await setting.admin.volume(VOLUME);
     for (const client of clients) client.close();
@@ -40,18 +40,25 @@ export const window: Part = {
     return {
       tables: [
         {
-          title: `Storage of the window, ${commits} commits`,
+          title: `Storage for the history window, ${commits} commits`,
           head: ['', 'MB'],
           rows: [
             ['redo written', megabytes(redoBytes)],
-            ['history of the pages, and indexes', megabytes(historyBytes)],
-            ['end of the log', megabytes(logBytes)],
-            ['store of a storage node grew by', megabytes(mostGrown(before, after, 'storeBytes'))],
+            ['page history and indexes', megabytes(historyBytes)],
+            ['log tail', megabytes(logBytes)],
+            ['growth of a storage node’s store', megabytes(mostGrown(before, after, 'storeBytes'))],
           ],
-          note: 'The last is of the storage node where it is most, and goes up and down with LevelDB’s compaction.',
+          note: 'The last row is for the storage node that grew most, and varies with LevelDB’s compaction.',
         },
       ],
-      targets: [atMost('storage of the window, to the redo written in it', 1.3, '×', keptBytes / redoBytes)],
+      targets: [
+        atMost(
+          'storage for the history window, relative to the redo written in it',
+          1.3,
+          '×',
+          keptBytes / redoBytes,
+        ),
+      ],
       results: { commits, redoBytes, historyBytes, logBytes, before, after },
     };
   },

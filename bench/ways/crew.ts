@@ -1,4 +1,4 @@
-/** A way in as a contender: clients that connect, get ready, and do one operation again and again. */
+/** Turns a way of connecting into a contender, whose clients connect and then repeat one operation. */
 import type { Contender } from '../contest.ts';
 import type { Operation } from '../load.ts';
 import type { SqlClient, SqlWay } from './way.ts';

@@ -1,6 +1,6 @@
 /**
- * A compute node in the benchmark's process, with one volume that can be looked into: for suites that measure
- * what clients do not see.
+ * Runs a compute node with one volume in the benchmark's process, for suites that measure internals that
+ * clients cannot see.
  */
 import type { Engine, EngineConnection, BatchEvent, Step } from '../../compute-node/engine/api.ts';
 import { ComputeNode } from '../../compute-node/node.ts';
@@ -33,8 +33,8 @@ export interface TimedCommit {
 const ROWS = 10_000;
 
 /**
- * With a table of ten thousand rows of the usual size. `connect`: another way to the storage nodes than the
- * compute node's own.
+ * Opens a volume with a table of ten thousand standard rows. `connect` replaces the compute node's own client
+ * for storage nodes.
  */
 export async function openEmbedded(
   context: SuiteContext,
@@ -73,7 +73,7 @@ export function connectWriters({ engine }: EmbeddedVolume, count: number): Promi
   return Promise.all(Array.from({ length: count }, () => engine.connect({ readonly: false })));
 }
 
-/** One row, any of them. */
+/** Updates one random row. */
 export async function commitUpdate(connection: EngineConnection): Promise<TimedCommit> {
   const statement = {
     sql: 'UPDATE t SET v = ? WHERE id = ?',

@@ -1,6 +1,6 @@
 /**
- * Hrana over HTTP, `POST /v3/pipeline`, a kept connection for each client, bodies written as ready-made JSON
- * text.
+ * Hrana over HTTP (`POST /v3/pipeline`), with a keep-alive connection per client and preformatted JSON
+ * bodies.
  */
 import type { Agent } from 'node:http';
 import type { WsTarget } from '../drivers/ws.ts';
@@ -109,7 +109,9 @@ class HttpClient implements SqlClient {
           response.on('end', () => {
             const text = Buffer.concat(chunks).toString('utf8');
             if (response.statusCode !== 200 || text.includes('"type":"error"')) {
-              reject(new Error(`the server answered ${response.statusCode}: ${text.slice(0, 2_000)}`));
+              reject(
+                new Error(`the server responded with status ${response.statusCode}: ${text.slice(0, 2_000)}`),
+              );
             } else resolve(text);
           });
         },
@@ -120,7 +122,7 @@ class HttpClient implements SqlClient {
   }
 }
 
-/** Of the first of the requests. */
+/** Returns the rows of the pipeline's first request. */
 function firstRows(text: string): readonly Row[] {
   const { results } = JSON.parse(text) as {
     readonly results: readonly { readonly response: ExecuteResponse }[];

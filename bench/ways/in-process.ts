@@ -1,6 +1,6 @@
 /**
- * The in-process client: the compute node runs in this process, on the suite's storage nodes, with a volume
- * of its own.
+ * The in-process client. The compute node runs in this process, with its own volume on the suite's storage
+ * nodes.
  */
 import { open } from '../../client/open.ts';
 import type { ClusterNode } from '../../src/register/values.ts';

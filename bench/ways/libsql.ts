@@ -1,7 +1,4 @@
-/**
- * `@libsql/client` over WebSocket, as most programs will have it: one client object for all, as it is meant
- * to be used.
- */
+/** `@libsql/client` over WebSocket, as most applications use it: all workers share one client object. */
 import type { Client, ResultSet, Transaction } from '@libsql/client';
 import type { WsTarget } from '../drivers/ws.ts';
 import type { Arg, Mode, Row, SqlClient, SqlRunner, SqlStatement, SqlWay } from './way.ts';
@@ -11,7 +8,7 @@ export async function libsqlWay(target: WsTarget): Promise<SqlWay> {
   const path = target.volume === 'main' ? '' : `/${target.volume}`;
   const client = createClient({
     url: `${target.httpOrigin.replace(/^http/, 'ws')}${path}`,
-    // Its own limit is 20 at once; the number of clients is the benchmark's business.
+    // The default limit is 20 concurrent requests, but the benchmark controls concurrency itself.
     concurrency: 0,
     ...(target.authToken === null ? {} : { authToken: target.authToken }),
   });
@@ -22,7 +19,7 @@ export async function libsqlWay(target: WsTarget): Promise<SqlWay> {
   };
 }
 
-/** For whatever has the interface of `@libsql/client`. */
+/** Adapts any object that has the interface of `@libsql/client`. */
 export class LibsqlClient implements SqlClient {
   readonly #client: Pick<Client, 'execute' | 'batch' | 'transaction'>;
 
@@ -63,6 +60,6 @@ function readRows({ rows }: ResultSet): readonly Row[] {
 }
 
 function toInStatement({ sql, args }: SqlStatement): { sql: string; args: (string | bigint | null)[] } {
-  // A number of JavaScript's would be bound as REAL.
+  // A JavaScript number would be bound as REAL.
   return { sql, args: args.map((arg) => (typeof arg === 'number' ? BigInt(arg) : arg)) };
 }

@@ -1,6 +1,6 @@
 /**
- * The ways into the suite's cluster, those that there are: a cluster at --url has no storage nodes to open a
- * volume over. A suite that wants only that way gets the next best.
+ * Opens the available ways of connecting to the suite's cluster. A cluster at --url cannot be opened in
+ * process, so a suite that asks only for that gets WebSocket instead.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { BenchCluster, SuiteContext } from '../suite.ts';
@@ -48,7 +48,7 @@ export async function openWays(
   return ways;
 }
 
-/** Null: there is no such way into this cluster. */
+/** Returns null if the cluster does not support this way of connecting. */
 async function openWay(name: WayName, { target, own }: BenchCluster): Promise<SqlWay | null> {
   if (name === 'in process') return own === null ? null : inProcessWay(own.nodes);
   if (target === null) throw new TidemarkError('INTERNAL', 'the cluster has no compute node');

@@ -1,11 +1,8 @@
-/**
- * The ways in which a program can reach a volume, behind one interface, so that each workload is written
- * once.
- */
+/** One interface for all ways of connecting to a volume, so that each workload is written only once. */
 
 export type Arg = string | number | null;
 
-/** Values as text, whatever their type: what every way can give. */
+/** A row with all values as text, which every implementation can provide. */
 export type Row = readonly (string | null)[];
 
 export interface SqlStatement {
@@ -13,29 +10,26 @@ export interface SqlStatement {
   readonly args: readonly Arg[];
 }
 
-/** `read` takes no locks that hold others up. */
+/** A `read` transaction takes no locks that block others. */
 export type Mode = 'read' | 'write';
 
 export function beginSql(mode: Mode): string {
   return mode === 'write' ? 'BEGIN IMMEDIATE' : 'BEGIN TRANSACTION READONLY';
 }
 
-/** Takes one statement after another. */
+/** Runs one statement at a time. */
 export interface SqlRunner {
-  /** Resolves to the number of rows that came back. */
+  /** Resolves to the number of rows returned. */
   run(sql: string, args: readonly Arg[]): Promise<number>;
-  /** The rows themselves, for who must read them to go on: dearer to the client than `run`. */
+  /** Resolves to the rows themselves. This costs the client more than `run`. */
   query(sql: string, args: readonly Arg[]): Promise<readonly Row[]>;
 }
 
-/** One client: asks one thing at a time. Each statement is a transaction of its own. */
+/** One client, with one request at a time. A single statement runs in its own transaction. */
 export interface SqlClient extends SqlRunner {
-  /** All of them in one transaction, sent as one request. */
+  /** Runs the statements in one transaction, sent as one request. */
   batch(statements: readonly SqlStatement[], mode: Mode): Promise<void>;
-  /**
-   * A transaction of one request after another, as `work` makes them; committed when it resolves, rolled back
-   * when it rejects.
-   */
+  /** Runs an interactive transaction. It commits if `work` resolves, and rolls back if `work` rejects. */
   transaction(work: (inside: SqlRunner) => Promise<void>, mode: Mode): Promise<void>;
   close(): Promise<void> | void;
 }
@@ -43,6 +37,6 @@ export interface SqlClient extends SqlRunner {
 export interface SqlWay {
   readonly name: string;
   connect(): Promise<SqlClient>;
-  /** So many at once, for ways that share something between them. */
+  /** Releases what the clients share. */
   close(): Promise<void>;
 }

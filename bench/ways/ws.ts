@@ -1,6 +1,6 @@
 /**
- * Hrana 3 over WebSocket in raw frames (drivers/ws.ts): a connection for each client; texts stored with the
- * server, and sent once.
+ * Hrana 3 over WebSocket in raw frames (drivers/ws.ts), with one connection per client. Each SQL text is sent
+ * once and stored on the server.
  */
 import { WsConnection, type WsTarget } from '../drivers/ws.ts';
 import {
@@ -99,7 +99,7 @@ export function argJson(arg: Arg): string {
   return `{"type":"text","value":${JSON.stringify(arg)}}`;
 }
 
-/** As Hrana has it. */
+/** The response in Hrana's encoding. */
 export interface ExecuteResponse {
   readonly result: { readonly rows: readonly (readonly { readonly value?: string | number }[])[] };
 }
@@ -108,7 +108,7 @@ export function readRows({ result }: ExecuteResponse): readonly Row[] {
   return result.rows.map((row) => row.map(({ value }) => (value === undefined ? null : String(value))));
 }
 
-/** Without parsing: rows are arrays of objects in an array, and texts of benchmarks hold no brackets. */
+/** Counts rows without parsing. Rows are nested arrays, and benchmark values contain no brackets. */
 export function countRows(response: string): number {
   const from = response.indexOf('"rows":[');
   if (from < 0 || response[from + 8] === ']') return 0;

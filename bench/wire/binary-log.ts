@@ -1,6 +1,6 @@
 /**
- * Adds up what a binary log would hold of a client's commits: text and arguments of what changes something,
- * without the headers of its events.
+ * Adds up the size that a binary log of a client's commits would have: the text and arguments of each write
+ * statement, without event headers.
  */
 import type { Arg, SqlClient, SqlRunner } from '../ways/way.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Bytes and messages for each commit beside those of a system that ships pages (page-shipping.ts), over the
- * time between its checkpoints.
+ * Compares bytes and messages per commit with a system that ships pages (page-shipping.ts), for several
+ * checkpoint intervals.
  */
 import { metric } from '../report.ts';
 import type { SuiteOutcome } from '../suite.ts';
@@ -8,39 +8,39 @@ import { COPIES, type Counted } from './count.ts';
 import { shipPages, spanMicros } from './page-shipping.ts';
 
 /**
- * From the primary to its volume, on to that one's mirror, to the standby, to its volume, and on to that
- * one's mirror (figure 2 of the paper).
+ * The five transfers go from the primary to its volume, to that volume's mirror, to the standby, to the
+ * standby's volume, and to that volume's mirror (figure 2 of the Aurora paper).
  */
 const TRANSFERS_TO_FOUR_COPIES = 5;
 const INTERVALS_SECONDS = [0.1, 0.3, 1, 3, 10, 30, 100, 300];
 const FAIR_SECONDS = 1;
 const WHY_FAIR =
-  ' Fair is a checkpoint each second: after a crash such a system replays what came since the last one, while a take-over here replays nothing. ' +
-  'On a table so large that no page changes twice in between, longer intervals cost the same.';
+  ' One checkpoint per second is the fair comparison: after a crash such a system replays everything since its last checkpoint, whereas a Tidemark takeover replays nothing. ' +
+  'On a table so large that no page changes twice between checkpoints, longer intervals cost the same.';
 const WANTED_FACTOR = 25;
 
 export interface ComparedTable {
-  /** With its size. */
+  /** The table's name, which includes its size. */
   readonly name: string;
-  /** Pages that hold its rows. */
+  /** The number of leaf pages. */
   readonly leaves: number;
   readonly counted: Counted;
 }
 
-/** The last of `tables` is what the target is about. */
+/** The target refers to the last of `tables`. */
 export function comparison(tables: readonly ComparedTable[]): SuiteOutcome {
   const compared = tables.map(compare);
   const fair = compared.at(-1)!;
   return {
     tables: compared.map(({ name, own, clients, measuredSeconds, points }) => ({
-      title: `Beside a system that ships pages: one-row updates of ${name}, ${clients} clients`,
+      title: `Compared with a system that ships pages: one-row updates of ${name}, ${clients} clients`,
       head: [
         'seconds between checkpoints',
-        'pages for each update',
+        'pages per update',
         'bytes to four copies',
         'bytes to six copies',
-        'bytes, to ours',
-        'messages, to ours',
+        'bytes vs Tidemark',
+        'messages vs Tidemark',
       ],
       rows: points.map((point) => [
         String(point.seconds),
@@ -51,12 +51,12 @@ export function comparison(tables: readonly ComparedTable[]): SuiteOutcome {
         `${metric(point.messagesToSix / own.messages)} ×`,
       ]),
       note:
-        `Ours: ${metric(own.bytes)} bytes and ${own.messages.toFixed(2)} messages to six, at ${metric(own.perSecond)} updates/s. ` +
-        `≈: longer than was measured; any row is as likely as another, so the pages can be told.${name === fair.name ? WHY_FAIR : ''}`,
+        `Tidemark sends ${metric(own.bytes)} bytes and ${own.messages.toFixed(2)} messages to six copies, at ${metric(own.perSecond)} updates/s. ` +
+        `≈ marks an interval longer than the run, estimated from the uniform choice of rows.${name === fair.name ? WHY_FAIR : ''}`,
     })),
     charts: [
       {
-        title: 'bytes sent for each update',
+        title: 'Bytes sent per update',
         xLabel: 'seconds between checkpoints',
         yLabel: 'bytes',
         xLog: true,
@@ -75,7 +75,7 @@ export function comparison(tables: readonly ComparedTable[]): SuiteOutcome {
     ],
     targets: [
       {
-        name: `bytes to six copies when pages are shipped, a checkpoint each second, to ours (${fair.name})`,
+        name: `bytes to six copies with page shipping and one checkpoint per second, relative to Tidemark (${fair.name})`,
         wanted: WANTED_FACTOR,
         is: 'at-least',
         unit: '×',
@@ -117,8 +117,8 @@ function compare({ name, leaves, counted }: ComparedTable) {
 }
 
 /**
- * Pages that so many updates of any rows are expected to change: of those with rows, and the first, where
- * each commit is counted.
+ * Returns the expected number of pages that this many random updates change: leaf pages, and the first page,
+ * which has the change counter.
  */
 export function changedBy(updates: number, leaves: number): number {
   return 1 + leaves * (1 - (1 - 1 / leaves) ** updates);

@@ -1,7 +1,7 @@
 /**
- * What a steady load of one-row updates costs beside time: bytes and messages from the compute node to the
- * six storage nodes, bytes on their disks, as the kernel counts them (`/proc`), less the replies to clients;
- * and the log that it left.
+ * Measures the I/O of a steady load of one-row updates: bytes and messages from the compute node to the six
+ * storage nodes, and bytes on their disks. Bytes come from the kernel (`/proc`), minus the responses to
+ * clients. It also returns the log that the load wrote.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { measure } from '../contest.ts';
@@ -16,7 +16,7 @@ import { LogReader } from './log-reader.ts';
 import type { CommitLog } from './page-shipping.ts';
 
 export const COPIES = 6;
-/** Than the phases of other suites: the comparison with checkpoints needs more than one of them. */
+/** Phases are this many times longer than in other suites, so that they span more than one checkpoint. */
 const TIMES_LONGER = 2;
 
 export interface Spent {
@@ -69,7 +69,7 @@ export async function count(measured: Measured, workload: Workload, clients: num
     if (log.commits.length !== commits) {
       throw new TidemarkError(
         'INTERNAL',
-        `${commits} commits were made, ${log.commits.length} are in the log`,
+        `${commits} commits were made, but the log has ${log.commits.length}`,
       );
     }
     const grown = (name: keyof typeof after): number => after[name] - before[name];

@@ -1,7 +1,7 @@
 /**
- * Reads which pages each commit changes, while they are made: off the log of one storage node, as its peers
- * do. So nothing is asked of the compute node, which is measured. The log goes once it is in page form
- * everywhere, hence it is followed rather than read at the end.
+ * Reads which pages each commit changes, by pulling one storage node's log as its peers do. This puts no load
+ * on the compute node, which is being measured. The log is deleted once all nodes have coalesced it, so the
+ * reader follows it during the run.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcStorageNodeClient } from '../../src/adapters/grpc/client.ts';
@@ -13,9 +13,9 @@ import { type Lsn, NO_LSN, type PageNumber, toPgIndex, type VolumeId } from '../
 import type { ClusterNode } from '../../src/register/values.ts';
 import type { CommitLog, LoggedCommit } from './page-shipping.ts';
 
-/** A storage node keeps seconds of its log at least. */
+/** A storage node keeps its log for at least several seconds. */
 const FOLLOW_PAUSE_MS = 500;
-/** What is acknowledged is in the store a moment later. */
+/** An acknowledged record reaches the store slightly later. */
 const END_PAUSE_MS = 20;
 const END_LIMIT_MS = 10_000;
 const CALL_TIMEOUT_MS = 5_000;
@@ -23,9 +23,9 @@ const CALL_TIMEOUT_MS = 5_000;
 export interface LogSource {
   readonly node: ClusterNode;
   readonly clusterId: string;
-  /** Small enough for a single PG. */
+  /** The volume must fit in a single PG. */
   readonly volume: VolumeId;
-  /** The newest commit before those that are wanted. */
+  /** The LSN of the last commit before those to read. */
   readonly afterLsn: Lsn;
 }
 
@@ -34,7 +34,7 @@ export class LogReader {
   readonly #client: GrpcStorageNodeClient;
   readonly #following: Promise<void>;
   readonly #commits: LoggedCommit[] = [];
-  /** Of the commit that has not ended yet. */
+  /** The pages of the commit that is still being read. */
   readonly #pages = new Set<PageNumber>();
   #lastLsn: Lsn;
   #redoBytes = 0;
@@ -46,11 +46,11 @@ export class LogReader {
     this.#lastLsn = source.afterLsn;
     this.#client = new GrpcStorageNodeClient(source.node);
     this.#following = this.#follow();
-    // Told by readThrough.
+    // `readThrough` reports the error.
     this.#following.catch(() => undefined);
   }
 
-  /** All up to `lsn`, the newest commit. Nothing is read afterwards. */
+  /** Returns all commits up to `lsn`, which must be the newest commit, and stops reading. */
   async readThrough(lsn: Lsn): Promise<CommitLog> {
     this.#isFollowing = false;
     await this.#following;
@@ -82,7 +82,7 @@ export class LogReader {
     }
   }
 
-  /** False: there was nothing new. */
+  /** Returns false if there were no new records. */
   async #pull(): Promise<boolean> {
     const { clusterId, volume } = this.#source;
     const range = { afterLsn: this.#lastLsn, throughLsn: Number.MAX_SAFE_INTEGER as Lsn };
@@ -100,7 +100,7 @@ export class LogReader {
 
   #take(boxcar: Uint8Array): void {
     const { records } = decodeBoxcar(boxcar, nodeCrc32);
-    // What a node lacks comes later, and what lies behind it is asked for again then.
+    // After a gap, the boxcar is skipped. It is requested again once the node has filled the gap.
     if (records[0]?.prevLsn !== this.#lastLsn) return;
     this.#redoBytes += boxcar.length;
     this.#redoMessages += 1;

@@ -1,38 +1,36 @@
 /**
- * What a system that ships pages would have sent for the very commits that were run here. It is the mirrored
- * MySQL of the Aurora paper (section 3.1, figure 2): at each commit its primary writes redo log and binary
- * log, at each checkpoint every page changed since the last one, and that twice, as a write cut in half must
- * not leave half a page (double-write). Every copy gets all of it.
+ * Computes what a system that ships pages would have sent for the commits that ran here. The model is the
+ * mirrored MySQL of the Aurora paper (section 3.1, figure 2). At each commit, its primary writes the redo log
+ * and the binary log. At each checkpoint, it writes every changed page twice, to protect against torn pages
+ * (double-write). Every copy receives all of this.
  *
- * Pages, their changes and the bytes of redo are those of the real log. Where there was a choice, it is the
- * one that costs that system less:
+ * The pages, their changes and the redo bytes come from the real log. Every assumption favours that system:
  *
- * - pages are ours, of 4 KiB (InnoDB's have 16), and the redo is as small as ours;
- * - as many commits share a write of the log as shared one here, and the second write of pages goes out in
- *   messages as long as ours may be;
- * - framing, acknowledgements, metadata and table definitions are left out, which our own figures hold.
+ * - Pages have 4 KiB, as in Tidemark (InnoDB's have 16), and its redo is as small as Tidemark's.
+ * - Commits share log writes as they did here, and double-write messages are as large as Tidemark's can be.
+ * - Framing, acknowledgements, metadata and table definitions are omitted; Tidemark's figures include them.
  */
 import { MAX_MESSAGE_BYTES, PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { PageNumber } from '../../src/log/lsn.ts';
 
-/** Of one stretch of a volume's log. */
+/** A section of a volume's log. */
 export interface CommitLog {
-  /** In their order; at least one. */
+  /** The commits in order. There is at least one. */
   readonly commits: readonly LoggedCommit[];
-  /** What one copy was sent. */
+  /** The bytes that were sent to one copy. */
   readonly redoBytes: number;
   readonly redoMessages: number;
 }
 
 export interface LoggedCommit {
   readonly timeMicros: number;
-  /** Changed by it, each once. */
+  /** The distinct pages that the commit changed. */
   readonly pages: readonly PageNumber[];
 }
 
-/** For each commit, to one copy. */
+/** The amounts per commit and per copy. */
 export interface Shipped {
-  /** Written at checkpoints; each counts once, though it is sent twice. */
+  /** The pages written at checkpoints. Each counts once, although it is sent twice. */
   readonly pages: number;
   readonly bytes: number;
   readonly messages: number;
@@ -45,8 +43,8 @@ interface Checkpoints {
 }
 
 /**
- * `binaryLogBytes`: of all commits together. `pagesChanged`: how many pages so many commits change, for an
- * interval that is longer than the log.
+ * `binaryLogBytes` is the total for all commits. `pagesChanged` estimates how many pages a number of commits
+ * change, for an interval that is longer than the log.
  */
 export function shipPages(
   log: CommitLog,
@@ -68,12 +66,12 @@ export function shipPages(
   };
 }
 
-/** The time that the log covers. */
+/** Returns the time that the log covers. */
 export function spanMicros(commits: readonly LoggedCommit[]): number {
   return Math.max(1, commits.at(-1)!.timeMicros - commits[0]!.timeMicros);
 }
 
-/** With as many commits as there would be at the rate of those that there are. */
+/** Extrapolates one long checkpoint interval from the measured commit rate. */
 function longCheckpoint(
   logged: readonly LoggedCommit[],
   intervalMicros: number,
@@ -84,7 +82,7 @@ function longCheckpoint(
   return { commits, pages, messages: pageMessages(pages) };
 }
 
-/** Of whole intervals: what comes after the last of them is left out. */
+/** Counts only whole intervals, and ignores the commits after the last one. */
 function checkpoints(
   commits: readonly LoggedCommit[],
   intervalMicros: number,
@@ -110,7 +108,7 @@ function checkpoints(
   return found;
 }
 
-/** One after another into the double-write buffer, then each to its place. */
+/** Pages are written sequentially to the double-write buffer, and then individually in place. */
 function pageMessages(pages: number): number {
   return Math.ceil((pages * PAGE_SIZE_BYTES) / MAX_MESSAGE_BYTES) + pages;
 }

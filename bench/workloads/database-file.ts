@@ -1,10 +1,10 @@
 /**
- * A SQLite database file of any size, written page by page as SQLite would have laid it out after loading
- * rows in order of their keys: a gigabyte takes seconds, where inserting it by SQL would take most of a
- * benchmark's time. One table, `TABLE(id INTEGER PRIMARY KEY, v TEXT NOT NULL)`, ids from 1.
+ * Writes a SQLite database file of any size page by page, as SQLite lays out rows that are loaded in key
+ * order. A gigabyte takes seconds, whereas inserting it with SQL would take most of a benchmark's time. The
+ * file has one table, `TABLE(id INTEGER PRIMARY KEY, v TEXT NOT NULL)`, with ids from 1.
  *
- * The format is https://www.sqlite.org/fileformat2.html; test/unit/bench has SQLite itself check what comes
- * out.
+ * The format is https://www.sqlite.org/fileformat2.html. Tests in test/unit/bench check the output with
+ * SQLite itself.
  */
 import { type FileHandle, open } from 'node:fs/promises';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -18,9 +18,9 @@ const INTERIOR = 0x05;
 const LEAF_HEADER_BYTES = 8;
 const INTERIOR_HEADER_BYTES = 12;
 const POINTER_BYTES = 2;
-/** Of a rowid below 2 ** 28. */
+/** The varint size of a rowid below 2 ** 28. */
 const MAX_ROWID_BYTES = 4;
-/** Length of the header, a NULL that stands for the rowid, and the text's type in two bytes. */
+/** The header has its own length, a NULL for the rowid column, and the text's type in two bytes. */
 const RECORD_HEADER_BYTES = 4;
 const MAX_ROW_BYTES = 2 + MAX_ROWID_BYTES + RECORD_HEADER_BYTES + PAYLOAD_CHARS + POINTER_BYTES;
 const ROWS_PER_LEAF = Math.floor((PAGE_SIZE_BYTES - LEAF_HEADER_BYTES) / MAX_ROW_BYTES);
@@ -33,18 +33,18 @@ export interface DatabaseFile {
   readonly sizeBytes: number;
 }
 
-/** A node of the tree of which its parent must know. */
+/** What a parent page needs to know about a child page. */
 interface Child {
   readonly page: number;
   readonly lastRowid: number;
 }
 
-/** At least `leaves` pages of rows, and what stands above them. */
+/** Writes `leaves` leaf pages, and the interior pages above them. */
 export async function writeDatabaseFile(path: string, table: string, leaves: number): Promise<DatabaseFile> {
   const file = await open(path, 'wx');
   try {
     const pages = new PageWriter(file);
-    // Its place; what it says is known at the end.
+    // This reserves the first page, whose content is known only at the end.
     await pages.add(new Uint8Array(PAGE_SIZE_BYTES));
     let level: Child[] = [];
     for (let leaf = 0; leaf < leaves; leaf++) {
@@ -68,7 +68,7 @@ export async function writeDatabaseFile(path: string, table: string, leaves: num
   }
 }
 
-/** Gives pages their numbers, and writes them in portions. */
+/** Numbers pages, and writes them in batches. */
 class PageWriter {
   readonly #file: FileHandle;
   #buffered: Uint8Array[] = [];
@@ -83,7 +83,7 @@ class PageWriter {
     return this.#append(page);
   }
 
-  /** How many there are. */
+  /** Flushes the buffer, and returns the number of pages. */
   async finish(): Promise<number> {
     await this.#file.appendFile(Buffer.concat(this.#buffered));
     this.#buffered = [];
@@ -100,7 +100,7 @@ class PageWriter {
   }
 }
 
-/** In groups of at most `most`, none of a single one: an interior page has two children at least. */
+/** Splits items into even groups of at most `most`, because an interior page needs at least two children. */
 function* evenly<T>(items: readonly T[], most: number): Generator<readonly T[]> {
   const groups = Math.ceil(items.length / most);
   for (let i = 0; i < groups; i++) {
@@ -149,7 +149,7 @@ function firstPage(table: string, rootPage: number, pages: number): Uint8Array {
   const { bytes } = page;
   bytes.write('SQLite format 3\0', 'latin1');
   bytes.writeUInt16BE(PAGE_SIZE_BYTES, 16);
-  // Rollback journal; no reserved bytes; the payload fractions that there are.
+  // These bytes select a rollback journal, no reserved bytes, and the fixed payload fractions.
   bytes.set([1, 1, 0, 64, 32, 32], 18);
   const fields: readonly (readonly [at: number, value: number])[] = [
     [24, 1], // change counter
@@ -164,7 +164,7 @@ function firstPage(table: string, rootPage: number, pages: number): Uint8Array {
   return page.done();
 }
 
-/** A b-tree page: pointers grow from the header on, cells from the end downwards. */
+/** A b-tree page. Cell pointers grow from the header, and cells grow backwards from the end. */
 class PageBytes {
   readonly bytes = Buffer.alloc(PAGE_SIZE_BYTES);
   readonly #headerAt: number;
@@ -194,7 +194,7 @@ class PageBytes {
   }
 }
 
-/** Its own length first, which is one byte here. */
+/** A record header starts with its own length, which here takes one byte. */
 function recordHeader(types: readonly number[]): number[] {
   const bytes = types.flatMap(varint);
   return [bytes.length + 1, ...bytes];

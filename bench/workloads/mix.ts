@@ -1,6 +1,6 @@
-/** Draws from mixes: what a client does next, when it does several things. */
+/** Chooses a client's next operation in a mixed workload. */
 
-/** One of a mix, each as often as its share of it says; shares add up to 1. */
+/** Picks an item at random, weighted by its share. The shares add up to 1. */
 export function pickByShare<T>(shares: readonly (readonly [T, number])[]): T {
   let left = Math.random();
   for (const [item, share] of shares) {

@@ -1,6 +1,6 @@
 /**
- * The table of the simple workloads: rows of about a hundred bytes by integer key, the size class of a small
- * business row.
+ * The table of the simple workloads. Its rows have an integer key and about a hundred bytes, like a small
+ * business record.
  */
 import { randomBytes } from 'node:crypto';
 import type { Arg, SqlClient, SqlStatement } from '../ways/way.ts';
@@ -10,8 +10,8 @@ const ROWS_PER_STATEMENT = 100;
 const STATEMENTS_PER_INSERT = 50;
 
 /**
- * Payloads share nothing with each other, so that an update changes all of the row; cut from one text, so
- * that they cost nothing.
+ * Payloads are random, so that an update changes the whole row. They are slices of one text, which makes them
+ * cheap to produce.
  */
 const RANDOM_TEXT = randomBytes(384 * 1024).toString('base64');
 
@@ -20,12 +20,12 @@ export function payload(chars = PAYLOAD_CHARS): string {
   return RANDOM_TEXT.slice(from, from + chars);
 }
 
-/** From 1 to `count`. */
+/** Returns a random id from 1 to `count`. */
 export function anyId(count: number): number {
   return 1 + Math.floor(Math.random() * count);
 }
 
-/** `table(id INTEGER PRIMARY KEY, v TEXT)`, filled with `rows` rows of `chars` characters. */
+/** Creates `table(id INTEGER PRIMARY KEY, v TEXT)` with `rows` rows of `chars` characters. */
 export async function fillTable(
   client: SqlClient,
   table: string,
@@ -37,12 +37,12 @@ export async function fillTable(
   await insertRows(client, table, rowsFrom(1, rows, chars));
 }
 
-/** Of such a table, with the ids `first` to `last`. */
+/** Yields rows for such a table, with the ids `first` to `last`. */
 export function* rowsFrom(first: number, last: number, chars = PAYLOAD_CHARS): Generator<readonly Arg[]> {
   for (let id = first; id <= last; id++) yield [id, payload(chars)];
 }
 
-/** All columns of each, in few transactions of long statements: what fills a table fastest. */
+/** Inserts complete rows with long statements in few transactions, which is the fastest way. */
 export async function insertRows(
   client: SqlClient,
   table: string,
@@ -69,7 +69,7 @@ function* inGroups<T>(items: Iterable<T>, size: number): Generator<readonly T[]>
   if (group.length > 0) yield group;
 }
 
-/** Plain SQL, so that every peer takes it. */
+/** The SQL is standard, so that every system accepts it. */
 function insertSql(table: string, rows: readonly (readonly Arg[])[]): string {
   const values = `(${rows[0]!.map(() => '?').join(', ')})`;
   return `INSERT INTO ${table} VALUES ${rows.map(() => values).join(', ')}`;

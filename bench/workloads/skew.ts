@@ -1,11 +1,11 @@
 /**
- * Keys of which some are asked for far more often than others: YCSB's scrambled Zipf distribution (Gray et
- * al., "Quickly generating billion-record synthetic databases", SIGMOD 1994), constant 0.99.
+ * Generates skewed keys with YCSB's scrambled Zipf distribution and the constant 0.99 (Gray et al., "Quickly
+ * generating billion-record synthetic databases", SIGMOD 1994).
  */
 
 const THETA = 0.99;
 
-/** Draws from 0 to `count` − 1, the small ones most often. */
+/** Returns a generator of values from 0 to `count` − 1, with small values most frequent. */
 export function zipf(count: number): () => number {
   const zeta = zetaOf(count);
   const alpha = 1 / (1 - THETA);
@@ -25,7 +25,7 @@ function zetaOf(count: number): number {
   return sum;
 }
 
-/** Spreads neighbours over the whole range, always the same way (FNV-1a). */
+/** Spreads adjacent values deterministically over the whole range (FNV-1a). */
 export function scramble(value: number, count: number): number {
   let hash = 0x811c9dc5;
   for (let shift = 0; shift < 32; shift += 8) {

@@ -13,7 +13,7 @@ const C_CHARS = 120;
 const PAD_CHARS = 60;
 
 export type Mix = 'read-only' | 'write-only' | 'read-write';
-/** All statements in one request, or one request for each. */
+/** A batch sends all statements in one request, and the interactive style sends one request each. */
 export type Style = 'batch' | 'interactive';
 
 export async function prepareSysbench(client: SqlClient, rows: number): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * TPC-B's transaction, as pgbench runs it: three balances and a history row, of which the branch is what
- * everybody wants.
+ * TPC-B's transaction as pgbench runs it. It updates three balances and inserts a history row. The branch's
+ * balance is the point of contention.
  */
 import type { SqlClient } from '../ways/way.ts';
 import { anyId } from './rows.ts';

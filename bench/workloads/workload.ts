@@ -1,6 +1,6 @@
 /**
- * A workload: its tables, and what one client does again and again. Written once, for every way in and every
- * peer that speaks SQL.
+ * A workload defines its tables and the operation that each client repeats. It is written once for all ways
+ * of connecting and all SQL systems.
  */
 import type { Contender } from '../contest.ts';
 import type { Operation } from '../load.ts';

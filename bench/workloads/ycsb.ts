@@ -19,7 +19,7 @@ type Kind = 'read' | 'update' | 'insert' | 'scan' | 'read-modify-write';
 interface Mix {
   readonly about: string;
   readonly shares: readonly (readonly [Kind, number])[];
-  /** Newest first, instead of the same ones over and over. */
+  /** True if the newest rows are read most often, instead of a fixed set of popular rows. */
   readonly latest: boolean;
 }
 
@@ -73,7 +73,7 @@ const VALUES = `(?${', ?'.repeat(FIELDS)})`;
 const SELECT = `SELECT ${COLUMNS.join(', ')} FROM ${TABLE} WHERE id = ?`;
 const SCAN = `SELECT ${COLUMNS.join(', ')} FROM ${TABLE} WHERE id >= ? ORDER BY id LIMIT ?`;
 
-/** One table for all mixes; keys grow with the inserts of all of them. */
+/** All mixes share one table, which grows with their inserts. */
 export class Ycsb {
   #rows: number;
   readonly #next: () => number;

@@ -72,7 +72,7 @@ export function addBenchCommand(program: Command, context: CliContext): void {
 
 async function runBench(names: readonly string[], flags: BenchFlags, context: CliContext): Promise<void> {
   if (flags.quick === true && flags.full === true) {
-    throw new TidemarkError('BAD_REQUEST', '--quick and --full exclude each other');
+    throw new TidemarkError('BAD_REQUEST', '--quick and --full cannot be used together');
   }
   const only = (flags.only ?? '').split(',').filter((name) => name !== '');
   const suites = await loadSuites([...names, ...only], flags.quick === true);
@@ -97,7 +97,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
       beside: flags.beside === undefined ? null : resolve(flags.beside),
       command: ['tidemark', ...process.argv.slice(2)].join(' '),
       write: (text) => void context.stdout.write(text),
-      // On stderr: stdout is the report.
+      // Progress goes to stderr, because stdout carries the report.
       say: (text) => void context.stderr.write(`${context.errorStyle.dim(text)}\n`),
       host,
       reportDirectory: flags.report ?? null,
@@ -112,7 +112,7 @@ async function runBench(names: readonly string[], flags: BenchFlags, context: Cl
   }
 }
 
-/** Starts clusters of real processes on this machine, or stands for the one at --url. */
+/** Starts clusters of real processes on this machine, or returns the one at --url. */
 class CommandHost implements BenchHost {
   readonly #flags: BenchFlags;
   readonly #context: CliContext;
@@ -141,15 +141,15 @@ class CommandHost implements BenchHost {
             ? (options.storageProcesses ?? MIN_STORAGE_NODES)
             : number(flags.storageProcesses, '--storage-processes'),
         commandPath: context.commandPath,
-        // Plain unless the suite says otherwise, also on a machine whose own cluster has certificates.
+        // TLS is off unless the suite enables it, even if the environment configures certificates.
         env: { ...context.env, ...tlsVariables({}), ...options.env },
         withoutCompute: options.withoutCompute === true,
         computeNodes: options.computeNodes,
         computeArgs: options.computeArgs ?? [],
         onEvent: (event) => {
-          // A process that dies while it is measured spoils the figures: say so.
+          // A process that dies during a measurement distorts the results, so the user is warned.
           if (event.kind === 'died') {
-            context.stderr.write(`${event.name} ended (${event.reason}); starting it again\n`);
+            context.stderr.write(`${event.name} exited (${event.reason}); restarting it\n`);
           }
         },
       },
@@ -190,8 +190,8 @@ function peersOf(text: string): SuiteContext['peers'] {
 function pidOf(cluster: LocalCluster, name: string): number {
   const pid = cluster.pids.get(name);
   if (pid !== undefined) return pid;
-  throw new TidemarkError('UNSUPPORTED', `${name} has no process of its own`, {
-    nextStep: 'Leave out --storage-processes: this suite looks at single storage nodes.',
+  throw new TidemarkError('UNSUPPORTED', `${name} does not run in its own process`, {
+    nextStep: 'Omit --storage-processes: this suite needs one process per storage node.',
   });
 }
 

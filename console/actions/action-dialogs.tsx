@@ -237,7 +237,7 @@ function Backtrack({ volume, to, isForward = false }: Of<'backtrack'>) {
     >
       <p>
         <b>{volume}</b> continues from <b>{to}</b>, in place. Later commits are no longer visible, running
-        statements are canceled, and open transactions are rolled back.
+        statements are cancelled, and open transactions are rolled back.
       </p>
       <p class="soft">
         Nothing is erased: you can return to the current state while it is in the history window.

@@ -7,7 +7,7 @@ export function drain(nodeId: string): void {
 }
 
 export function stopDraining(nodeId: string): void {
-  void watch(`Canceling the drain of ${nodeId}`, admin.drain(nodeId, true), moved);
+  void watch(`Cancelling the drain of ${nodeId}`, admin.drain(nodeId, true), moved);
 }
 
 export function replace(nodeId: string, by: string): void {

@@ -71,7 +71,7 @@ export function ExportMenu({ source, note }: { readonly source: ExportSource; re
       notify(`Exported ${rowsText(await exportRows(source, format, signal, setRowCount))}`);
     } catch (error) {
       const { message, nextStep } = error as Error & { readonly nextStep?: string };
-      if (signal.aborted) notify('The export was canceled, and no file was saved');
+      if (signal.aborted) notify('The export was cancelled, and no file was saved');
       else notifyFailure({ message: `the export failed, and no file was saved: ${message}`, nextStep });
     }
     setRowCount(null);

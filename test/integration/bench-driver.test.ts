@@ -248,8 +248,8 @@ describe('the harness', () => {
   it('needs a cluster of its own for a cold scan, and for a page cache of another size', async () => {
     const report = await run(await loadSuites(['growth', 'scan'], false));
     const [growth, scan] = report.suites;
-    expect(growth!.failure).toContain('the page cache of a cluster at --url is as large as it is');
-    expect(scan!.failure).toContain('a cold scan needs a compute node that may be restarted');
+    expect(growth!.failure).toContain('cannot set the page cache size of a cluster at --url');
+    expect(scan!.failure).toContain('a cold scan needs a compute node that it can restart');
   });
 
   it('knows its suites by name', async () => {
@@ -311,7 +311,7 @@ describe('the command', () => {
       );
     });
     expect(code).toBe(1);
-    expect(output).toMatch(/FAILED: a cold scan needs .*\. Leave out --url/);
+    expect(output).toMatch(/FAILED: a cold scan needs .*\. Omit --url/);
     expect(output).not.toMatch(/^\s+at /m);
   });
 });

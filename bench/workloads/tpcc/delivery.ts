@@ -1,6 +1,6 @@
 /**
- * Delivery (clause 2.7): the oldest open order of each district, all in one transaction, and at once rather
- * than queued.
+ * Delivery (clause 2.7) delivers the oldest open order of each district. It runs in one transaction, and
+ * immediately instead of being queued.
  */
 import { between } from './draws.ts';
 import { DISTRICTS } from './tables.ts';
@@ -31,7 +31,7 @@ export const delivery: Profile = async (inside, { warehouse }) => {
   }
 };
 
-/** null: everything there is delivered. */
+/** Returns null if the district has no open order. */
 async function takeOldest(inside: SqlRunner, place: readonly number[]): Promise<number | null> {
   for (;;) {
     const [oldest] = await inside.query(
@@ -40,7 +40,7 @@ async function takeOldest(inside: SqlRunner, place: readonly number[]): Promise<
       [...place, ...place],
     );
     if (oldest !== undefined) return Number(oldest[0]);
-    // Where deliveries run side by side, another one may have taken it first.
+    // A concurrent delivery may have taken that order first.
     const open = 'SELECT 1 FROM tpcc_new_order WHERE no_w_id = ? AND no_d_id = ? LIMIT 1';
     if ((await inside.run(open, place)) === 0) return null;
   }

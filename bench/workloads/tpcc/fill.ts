@@ -1,4 +1,4 @@
-/** TPC-C's tables as they are at the start (clause 4.3.3): seven of ten orders are delivered. */
+/** Loads TPC-C's initial data (clause 4.3.3), in which seven of ten orders are delivered. */
 import type { Arg, SqlClient } from '../../ways/way.ts';
 import { anyId, insertRows } from '../rows.ts';
 import { anyLastName, between, digits, lastName, lastNames, percent, text } from './draws.ts';
@@ -113,7 +113,7 @@ function* customers(scale: Scale, place: readonly number[], now: number): Rows {
   }
 }
 
-/** One of each customer, in any order. */
+/** Returns one order per customer, in random order. */
 function firstOrders({ customersPerDistrict }: Scale): readonly FirstOrder[] {
   const customerIds = Array.from({ length: customersPerDistrict }, (_, i) => i + 1);
   for (let last = customerIds.length - 1; last > 0; last--) {
@@ -156,12 +156,12 @@ function* orderLines(
   }
 }
 
-/** Two streets, city, state, zip code. */
+/** Returns two street lines, a city, a state and a zip code. */
 function address(): readonly string[] {
   return [text(10, 20), text(10, 20), text(10, 20), text(2, 2), `${digits(4)}11111`];
 }
 
-/** A tenth of the goods are originals. */
+/** One item in ten is marked ORIGINAL. */
 function goodsData(): string {
   const data = text(26, 50);
   if (!percent(10)) return data;

@@ -1,6 +1,6 @@
 /**
- * New-Order (clause 2.4): an order of five to fifteen items. One of a hundred names an item that does not
- * exist, and is rolled back.
+ * New-Order (clause 2.4) enters an order of five to fifteen items. One order in a hundred names an item that
+ * does not exist, and is rolled back.
  */
 import type { SqlRunner } from '../../ways/way.ts';
 import { anyId } from '../rows.ts';
@@ -8,7 +8,7 @@ import { anyCustomer, anyItem, between, otherWarehouse, percent } from './draws.
 import { DISTRICT_TEXTS, DISTRICTS, type Scale } from './tables.ts';
 import { one, type Profile } from './terminal.ts';
 
-/** Not a failure: what the standard has happen. */
+/** The rollback that the standard requires, which is not a failure. */
 export class UnusedItem extends Error {}
 
 export interface Order {
@@ -20,7 +20,7 @@ export interface Order {
 
 interface Line {
   readonly item: number;
-  /** The warehouse that it comes from. */
+  /** The warehouse that supplies the item. */
   readonly supplier: number;
   readonly quantity: number;
 }
@@ -29,8 +29,8 @@ export const newOrder: Profile = (inside, { scale, warehouse }) =>
   enterOrder(inside, drawOrder(scale, warehouse));
 
 /**
- * Lines by item, so that no two orders wait for each other's stock where rows are locked one by one; an
- * unused item is the last, as it must be.
+ * Lines are sorted by item, so that orders cannot deadlock in a system with row locks. An unused item comes
+ * last, as the standard requires.
  */
 export function drawOrder(scale: Scale, warehouse: number): Order {
   const lines = Array.from({ length: between(5, 15) }, () => ({
@@ -97,7 +97,7 @@ export async function enterOrder(inside: SqlRunner, order: Order): Promise<void>
   }
 }
 
-/** Filled up again before it gets below ten. */
+/** The stock is replenished whenever it would fall below ten. */
 function takeStockSql(district: number): string {
   return (
     'UPDATE tpcc_stock SET s_quantity = CASE WHEN s_quantity >= ? + 10 THEN s_quantity - ? ELSE s_quantity - ? + 91 END, ' +

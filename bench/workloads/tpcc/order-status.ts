@@ -1,4 +1,4 @@
-/** Order-Status (clause 2.6): what a customer ordered last, and whether it was delivered. */
+/** Order-Status (clause 2.6) reads a customer's last order and its delivery status. */
 import { anyId } from '../rows.ts';
 import { DISTRICTS } from './tables.ts';
 import { findCustomer, one, type Profile } from './terminal.ts';

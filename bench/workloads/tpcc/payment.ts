@@ -1,4 +1,6 @@
-/** Payment (clause 2.5): a customer pays, one of seven at a warehouse that is not their own. */
+/**
+ * Payment (clause 2.5) records a customer's payment. In 15 % of cases the customer is at another warehouse.
+ */
 import { anyId } from '../rows.ts';
 import { between, otherWarehouse, percent } from './draws.ts';
 import { DISTRICTS } from './tables.ts';
@@ -24,7 +26,7 @@ export const payment: Profile = async (inside, { scale, warehouse }) => {
     [amount, warehouse, district],
   );
   const customer = await findCustomer(inside, scale, customerWarehouse, customerDistrict);
-  // What is noted about customers with bad credit goes before what is known of them already.
+  // For a customer with bad credit, this note is prepended to the existing data.
   const note = `${customer} ${customerDistrict} ${customerWarehouse} ${district} ${warehouse} ${amount} `;
   await one(
     inside,

@@ -1,4 +1,4 @@
-/** Stock-Level (clause 2.8): how many of the things in a district's last twenty orders are running out. */
+/** Stock-Level (clause 2.8) counts the items in a district's last twenty orders that are low in stock. */
 import { between } from './draws.ts';
 import { one, type Profile } from './terminal.ts';
 

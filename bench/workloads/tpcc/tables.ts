@@ -1,11 +1,9 @@
 /**
- * TPC-C's nine tables (clause 1.3), with names apart from anybody's own. Amounts are in cents and rates in
- * ten-thousandths: whole numbers, so that sums agree to the last digit. Points in time are milliseconds.
+ * TPC-C's nine tables (clause 1.3), with a prefix that avoids clashes with a user's tables. Amounts are in
+ * cents and rates in ten-thousandths, so that sums are exact. Timestamps are in milliseconds.
  */
 
-/**
- * How much there is of what. Districts are ten for each warehouse, orders at the start as many as customers.
- */
+/** The size of the data. Each warehouse has ten districts, and each customer starts with one order. */
 export interface Scale {
   readonly warehouses: number;
   readonly items: number;
@@ -17,7 +15,7 @@ export const DISTRICTS = 10;
 const ADDRESS = (prefix: string): string =>
   ['street_1', 'street_2', 'city', 'state', 'zip'].map((name) => `${prefix}_${name} TEXT`).join(', ');
 
-/** The stock's texts for each district, of which an order line gets its own. */
+/** The stock columns with one text per district. An order line copies that of its district. */
 export const DISTRICT_TEXTS = Array.from(
   { length: DISTRICTS },
   (_, i) => `s_dist_${String(i + 1).padStart(2, '0')}`,
@@ -49,7 +47,7 @@ export const TABLES: Readonly<Record<string, string>> = {
     's_ytd INTEGER, s_order_cnt INTEGER, s_remote_cnt INTEGER, s_data TEXT, PRIMARY KEY (s_w_id, s_i_id)',
 };
 
-/** For customers by name, and for the last order of one. */
+/** These indexes find customers by name, and a customer's last order. */
 export const INDEXES: readonly string[] = [
   'CREATE INDEX tpcc_customer_name ON tpcc_customer (c_w_id, c_d_id, c_last, c_first)',
   'CREATE INDEX tpcc_orders_customer ON tpcc_orders (o_w_id, o_d_id, o_c_id, o_id)',

@@ -1,28 +1,29 @@
-/** Who asks for transactions, and what they have in common. */
+/** The terminal that submits transactions, and helpers that the transactions share. */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Arg, Row, SqlRunner } from '../../ways/way.ts';
 import { anyCustomer, anyLastName, percent } from './draws.ts';
 import type { Scale } from './tables.ts';
 
-/** A client, with the place that it works at. */
+/** A client with its home warehouse and district. */
 export interface Terminal {
   readonly scale: Scale;
   readonly warehouse: number;
-  /** For looking at the stock; other transactions take any. */
+  /** Only Stock-Level uses this district. New-Order, Payment and Order-Status choose one at random. */
   readonly district: number;
 }
 
 /** A transaction's statements, between BEGIN and COMMIT. */
 export type Profile = (inside: SqlRunner, terminal: Terminal) => Promise<void>;
 
-/** For a statement that finds or changes exactly one row, or the data is broken. */
+/** Runs a statement that must return exactly one row. Throws CORRUPT otherwise. */
 export async function one(inside: SqlRunner, sql: string, args: readonly Arg[]): Promise<Row> {
   const rows = await inside.query(sql, args);
-  if (rows.length !== 1) throw new TidemarkError('CORRUPT', `${rows.length} rows, not 1, by: ${sql}`);
+  if (rows.length !== 1)
+    throw new TidemarkError('CORRUPT', `expected 1 row, but found ${rows.length}: ${sql}`);
   return rows[0]!;
 }
 
-/** Six of ten are known by their last name only: of several, sorted by first name, the one in the middle. */
+/** In 60 % of cases, finds a customer by last name and takes the middle match in order of first name. */
 export async function findCustomer(
   inside: SqlRunner,
   scale: Scale,

@@ -1,7 +1,4 @@
-/**
- * TPC-C's mix of five transactions (clause 5.2.3), interactively and without any time to think: each
- * statement is a request of its own.
- */
+/** TPC-C's mix of five transactions (clause 5.2.3), with one request per statement and no think time. */
 import type { Mode, SqlClient } from '../../ways/way.ts';
 import { pickByShare } from '../mix.ts';
 import type { Workload } from '../workload.ts';
@@ -33,7 +30,7 @@ const TRANSACTIONS: Readonly<Record<TransactionKind, Transaction>> = {
 export const KINDS = Object.keys(TRANSACTIONS) as readonly TransactionKind[];
 const SHARES = KINDS.map((kind) => [kind, TRANSACTIONS[kind].share] as const);
 
-/** Operations name their kind. */
+/** Each operation resolves to its transaction type. */
 export function tpcc(scale: Scale): Workload {
   return {
     name: 'TPC-C',
@@ -49,7 +46,7 @@ export function tpcc(scale: Scale): Workload {
   };
 }
 
-/** Spread over the warehouses first, then over their districts. */
+/** Distributes terminals over the warehouses first, and then over their districts. */
 export function terminalOf(scale: Scale, index: number): Terminal {
   return {
     scale,
@@ -58,7 +55,7 @@ export function terminalOf(scale: Scale, index: number): Terminal {
   };
 }
 
-/** An order that is rolled back for its unused item is done as well: the standard counts it. */
+/** An order that is rolled back for its unused item counts as completed, as in the standard. */
 export async function perform(client: SqlClient, kind: TransactionKind, terminal: Terminal): Promise<void> {
   const { mode, profile } = TRANSACTIONS[kind];
   try {
