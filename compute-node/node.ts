@@ -37,10 +37,7 @@ import { NodeOperations } from './operations/nodes.ts';
 import { type ScrubProgress, scrubNodes } from './operations/scrub.ts';
 import { RunningOperations } from './operations/running-operations.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
-import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary } from './monitoring/live-status.ts';
-import { StaleCache } from './monitoring/stale-cache.ts';
-import { type ComputeNodeStatus, readStatus } from './monitoring/status.ts';
-import { StorageProbe } from './monitoring/storage-probe.ts';
+import { Monitor } from './monitoring/monitor.ts';
 import type { LinkAcceptor } from './peers/link-acceptor.ts';
 import { PeerLinks, PeerUnreachable } from './peers/links.ts';
 import type { FromPrimary, PeerChannel, ToPrimary } from './peers/messages.ts';
@@ -48,7 +45,6 @@ import { peerHeaders } from './peers/peer-key.ts';
 import { ServedFeeds, ServedLink } from './peers/served-link.ts';
 import { Differences } from './diff/differences.ts';
 import { SqlEngines } from './volumes/engines.ts';
-import { type OwnTopology, readTopology, type Topology } from './monitoring/topology.ts';
 import { ReadReplicas } from './volumes/routing/read-replicas.ts';
 import { NodeBulkLoader } from './bulk-load/bulk-loader.ts';
 import { OutgoingFailovers } from './volumes/routing/outgoing-failovers.ts';
@@ -93,8 +89,8 @@ export class ComputeNode {
   readonly operations: NodeOperations;
   /** Statistics on the statements that run on this node. */
   readonly insights: Insights;
-  /** Cached responses of other nodes, for status requests. */
-  readonly remembered = new StaleCache(nodeClock, nodeTimers);
+  /** Reports the status, the live status and the topology. */
+  readonly monitor: Monitor;
   /** The long-running operations that were started on this node. */
   readonly underWay: RunningOperations;
   readonly timelines: TimelinesOnNode;
@@ -234,6 +230,17 @@ export class ComputeNode {
       locator: this.#locator,
       logger,
     });
+    this.monitor = new Monitor({
+      self: { computeId: options.computeId, url: options.advertiseUrl, label: options.label ?? null },
+      directory,
+      clients,
+      links: this.#links,
+      volumes: this.#volumes,
+      replicas: this.#replicas,
+      locator: this.#locator,
+      computeNodes: this.#computeNodes,
+      credentials: this.#credentials,
+    });
     this.linkAcceptor = { incarnation: computeId, secret, serve: (channel) => this.#serve(channel), logger };
     nodes.onConnected((client) => this.#links.connect(client));
     directory.view.onChange(({ cluster }) => nodes.update(cluster.nodes));
@@ -347,12 +354,6 @@ export class ComputeNode {
     );
   }
 
-  /** Starts probing. The caller closes the probe before it closes this node. */
-  probeStorage(): StorageProbe {
-    const { clusterId, nodes } = this.#directory.cluster;
-    return new StorageProbe(this.#nodes.clients, clusterId, bootstrapSix(nodes), nodeTimers);
-  }
-
   async volumes(): Promise<readonly { name: string; volume: string }[]> {
     return (await this.#directory.list()).map(({ name, volume }) => ({ name, volume }));
   }
@@ -387,25 +388,6 @@ export class ComputeNode {
     };
   }
 
-  status(): Promise<ComputeNodeStatus> {
-    return readStatus(this.#directory, this.#nodes.clients, this.opened(), this.remembered);
-  }
-
-  /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
-  async liveStatus(name: string, { own }: { readonly own: boolean }): Promise<LiveStatus> {
-    const liveStatus = ownLiveStatus(name, {
-      computeId: this.#options.computeId,
-      cluster: this.#directory.cluster,
-      isConnected: (node) => this.#links.isConnected(node),
-      held: this.opened().find((volume) => volume.name === name)?.log ?? null,
-      replicaLog: this.#replicas.list().get(name) ?? null,
-    });
-    if (own || liveStatus.role === 'holder') return liveStatus;
-    const credentials = this.#credentials;
-    const search = { holder: this.#locator.primaryOf(name), others: this.#computeNodes, credentials };
-    return (await liveStatusOfPrimary(name, search)) ?? liveStatus;
-  }
-
   /** Runs a full scrub. A null `volume` or `nodeId` selects all volumes or all storage nodes. */
   async *scrub(
     volume: string | null,
@@ -425,17 +407,6 @@ export class ComputeNode {
       { clusterId, nodeIds, onlyVolume, clients, clock: nodeClock, timers: nodeTimers },
       isAbandoned,
     );
-  }
-
-  get ownTopology(): OwnTopology {
-    const { computeId, advertiseUrl, label = null } = this.#options;
-    const held = this.opened().map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
-    const replica = [...this.#replicas.list()].map(([name, { vdl }]) => ({
-      name,
-      role: 'follower' as const,
-      vdl,
-    }));
-    return { computeId, url: advertiseUrl, label, volumes: [...held, ...replica] };
   }
 
   /**
@@ -467,10 +438,6 @@ export class ComputeNode {
   ): Promise<readonly { readonly incarnation: string; readonly url: string }[] | null> {
     if (this.#options.label === wanted) return null;
     return (await this.#computeNodes.others()).filter(({ label }) => label === wanted);
-  }
-
-  topology(): Promise<Topology> {
-    return readTopology(this.ownTopology, this.#computeNodes, this.#credentials);
   }
 
   /**

@@ -80,7 +80,7 @@ interface Writes {
 
 /** Returns the journal write counters of each storage node that responds. */
 async function journalWrites(node: ComputeNode): Promise<ReadonlyMap<string, Writes>> {
-  const { nodes } = await node.status();
+  const { nodes } = await node.monitor.status();
   return new Map(
     nodes.flatMap(({ nodeId, status }) =>
       status === null ? [] : [[nodeId, { count: status.journalWrites, micros: status.journalWriteMicros }]],

@@ -150,7 +150,7 @@ async function readUnderLoad(context: SuiteContext, volume: EmbeddedVolume): Pro
 
 /** Returns the sum of StatusReply.readChains over all storage nodes. */
 async function readChains(node: ComputeNode): Promise<readonly number[]> {
-  const { nodes } = await node.status();
+  const { nodes } = await node.monitor.status();
   const sum: number[] = [];
   for (const { status: found } of nodes) {
     for (const [records, count] of (found?.readChains ?? []).entries())

@@ -243,7 +243,7 @@ export async function startComputeNode(config: ComputeNodeConfig): Promise<Runni
       },
       tls,
     );
-    probe = ready.probeStorage();
+    probe = ready.monitor.probeStorage();
     isReady = true;
   } catch (error) {
     await server.close();

@@ -54,7 +54,7 @@ async function nameless(): Promise<readonly string[]> {
 async function kept(volume: VolumeId): Promise<number> {
   const { clusterId } = heir.directory.cluster;
   const statuses = await Promise.all(
-    (await node.status()).nodes.map(
+    (await node.monitor.status()).nodes.map(
       async ({ status }) => status?.segments.filter((segment) => segment.volume === volume).length ?? 0,
     ),
   );

@@ -83,8 +83,8 @@ export async function backupStatus(node: ComputeNode): Promise<BackupStatus> {
   const { destination, volumes } = backupOf(node);
   const question = { path: '/-/backup?own=true', body: null, timeoutMs: REQUEST_TIMEOUT_MS };
   const [listed, responses] = await Promise.all([
-    node.remembered.ask('backed-up volumes', () => node.volumes().catch(() => null)),
-    node.remembered.ask('backups', () => node.requestFromOthers(question).catch(() => [])),
+    node.monitor.cache.ask('backed-up volumes', () => node.volumes().catch(() => null)),
+    node.monitor.cache.ask('backups', () => node.requestFromOthers(question).catch(() => [])),
   ]);
   const elsewhere = responses.flatMap((response) =>
     response.status === 'fulfilled' ? (response.value as ReturnType<typeof ownBackups>).volumes : [],

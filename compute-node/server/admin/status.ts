@@ -30,13 +30,13 @@ export const STATUS_ROUTES = {
     handle: ({ node, search, isOwn }) => {
       const volume = search.get('volume') ?? '';
       if (volume === '') throw bad('specify the volume: /-/pulse?volume=NAME');
-      return node.liveStatus(volume, { own: isOwn });
+      return node.monitor.liveStatus(volume, { own: isOwn });
     },
   }),
   'GET /-/topology': route({
     what: 'lists the compute nodes and their volumes',
     need: { cluster: 'read' },
-    handle: async ({ node, isOwn }) => (isOwn ? node.ownTopology : await node.topology()),
+    handle: async ({ node, isOwn }) => (isOwn ? node.monitor.ownTopology : await node.monitor.topology()),
   }),
   'GET /-/level': route({
     what: 'returns the compatibility level of the cluster',
@@ -87,9 +87,9 @@ export interface ClusterReport extends Identity {
 async function clusterReport({ node, identity }: RouteContext): Promise<ClusterReport> {
   const names = node.opened().map(({ name }) => name);
   const [status, windows, { nodes: computeNodes }, backup] = await Promise.all([
-    node.status(),
-    node.remembered.ask('windows', () => windowsOf(node.timelines, names, nodeTimers)),
-    node.remembered.ask('compute nodes', () => node.topology()),
+    node.monitor.status(),
+    node.monitor.cache.ask('windows', () => windowsOf(node.timelines, names, nodeTimers)),
+    node.monitor.cache.ask('compute nodes', () => node.monitor.topology()),
     node.backup === null ? null : backupStatus(node),
   ]);
   return {

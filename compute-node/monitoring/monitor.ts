@@ -1,0 +1,83 @@
+/** Produces a compute node's reports: the cluster status, a volume's live status, and the topology. */
+import { nodeClock } from '../../src/adapters/clock.ts';
+import { nodeTimers } from '../../src/adapters/timers.ts';
+import type { Credentials } from '../cluster/io/compute-node-request.ts';
+import type { ComputeNodes } from '../cluster/io/compute-nodes.ts';
+import type { VolumeDirectory } from '../cluster/io/directory.ts';
+import type { StorageNodeClients } from '../cluster/io/registers.ts';
+import type { StorageLinks } from '../cluster/io/storage-links.ts';
+import { bootstrapSix } from '../cluster/placement.ts';
+import type { OpenVolumes } from '../volumes/open.ts';
+import type { VolumeLocator } from '../volumes/routing/locator.ts';
+import type { ReadReplicas } from '../volumes/routing/read-replicas.ts';
+import { ownLiveStatus, type LiveStatus, liveStatusOfPrimary } from './live-status.ts';
+import { StaleCache } from './stale-cache.ts';
+import { type ComputeNodeStatus, readStatus } from './status.ts';
+import { StorageProbe } from './storage-probe.ts';
+import { type OwnTopology, readTopology, type Topology } from './topology.ts';
+
+export interface MonitorOptions {
+  readonly self: Omit<OwnTopology, 'volumes'>;
+  readonly directory: VolumeDirectory;
+  readonly clients: StorageNodeClients;
+  readonly links: Pick<StorageLinks, 'isConnected'>;
+  readonly volumes: Pick<OpenVolumes, 'opened'>;
+  readonly replicas: Pick<ReadReplicas, 'list'>;
+  readonly locator: VolumeLocator;
+  readonly computeNodes: ComputeNodes;
+  readonly credentials: Credentials;
+}
+
+export class Monitor {
+  /** Cached responses of other nodes, for status requests. */
+  readonly cache = new StaleCache(nodeClock, nodeTimers);
+  readonly #options: MonitorOptions;
+
+  constructor(options: MonitorOptions) {
+    this.#options = options;
+  }
+
+  status(): Promise<ComputeNodeStatus> {
+    const { directory, clients, volumes } = this.#options;
+    return readStatus(directory, clients, volumes.opened(), this.cache);
+  }
+
+  /** Returns the volume's live status from memory. With `own`, it does not query the primary. */
+  async liveStatus(name: string, { own }: { readonly own: boolean }): Promise<LiveStatus> {
+    const { self, directory, links, volumes, replicas, locator, computeNodes, credentials } = this.#options;
+    const local = ownLiveStatus(name, {
+      computeId: self.computeId,
+      cluster: directory.cluster,
+      isConnected: (node) => links.isConnected(node),
+      held: volumes.opened().find((volume) => volume.name === name)?.log ?? null,
+      replicaLog: replicas.list().get(name) ?? null,
+    });
+    if (own || local.role === 'holder') return local;
+    const search = { holder: locator.primaryOf(name), others: computeNodes, credentials };
+    return (await liveStatusOfPrimary(name, search)) ?? local;
+  }
+
+  get ownTopology(): OwnTopology {
+    const { self, volumes, replicas } = this.#options;
+    const asPrimary = volumes
+      .opened()
+      .map(({ name, log }) => ({ name, role: 'holder' as const, vdl: log.vdl }));
+    const asReplica = [...replicas.list()].map(([name, { vdl }]) => ({
+      name,
+      role: 'follower' as const,
+      vdl,
+    }));
+    return { ...self, volumes: [...asPrimary, ...asReplica] };
+  }
+
+  topology(): Promise<Topology> {
+    return readTopology(this.ownTopology, this.#options.computeNodes, this.#options.credentials);
+  }
+
+  /** Starts probing the storage nodes. The caller closes the probe before it closes the compute node. */
+  probeStorage(): StorageProbe {
+    const { directory, clients } = this.#options;
+    const { clusterId, nodes } = directory.cluster;
+    return new StorageProbe(clients, clusterId, bootstrapSix(nodes), nodeTimers);
+  }
+}
