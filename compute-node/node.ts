@@ -9,7 +9,7 @@ import { GrpcStorageNodeClient } from '../src/adapters/grpc/client.ts';
 import { nodeRandom } from '../src/adapters/random.ts';
 import { noteRequestBug } from '../src/adapters/request-bugs.ts';
 import { nodeTimers } from '../src/adapters/timers.ts';
-import { isTidemarkError, TidemarkError } from '../src/base/errors.ts';
+import { TidemarkError } from '../src/base/errors.ts';
 import { ProcessLevel } from '../src/level/process-level.ts';
 import type { NodeId } from '../src/log/lsn.ts';
 import type { StorageNodeClient } from '../src/messages/transport.ts';
@@ -30,11 +30,10 @@ import { openImport } from './engine/import-database.ts';
 import type { RunningBatches } from './engine/running-batches.ts';
 import { Insights } from './insights/insights.ts';
 import { slowLog } from './insights/slow-log.ts';
-import { leadName } from './log/write/io/register-mover.ts';
 import type { ComputeNodeOptions } from './node-options.ts';
-import { localMembers, remoteMembers } from './operations/members-access.ts';
+import { accessMembers } from './operations/members-access.ts';
 import { NodeOperations } from './operations/nodes.ts';
-import { type ScrubProgress, scrubNodes } from './operations/scrub.ts';
+import { nodesToScrub, type ScrubProgress, scrubNodes } from './operations/scrub.ts';
 import { RunningOperations } from './operations/running-operations.ts';
 import type { MembersAccess } from './operations/segment-mover.ts';
 import { Monitor } from './monitoring/monitor.ts';
@@ -57,7 +56,6 @@ import type { TimelineContext } from './volumes/timelines/context.ts';
 import { httpPrimaryAccess } from './volumes/timelines/primary-access.ts';
 import { PageEraser } from './volumes/timelines/page-eraser.ts';
 import { TimelinesOnNode } from './volumes/timelines/timelines.ts';
-import { MOVED, retryWhileMoving } from './cluster/io/retry-while-moving.ts';
 import { PeerAgents } from '../src/adapters/tls/agents.ts';
 
 /** The idle timeout of HTTP connections to other compute nodes. It is far shorter than the server's. */
@@ -279,20 +277,13 @@ export class ComputeNode {
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
   members(name: string): Promise<MembersAccess> {
-    return retryWhileMoving({ clock: nodeClock, timers: nodeTimers }, MOVED, async () => {
-      try {
-        const { log } = await this.volume(name);
-        return localMembers(
-          () => log.members,
-          (place) => leadName(this.#directory, name, place),
-        );
-      } catch (error) {
-        if (!isTidemarkError(error, 'VOLUME_HELD')) throw error;
-        const primary = await this.#volumes.holder(await this.#volumes.lookup(name));
-        // The primary has closed the volume meanwhile: the retry opens it here.
-        if (primary === null) throw error;
-        return remoteMembers(primary, name, this.#credentials);
-      }
+    return accessMembers(name, {
+      clock: nodeClock,
+      timers: nodeTimers,
+      directory: this.#directory,
+      credentials: this.#credentials,
+      open: () => this.volume(name),
+      findPrimary: async () => this.#volumes.holder(await this.#volumes.lookup(name)),
     });
   }
 
@@ -395,12 +386,7 @@ export class ComputeNode {
     isAbandoned: () => boolean,
   ): AsyncGenerator<ScrubProgress> {
     const { clusterId, nodes } = await this.#directory.view.refresh();
-    const nodeIds = nodes.map((node) => node.nodeId).filter((id) => nodeId === null || id === nodeId);
-    if (nodeIds.length === 0) {
-      throw new TidemarkError('NODE_NOT_FOUND', `there is no storage node '${nodeId}'`, {
-        nextStep: 'List them with `tidemark node list`.',
-      });
-    }
+    const nodeIds = nodesToScrub(nodes, nodeId);
     const onlyVolume = volume === null ? null : (await this.#volumes.lookup(volume)).volume;
     const { clients } = this.#nodes;
     yield* scrubNodes(

@@ -6,6 +6,7 @@ import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
 import type { Clock, Timers } from '../../src/env/env.ts';
 import type { NodeId, VolumeId } from '../../src/log/lsn.ts';
 import type { ScrubReply } from '../../src/messages/scrub.ts';
+import type { ClusterNode } from '../../src/register/values.ts';
 import { pause } from '../cluster/io/pause.ts';
 import type { StorageNodeClients } from '../cluster/io/registers.ts';
 
@@ -34,6 +35,17 @@ export interface ScrubOptions {
   readonly clients: StorageNodeClients;
   readonly clock: Clock;
   readonly timers: Timers;
+}
+
+/** Returns the node `nodeId`, or all nodes if that is null. Throws NODE_NOT_FOUND. */
+export function nodesToScrub(nodes: readonly ClusterNode[], nodeId: NodeId | null): readonly NodeId[] {
+  const nodeIds = nodes.map((node) => node.nodeId).filter((id) => nodeId === null || id === nodeId);
+  if (nodeIds.length === 0) {
+    throw new TidemarkError('NODE_NOT_FOUND', `there is no storage node '${nodeId}'`, {
+      nextStep: 'List them with `tidemark node list`.',
+    });
+  }
+  return nodeIds;
 }
 
 /** Yields progress, ending with `done: true`. Rejects with UNAVAILABLE if no node can be reached. */
