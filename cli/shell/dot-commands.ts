@@ -16,7 +16,7 @@ import { runImport } from './import-command.ts';
 import { IMPORT_USAGE, unescapeBlanks } from './import/options.ts';
 import { MODES, type Mode, type Write } from './render/renderer.ts';
 import { listTables } from '../../compute-node/dump/tables.ts';
-import type { Shell } from './shell.ts';
+import type { ShellState } from './state.ts';
 import { fileOf, parseOptions } from '../text/words.ts';
 import { writeWhole } from '../text/write-file.ts';
 
@@ -28,7 +28,7 @@ export interface DotCommand {
   /** The argument words for tab completion. TABLE expands to the table names, VOLUME to the volume names. */
   readonly completes?: readonly string[];
   /** Runs the command. The result is awaited; false means that it failed and has printed the error. */
-  run(shell: Shell, args: readonly string[]): unknown;
+  run(shell: ShellState, args: readonly string[]): unknown;
 }
 
 /** A dump goes to its file in chunks of this size, not row by row. */
@@ -218,7 +218,7 @@ export const DOT_COMMANDS: readonly DotCommand[] = [
   },
 ];
 
-async function runDump(shell: Shell, args: readonly string[]): Promise<void> {
+async function runDump(shell: ShellState, args: readonly string[]): Promise<void> {
   const at = args.findIndex((word) => word.startsWith('>'));
   const path = at < 0 ? null : args[at]!.slice(1) || (args[at + 1] ?? '');
   const [pattern = null] = at < 0 ? args : args.slice(0, at);
@@ -238,7 +238,7 @@ async function runDump(shell: Shell, args: readonly string[]): Promise<void> {
   });
 }
 
-async function runSchema(shell: Shell, args: readonly string[]): Promise<void> {
+async function runSchema(shell: ShellState, args: readonly string[]): Promise<void> {
   const shadows = new Set(
     (await listTables(shell.client)).filter(({ kind }) => kind === 'shadow').map(({ name }) => name),
   );

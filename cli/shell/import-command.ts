@@ -5,13 +5,13 @@
 import { TidemarkError } from '../../src/base/errors.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { UnknownEncodingError } from '../text/text-reader.ts';
-import type { Shell } from './shell.ts';
+import type { ShellState } from './state.ts';
 import { type ImportResult, importRows } from './import/load.ts';
 import { IMPORT_USAGE, type ImportWords, parseImport } from './import/options.ts';
 import { type Choice, ImportQuestion } from './import/question.ts';
 import { printable, printableLine } from '../terminal/width.ts';
 
-export async function runImport(shell: Shell, args: readonly string[]): Promise<void> {
+export async function runImport(shell: ShellState, args: readonly string[]): Promise<void> {
   let words = parseImport(args, shell.settings.encoding);
   if (words === null) throw new TidemarkError('BAD_REQUEST', `usage: ${IMPORT_USAGE}`);
   let startedMs = performance.now();
@@ -36,7 +36,7 @@ export async function runImport(shell: Shell, args: readonly string[]): Promise<
   for (const note of result.notes) await shell.options.writeError(`  ${printableLine(note)}\n`);
 }
 
-async function importOnce(shell: Shell, { path, table, options }: ImportWords): Promise<ImportResult> {
+async function importOnce(shell: ShellState, { path, table, options }: ImportWords): Promise<ImportResult> {
   const { progress } = shell.options;
   const bars =
     progress === null
@@ -61,7 +61,7 @@ async function importOnce(shell: Shell, { path, table, options }: ImportWords): 
   }
 }
 
-async function askWhich(shell: Shell, what: string, choices: readonly Choice[]): Promise<Choice | null> {
+async function askWhich(shell: ShellState, what: string, choices: readonly Choice[]): Promise<Choice | null> {
   const list = choices.map(({ label }, i) => `  ${i + 1}  ${printableLine(label)}\n`).join('');
   await shell.options.writeError(`${printable(what)}\n${list}`);
   const range = choices.length === 1 ? '1' : `1–${choices.length}`;

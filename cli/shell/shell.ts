@@ -9,73 +9,23 @@ import type { BatchEvent } from '../../compute-node/engine/api.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
 import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
 import type { Target } from '../client/target.ts';
-import type { Style } from '../terminal/style.ts';
 import { printable } from '../terminal/width.ts';
 import type { Encoding } from '../text/encodings.ts';
 import { readScript } from '../text/text-file.ts';
 import { DOT_COMMANDS, type DotCommand } from './dot-commands.ts';
 import { describeError } from './error-place.ts';
 import { createRenderer } from './render/create.ts';
-import type { Mode, Renderer, Write } from './render/renderer.ts';
+import type { Renderer, Write } from './render/renderer.ts';
+import { DEFAULT_SETTINGS, type Settings, type ShellOptions, type ShellState } from './state.ts';
 import { type SplitStatement, SqlSplitter } from './splitter.ts';
 import { splitWords } from '../text/words.ts';
-
-export interface Settings {
-  mode: Mode;
-  headers: boolean;
-  nullText: string | null;
-  /** The field separators of list mode and of csv mode. */
-  separator: string;
-  csvSeparator: string;
-  /** The separator that `.import` tries first, or null if the user has not set one. */
-  fileSeparator: string | null;
-  timer: boolean;
-  /** The encoding of input files, or null to detect it. */
-  encoding: Encoding | null;
-  /** Whether scripts stop at their first error. */
-  bail: boolean;
-}
-
-export const DEFAULT_SETTINGS: Readonly<Settings> = {
-  mode: 'table',
-  headers: true,
-  nullText: null,
-  separator: '|',
-  csvSeparator: ',',
-  fileSeparator: null,
-  timer: false,
-  encoding: null,
-  bail: true,
-};
-
-export interface ShellOptions {
-  readonly client: SqlClient;
-  readonly target: Target;
-  /** Connects to another volume for `.open`. */
-  readonly connect: (target: Target) => Promise<SqlClient>;
-  readonly write: Write;
-  readonly writeError: Write;
-  readonly style: Style;
-  readonly errorStyle: Style;
-  /** True if a user is typing. The shell then prints how many rows were returned or changed. */
-  readonly isInteractive: boolean;
-  /** True if results go to a terminal, where even the lossless formats escape control characters. */
-  readonly isTerminal?: boolean;
-  readonly settings?: Partial<Settings>;
-  /** The stream for progress bars, or null for none. */
-  readonly progress: {
-    readonly isTTY?: boolean;
-    readonly columns?: number;
-    write(text: string): unknown;
-  } | null;
-}
 
 /** The most statements and characters in one batch. */
 const BATCH_STATEMENTS = 64;
 const BATCH_CHARS = 256 * 1024;
 const MAX_READ_DEPTH = 16;
 
-export class Shell {
+export class Shell implements ShellState {
   client: SqlClient;
   target: Target;
   readonly settings: Settings;

@@ -8,6 +8,7 @@ import { changedPages } from '../log/read/io/changed-pages.ts';
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import type { Comparer } from './comparer.ts';
 import { type DiffEvent, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
@@ -22,7 +23,7 @@ export interface DiffOptions {
   readonly table: string | null;
 }
 
-export class Differences {
+export class Differences implements Comparer {
   readonly context: TimelineContext;
   readonly #timelines: Pick<TimelinesOnNode, 'resolve' | 'openPoint'>;
 

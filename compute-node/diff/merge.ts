@@ -24,7 +24,7 @@ import {
 import { hasEscapedBytes } from '../engine/exact-text.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import { ChangesetWriter, changesetColumns } from './changeset.ts';
-import type { Differences } from './differences.ts';
+import type { Comparer } from './comparer.ts';
 import { runQueries } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { type DanglingRow, danglingRows, without } from './dangling-rows.ts';
@@ -101,7 +101,7 @@ interface MergeChanges {
   readonly updated: ReadonlyMap<string, { readonly table: ComparedTable; readonly change: RowChange }>;
 }
 
-export async function merge(differences: Differences, request: MergeRequest): Promise<MergeOutcome> {
+export async function merge(differences: Comparer, request: MergeRequest): Promise<MergeOutcome> {
   const { into, policy } = request;
   if (into.includes('@')) {
     throw new TidemarkError(
@@ -155,7 +155,7 @@ function tooManyUpdates(): TidemarkError {
 }
 
 async function changesBetween(
-  differences: Differences,
+  differences: Comparer,
   lineage: Lineage,
   base: ResolvedPoint,
   theirs: ResolvedPoint,
@@ -201,7 +201,7 @@ async function changesBetween(
  * are taken whole or not at all. The caller must hold the writer lock of `into`.
  */
 async function refuseVirtual(
-  differences: Differences,
+  differences: Comparer,
   lineage: Lineage,
   base: ResolvedPoint,
   { tables, schema }: MergeChanges,
@@ -240,7 +240,7 @@ async function findReassigned(
     theirs,
     engine,
     merged,
-  }: { differences: Differences; theirs: ResolvedPoint; engine: Engine; merged: DiffSide },
+  }: { differences: Comparer; theirs: ResolvedPoint; engine: Engine; merged: DiffSide },
 ): Promise<readonly ReassignedRow[]> {
   const { side: theirSide, close } = await differences.openSide(theirs);
   let before: EngineConnection | null = null;

@@ -8,7 +8,7 @@ import { MIB } from '../../src/base/limits.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
 import { type EngineConnection, SqlFailure } from '../engine/api.ts';
-import type { Differences } from './differences.ts';
+import type { Comparer } from './comparer.ts';
 import { runQueries } from './engine-side.ts';
 import { noSuchTable } from './missing-table.ts';
 import { isSameValue, textOfRow } from './rows.ts';
@@ -50,10 +50,7 @@ const MAX_REPORTED = 1_000;
 const ROWS_PER_BATCH = 200;
 const STRONG = { consistency: 'strong' } as const;
 
-export async function restoreRows(
-  differences: Differences,
-  request: RestoreRequest,
-): Promise<RestoreOutcome> {
+export async function restoreRows(differences: Comparer, request: RestoreRequest): Promise<RestoreOutcome> {
   const { name, pointInTime } = splitPointInTime(request.from);
   if (pointInTime === null) {
     throw new TidemarkError('BAD_REQUEST', `'${request.from}' does not specify a point in time`, {

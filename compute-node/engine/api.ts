@@ -8,7 +8,6 @@ import type { Role } from '../../src/access/roles.ts';
 import type { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import type { RunningBatches } from './running-batches.ts';
-import type { ThreadUse } from './statement-use.ts';
 
 /** bigint: INTEGER, number: REAL, string: TEXT, Uint8Array: BLOB. */
 export type SqlValue = null | bigint | number | string | Uint8Array;
@@ -343,4 +342,16 @@ export interface EngineLimits {
   readonly maxRowBytes: number;
   readonly maxSqlBytes: number;
   readonly maxConnections: number;
+}
+
+/** A statement's resource use, as measured by the thread that ran it. */
+export interface ThreadUse {
+  /** The pages that missed SQLite's own cache, and how many of those were fetched from storage. */
+  readonly pagesRead: number;
+  readonly pagesFetched: number;
+  readonly storageMs: number;
+  /** The time spent waiting for the writer lock. */
+  readonly lockMs: number;
+  /** The time spent waiting for the volume to accept writes again. */
+  readonly unwritableMs: number;
 }

@@ -4,7 +4,6 @@
  */
 import { randomInt } from 'node:crypto';
 import { TidemarkError } from '../../src/base/errors.ts';
-import type { BatchSource } from './worker-messages.ts';
 
 /** Listings truncate SQL text to this length. */
 const MAX_SHOWN_CHARACTERS = 1_024;
@@ -25,6 +24,12 @@ export interface RunningStatement {
   readonly sql: string;
 }
 
+/** The part of a batch's source that a listing shows. */
+type ListedSource =
+  | { readonly kind: 'steps'; readonly steps: readonly { readonly statement: { readonly sql: string } }[] }
+  | { readonly kind: 'script' | 'describe'; readonly sql: string }
+  | { readonly kind: 'changeset' };
+
 /** A batch as operators see it, wherever it runs. */
 export interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
@@ -36,7 +41,7 @@ export interface ListedRun {
 interface RunningBatch {
   readonly number: number;
   readonly startMs: number;
-  readonly source: BatchSource;
+  readonly source: ListedSource;
   readonly run: ListedRun;
   previous: RunningBatch | null;
   next: RunningBatch | null;
@@ -56,7 +61,7 @@ export class RunningBatches {
   }
 
   /** Registers a batch and returns the entry to pass to `end`. */
-  begin(source: BatchSource, run: ListedRun): RunningBatch {
+  begin(source: ListedSource, run: ListedRun): RunningBatch {
     lastNumber += 1;
     const previous = this.#last;
     const batch: RunningBatch = {
@@ -132,7 +137,7 @@ function numberOf(id: string): number | null {
     : null;
 }
 
-function textOf(source: BatchSource): string {
+function textOf(source: ListedSource): string {
   switch (source.kind) {
     case 'steps': {
       let text = '';

@@ -2,20 +2,8 @@
  * Collects each statement's resource use and wait times for a StatementMeter. A batch's waits for the quorum
  * and for its client are attributed to its last statement, which is usually the one that commits.
  */
-import type { Column, BatchEvent } from './api.ts';
+import type { Column, BatchEvent, ThreadUse } from './api.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
-
-/** A statement's resource use, as measured by the thread that ran it. */
-export interface ThreadUse {
-  /** The pages that missed SQLite's own cache, and how many of those were fetched from storage. */
-  readonly pagesRead: number;
-  readonly pagesFetched: number;
-  readonly storageMs: number;
-  /** The time spent waiting for the writer lock. */
-  readonly lockMs: number;
-  /** The time spent waiting for the volume to accept writes again. */
-  readonly unwritableMs: number;
-}
 
 export interface StatementUse {
   /** The SQL as sent, including its literals. */

@@ -19,10 +19,10 @@ import type {
   StatementDescription,
   Statement,
   Step,
+  ThreadUse,
 } from './api.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Patches } from './database-file/patches.ts';
-import type { ThreadUse } from './statement-use.ts';
 import type { SharedPagesBuffers } from './shared-pages.ts';
 import type { SharedBuffers } from './shared-state.ts';
 import type { SqliteModule } from './wasm/sqlite-module.ts';

@@ -16,7 +16,6 @@ import type { AuditLog } from './audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
 import { auditing } from './audit/audited-connection.ts';
 import { type Requested, recordRequest } from './audit/audited-requests.ts';
-import type { FindLabelled } from './http/at-label.ts';
 import type { DefaultConsistencies } from './http/consistency.ts';
 import { Console } from './console/console.ts';
 import type { ProxyToPrimary } from './admin/at-primary.ts';
@@ -34,7 +33,7 @@ import { ANSWERED_BY, checkPeer, claimsToBePeer, CLIENT, PEER_PATH } from '../pe
 import { ResponseBudget } from './hrana/response-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
 import { DEFAULT_VOLUME, parseRoute, type Route, type ServerPage } from './http/routes.ts';
-import { noteIfBug, type ServerContext } from './http/server-context.ts';
+import { type FindLabelled, noteIfBug, type ServerContext } from './http/server-context.ts';
 import { type HasVolume, needsVolumeInTarget, targetWithVolume } from './http/volume-target.ts';
 import { refuseSocket, WsServer } from './ws/server.ts';
 import type { Tls } from '../../src/adapters/tls/tls.ts';

@@ -1,7 +1,8 @@
 /** The SQL shell over a real Hrana connection to an in-memory engine, its output in strings. */
 import { HranaSqlClient } from '../../cli/client/hrana-client.ts';
 import { parseTarget } from '../../cli/client/target.ts';
-import { type Settings, Shell } from '../../cli/shell/shell.ts';
+import { Shell } from '../../cli/shell/shell.ts';
+import type { Settings } from '../../cli/shell/state.ts';
 import { PLAIN } from '../../cli/terminal/style.ts';
 
 export class ShellHarness {

@@ -1,6 +1,11 @@
 /** Detects rows that spreadsheets put around their data: units below the header, totals at the end. */
+import type { Kind } from './numbers.ts';
 import type { FileRow } from './records.ts';
-import type { FileColumn } from './survey.ts';
+
+/** The kinds of values that the survey found in a column, each with its count and its first line. */
+interface ColumnKinds {
+  readonly seen: ReadonlyMap<Kind, { readonly count: number; readonly line: number }>;
+}
 
 const TOTAL =
   /^\s*(?:(?:grand |sub-?)?totals?|totale|totaal|sum|summe|suma|somme|gesamt(?:summe)?|итого|合计|合計)\s*:?\s*$/i;
@@ -31,7 +36,7 @@ export class OddRows {
     this.#last = row;
   }
 
-  notes(columns: readonly FileColumn[]): string[] {
+  notes(columns: readonly ColumnKinds[]): string[] {
     if (this.#first === null || this.#last === null || this.#rowsBefore === 0) return [];
     const notes: string[] = [];
     if (isUnitsRow(this.#first, columns)) {
@@ -61,9 +66,9 @@ export class OddRows {
 }
 
 /** Returns true if the row holds no number and some column has only numbers below it. */
-function isUnitsRow({ values, line }: FileRow, columns: readonly FileColumn[]): boolean {
+function isUnitsRow({ values, line }: FileRow, columns: readonly ColumnKinds[]): boolean {
   const hasOnlyText = values.every((value) => value === null || !BEGINS_AS_NUMBER.test(value as string));
-  const isAboveNumbers = ({ seen }: FileColumn): boolean =>
+  const isAboveNumbers = ({ seen }: ColumnKinds): boolean =>
     seen.size > 1 && seen.get('text')?.count === 1 && seen.get('text')?.line === line;
   return hasOnlyText && columns.some(isAboveNumbers);
 }

@@ -28,7 +28,6 @@ import { placeOf, type RegisterPlace } from '../../../src/register/place.ts';
 import {
   type ClusterNode,
   type ClusterValue,
-  type NameValue,
   REGISTER_FORMAT,
   type RetentionValue,
 } from '../../../src/register/values.ts';
@@ -40,7 +39,7 @@ import { type ClusterSettings, joinCluster } from './directory-cluster.ts';
 import { ClusterIntroducer } from './directory-introducer.ts';
 import { scanRegisters } from './register-scan.ts';
 import { Registers, type StorageNodeClients } from './registers.ts';
-import { makingTooSlow, VolumeRecords } from './volume-records.ts';
+import { makingTooSlow, type NamedVolume, VolumeRecords } from './volume-records.ts';
 import { SkewedSpanRegisters } from './skewed-spans.ts';
 import { VolumeSettingsRegisters } from './volume-settings.ts';
 
@@ -48,7 +47,7 @@ const CALL_TIMEOUT_MS = 1_000;
 const VOLUME_ID_CHARS = 16;
 const NAME_PREFIX = 'name/';
 
-export type NamedVolume = NameValue & { readonly volume: VolumeId };
+export type { NamedVolume };
 
 export interface NewVolume {
   readonly pgPages?: number;

@@ -14,11 +14,12 @@ import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import { decodeName, encodeName } from '../../../src/register/codec.ts';
 import type { RegisterPlace } from '../../../src/register/place.ts';
 import { type NameValue, REGISTER_FORMAT } from '../../../src/register/values.ts';
-import type { NamedVolume } from './directory.ts';
 import { scanRegisters } from './register-scan.ts';
 import type { Registers, StorageNodeClients } from './registers.ts';
 
 const PREFIX = 'volume/';
+
+export type NamedVolume = NameValue & { readonly volume: VolumeId };
 
 export interface VolumeRecordsOptions {
   readonly registers: Registers;

@@ -5,9 +5,8 @@
 import { type Lsn, NO_LSN } from '../../../src/log/lsn.ts';
 import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
-import type { OffloadedRead, BatchSource } from '../worker-messages.ts';
-import type { Offload } from './offloading.ts';
-import type { BatchExecution } from './batch-execution.ts';
+import type { OffloadedRead, BatchSource, ReadEnded } from '../worker-messages.ts';
+import type { Output } from './output.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
 import { failure } from './sqlite/sql-errors.ts';
@@ -23,6 +22,21 @@ export interface QueuedBatch {
 export interface ReadSource {
   readonly kind: 'read';
   readonly read: OffloadedRead;
+}
+
+/** The batch that is running on a connection. */
+interface CurrentBatch {
+  readonly run: number;
+  isCancelled: boolean;
+  readonly output: Output;
+}
+
+export interface Offload {
+  /** The read point, which stays pinned until the read ends. */
+  readonly readPoint: Lsn;
+  readonly isLong: boolean;
+  /** The result, or null while the read is running. */
+  ended: Pick<ReadEnded, 'outcome' | 'tookMs'> | null;
 }
 
 /** How long a read may run here before it moves to a reader thread. This is enough for index lookups. */
@@ -55,7 +69,7 @@ export class Connection implements HandleUser {
   /** True if the connection's previous handle had session state. */
   #hadState = false;
   task: Task | null = null;
-  execution: BatchExecution | null = null;
+  execution: CurrentBatch | null = null;
   isClosing = false;
   /** Set while a transaction is open. */
   transactionSinceMs: number | null = null;

@@ -3,21 +3,12 @@
  * which stays pinned meanwhile, and sends the result to the client itself. The batch keeps its connection,
  * its transaction and its position in this thread.
  */
-import type { Lsn } from '../../../src/log/lsn.ts';
-import type { FromWorker, OffloadedRead, ReadEnded, ReadOutcome } from '../worker-messages.ts';
-import type { Connection } from './connection.ts';
+import type { FromWorker, OffloadedRead, ReadOutcome } from '../worker-messages.ts';
+import type { Connection, Offload } from './connection.ts';
 import type { LongReads } from './long-reads.ts';
 import type { Wait, Wake } from './scheduler.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
 import type { TimeSlice } from './time-slice.ts';
-
-export interface Offload {
-  /** The read point, which stays pinned until the read ends. */
-  readonly readPoint: Lsn;
-  readonly isLong: boolean;
-  /** The result, or null while the read is running. */
-  ended: Pick<ReadEnded, 'outcome' | 'tookMs'> | null;
-}
 
 export interface Offloading {
   readonly longReads: LongReads;

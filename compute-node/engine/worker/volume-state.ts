@@ -9,7 +9,7 @@ import type { PageChange } from '../../../src/log/record.ts';
 import type { SharedPages } from '../shared-pages.ts';
 import type { ThreadRole } from '../worker-messages.ts';
 import type { Host } from './vfs/host.ts';
-import type { Offload } from './offloading.ts';
+import type { Offload } from './connection.ts';
 import { PageCache } from './vfs/page-cache.ts';
 import { PageSource } from './vfs/page-source.ts';
 import { ReadSchemaVersions } from './handle/read-schema-versions.ts';

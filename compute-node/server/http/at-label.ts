@@ -7,13 +7,8 @@ import type { ClusterMember } from '../peers/member.ts';
 import { NodeGone } from '../peers/proxy-request.ts';
 import { proxySocket } from '../peers/proxy-socket.ts';
 import { NEARBY } from './routes.ts';
-import type { ServerContext } from './server-context.ts';
+import type { FindLabelled, ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
-
-/** Returns the compute nodes with a label, or null if this node has it. */
-export type FindLabelled = (
-  label: string,
-) => Promise<readonly Pick<ClusterMember, 'incarnation' | 'url'>[] | null>;
 
 /**
  * Proxies a request to a labeled node, or returns false if this node should handle it. `body` is null if it

@@ -5,7 +5,6 @@ import type { Sessions } from '../../session/sessions.ts';
 import type { ResolveVolume } from '../../session/volume-sessions.ts';
 import type { AuditLog } from '../audit/audit-log.ts';
 import type { Auth } from '../access/auth.ts';
-import type { FindLabelled } from './at-label.ts';
 import type { DefaultConsistencies } from './consistency.ts';
 import type { HttpStreams } from './streams.ts';
 import type { HranaLimits } from '../transport/limits.ts';
@@ -16,6 +15,11 @@ import type { RequestProxy } from '../peers/proxy-request.ts';
 import type { ResponseBudget } from '../hrana/response-budget.ts';
 import type { HasVolume } from './volume-target.ts';
 import type { Tls } from '../../../src/adapters/tls/tls.ts';
+
+/** Returns the compute nodes with a label, or null if this node has it. */
+export type FindLabelled = (
+  label: string,
+) => Promise<readonly Pick<ClusterMember, 'incarnation' | 'url'>[] | null>;
 
 export interface ServerContext {
   readonly sessions: Sessions;

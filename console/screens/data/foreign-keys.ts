@@ -2,7 +2,12 @@
 import { execute } from '../../api/sql.ts';
 import { text } from '../../api/value.ts';
 import type { Cell } from '../../grid/cell.ts';
-import type { Filter } from './paging.ts';
+
+interface EqualityFilter {
+  readonly column: string;
+  readonly operator: 'is';
+  readonly value: string;
+}
 
 export interface ForeignKey {
   readonly parent: string;
@@ -36,8 +41,11 @@ export async function readForeignKeys(
 }
 
 /** Returns null if a value of the key is NULL, a blob, or too long for the grid. */
-export function parentFilters({ columns }: ForeignKey, cells: readonly Cell[]): readonly Filter[] | null {
-  const filters: Filter[] = [];
+export function parentFilters(
+  { columns }: ForeignKey,
+  cells: readonly Cell[],
+): readonly EqualityFilter[] | null {
+  const filters: EqualityFilter[] = [];
   for (const { index, to } of columns) {
     const cell = cells[index];
     if (cell === undefined || !('text' in cell) || (cell.type === 'text' && cell.isCut)) return null;

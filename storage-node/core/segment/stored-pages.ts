@@ -10,9 +10,8 @@
  *    (`learnStoredPages`).
  */
 import type { PageNumber } from '../../../src/log/lsn.ts';
-import { LAST_PAGE, parsePageKey } from '../api/keys.ts';
+import { LAST_PAGE, parsePageKey, type SegmentKeys } from '../api/keys.ts';
 import { type Coroutine, readRange } from '../api/coroutine.ts';
-import type { Segment } from './segment.ts';
 
 const PAGES_PER_BLOCK = 4_096;
 const ENTRIES_PER_QUERY = 256;
@@ -99,7 +98,13 @@ export class StoredPages {
 }
 
 /** Scans the store to complete the bitmap. Concurrent rounds and copies add their own pages. */
-export function* learnStoredPages({ keys, storedPages }: Segment): Coroutine<void> {
+export function* learnStoredPages({
+  keys,
+  storedPages,
+}: {
+  readonly keys: SegmentKeys;
+  readonly storedPages: StoredPages;
+}): Coroutine<void> {
   storedPages.startLearning();
   for (let next = 0 as PageNumber; ; ) {
     const entries = yield* readRange({

@@ -24,7 +24,8 @@ import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { openRecovered } from './recovered-file.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
-import { installVfs, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
+import { installVfs, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 
 /** VACUUM INTO takes the page size from the PRAGMA and the reserved bytes from the target's name. */
 const CONVERT = `PRAGMA page_size=${PAGE_SIZE_BYTES}; VACUUM INTO 'file:converted?reserve=0'`;

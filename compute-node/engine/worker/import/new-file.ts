@@ -1,7 +1,7 @@
 /** A scratch file into which SQLite writes a new database. */
 import { ScratchFile } from '../../../../src/adapters/encryption/scratch-file.ts';
 import { TidemarkError } from '../../../../src/base/errors.ts';
-import type { PlainFile } from '../vfs/vfs.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
 
 export class NewFile implements PlainFile {
   readonly #file: ScratchFile;

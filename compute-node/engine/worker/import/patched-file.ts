@@ -7,7 +7,7 @@ import { type ScratchKey, ScratchFile } from '../../../../src/adapters/encryptio
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import { applyPatches, type Patches } from '../../database-file/patches.ts';
-import type { PlainFile } from '../vfs/vfs.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
 
 /** The limit on the patches held in memory. */
 const MAX_PATCH_BYTES = 512 * MIB;

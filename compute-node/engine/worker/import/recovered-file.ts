@@ -10,7 +10,8 @@ import { MemoryFile } from '../vfs/memory-file.ts';
 import { PatchedFile } from './patched-file.ts';
 import { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import { type Companions, type PlainFile, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
+import { type Companions, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 
 /** The size limit for a journal or write-ahead log, which is read into memory. */
 const MAX_COMPANION_BYTES = 512 * MIB;

@@ -10,7 +10,7 @@ import { putU32, u32 } from '../../database-file/sqlite-header.ts';
 import type { StandIns } from './missing-extensions.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PlainFile } from '../vfs/vfs.ts';
+import type { PlainFile } from '../vfs/plain-file.ts';
 
 const HEADER_BYTES = 100;
 const PAGE_SIZE_AT = 16;

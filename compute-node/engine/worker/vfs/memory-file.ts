@@ -5,7 +5,7 @@
 import { TidemarkError } from '../../../../src/base/errors.ts';
 import { MIB } from '../../../../src/base/limits.ts';
 import type { SqliteLibrary } from '../sqlite/sqlite-library.ts';
-import type { PlainFile } from './vfs.ts';
+import type { PlainFile } from './plain-file.ts';
 
 /** The size limit of one temporary file. What SQLite keeps in its heap falls under the heap's limit. */
 const MAX_BYTES = 512 * MIB;

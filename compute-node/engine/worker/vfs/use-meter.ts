@@ -1,5 +1,5 @@
 /** Measures the page reads and waits of one statement or script. */
-import type { ThreadUse } from '../../statement-use.ts';
+import type { ThreadUse } from '../../api.ts';
 
 /** The cumulative page counters of one connection. */
 export interface PagesTaken {

@@ -8,6 +8,7 @@
 import { isTidemarkError, TidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
 import { MemoryFile } from './memory-file.ts';
+import type { PlainFile } from './plain-file.ts';
 import type { PragmaResult } from '../sqlite/pragmas.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import type { VolumeFile } from './volume-file.ts';
@@ -40,15 +41,6 @@ export interface VfsClient {
   noteFailure(error: TidemarkError): void;
   /** Answers a PRAGMA, or returns null to let SQLite handle it. */
   pragma(name: string, argument: string | null): PragmaResult | null;
-}
-
-/** A file that is not a volume: a temporary file, or a database that is being checked for import. */
-export interface PlainFile {
-  readonly sizeBytes: number;
-  /** Fills `into`. If the file ends first, pads it with zeros and returns false. */
-  read(into: Uint8Array, offset: number): boolean;
-  write(bytes: Uint8Array, offset: number): void;
-  truncate(sizeBytes: number): void;
 }
 
 /**

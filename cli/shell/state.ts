@@ -1,0 +1,73 @@
+/** The shell's settings and options, and the part of the shell that dot-commands may use. */
+import type { SqlClient } from '../../compute-node/dump/sql-client.ts';
+import type { Target } from '../client/target.ts';
+import type { Style } from '../terminal/style.ts';
+import type { Encoding } from '../text/encodings.ts';
+import type { Mode, Write } from './render/renderer.ts';
+
+export interface Settings {
+  mode: Mode;
+  headers: boolean;
+  nullText: string | null;
+  /** The field separators of list mode and of csv mode. */
+  separator: string;
+  csvSeparator: string;
+  /** The separator that `.import` tries first, or null if the user has not set one. */
+  fileSeparator: string | null;
+  timer: boolean;
+  /** The encoding of input files, or null to detect it. */
+  encoding: Encoding | null;
+  /** Whether scripts stop at their first error. */
+  bail: boolean;
+}
+
+export const DEFAULT_SETTINGS: Readonly<Settings> = {
+  mode: 'table',
+  headers: true,
+  nullText: null,
+  separator: '|',
+  csvSeparator: ',',
+  fileSeparator: null,
+  timer: false,
+  encoding: null,
+  bail: true,
+};
+
+export interface ShellOptions {
+  readonly client: SqlClient;
+  readonly target: Target;
+  /** Connects to another volume for `.open`. */
+  readonly connect: (target: Target) => Promise<SqlClient>;
+  readonly write: Write;
+  readonly writeError: Write;
+  readonly style: Style;
+  readonly errorStyle: Style;
+  /** True if a user is typing. The shell then prints how many rows were returned or changed. */
+  readonly isInteractive: boolean;
+  /** True if results go to a terminal, where even the lossless formats escape control characters. */
+  readonly isTerminal?: boolean;
+  readonly settings?: Partial<Settings>;
+  /** The stream for progress bars, or null for none. */
+  readonly progress: {
+    readonly isTTY?: boolean;
+    readonly columns?: number;
+    write(text: string): unknown;
+  } | null;
+}
+
+/** shell.ts implements and documents these members. */
+export interface ShellState {
+  readonly client: SqlClient;
+  readonly target: Target;
+  readonly settings: Settings;
+  readonly options: ShellOptions;
+  readonly signal: AbortSignal;
+  readonly ask: ((question: string) => Promise<string | null>) | null;
+  readonly writeData: Write;
+  isQuitting: boolean;
+  isSchemaStale: boolean;
+  note(text: string): Promise<void>;
+  open(target: Target): Promise<void>;
+  readFile(path: string, encoding: Encoding | null): Promise<boolean>;
+  setSeparator(text: string): void;
+}

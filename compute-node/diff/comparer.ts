@@ -1,0 +1,20 @@
+/** Defines what merges and row restores need in order to read and compare points in time. */
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { DiffEvent } from './diff.ts';
+import type { EngineSide } from './engine-side.ts';
+import type { Lineage } from './lineage.ts';
+
+export interface Comparer {
+  readonly context: TimelineContext;
+  /** Resolves VOLUME or VOLUME@WHEN. */
+  resolve(text: string): Promise<ResolvedPoint>;
+  /** Yields the changes that turn `left` into `right`, in one table or, if `table` is null, in all. */
+  comparePoints(
+    lineage: Lineage,
+    left: ResolvedPoint,
+    right: ResolvedPoint,
+    table: string | null,
+  ): AsyncGenerator<DiffEvent>;
+  openSide(point: ResolvedPoint): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }>;
+}
