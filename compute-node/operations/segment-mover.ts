@@ -13,6 +13,7 @@ import type { RegisterPlace } from '../../src/register/place.ts';
 import type { PgConfig } from '../../src/register/values.ts';
 import type { MemberChange } from '../log/volume-log.ts';
 import { pause } from '../cluster/io/pause.ts';
+import { retryUntilDeadline } from '../cluster/io/retry.ts';
 
 /** Reads and changes one volume's membership, locally or through its primary. */
 export interface MembersAccess {
@@ -197,16 +198,9 @@ async function request<T>(
   volume: string,
   question: (access: MembersAccess) => Promise<T>,
 ): Promise<T> {
-  const { clock, timers } = options;
-  const untilMs = clock.now().monotonicMs + ACCESS_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await question(await options.access(volume));
-    } catch (error) {
-      if (!isTransient(error) || options.isAbandoned() || clock.now().monotonicMs >= untilMs) throw error;
-      await pause(timers, 5 * POLL_PAUSE_MS);
-    }
-  }
+  const shouldRetry = (error: unknown): boolean => isTransient(error) && !options.isAbandoned();
+  const policy = { timeoutMs: ACCESS_TIMEOUT_MS, pauseMs: 5 * POLL_PAUSE_MS, shouldRetry };
+  return retryUntilDeadline(options, policy, async () => question(await options.access(volume)));
 }
 
 function isTransient(error: unknown): boolean {

@@ -1,8 +1,10 @@
 /** Proxies admin requests that only a volume's primary can handle to that primary. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { nodeClock } from '../../../src/adapters/clock.ts';
+import { nodeTimers } from '../../../src/adapters/timers.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
+import { retryUntilDeadline } from '../../cluster/io/retry.ts';
 import { MOVED } from '../../cluster/io/retry-while-moving.ts';
 import type { JsonObject } from '../hrana/json-read.ts';
 import type { ClusterMember } from '../peers/member.ts';
@@ -30,37 +32,31 @@ const RETRY_MS = 100;
  * `work` reads it itself. Work that meets a failover before it has responded is retried. Rejects as `work`
  * does, but with VOLUME_HELD only if the request cannot be proxied.
  */
-export async function atPrimary(
+export function atPrimary(
   { request, response, proxy }: AdminExchange,
   body: JsonObject | null,
   work: () => Promise<void>,
 ): Promise<void> {
-  const untilMs = performance.now() + PRIMARY_TIMEOUT_MS;
-  for (;;) {
+  const mayRepeat = (error: unknown): boolean =>
+    isTidemarkError(error) &&
+    MOVED.includes(error.code) &&
+    !response.headersSent &&
+    (body !== null || !request.readableDidRead) &&
+    (proxy !== null || !(error instanceof VolumeHeld));
+  const policy = { timeoutMs: PRIMARY_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry: mayRepeat };
+  return retryUntilDeadline({ clock: nodeClock, timers: nodeTimers }, policy, async () => {
     try {
-      return await work();
+      await work();
     } catch (error) {
-      const hasMoved = isTidemarkError(error) && MOVED.includes(error.code);
-      if (!hasMoved || response.headersSent || (body === null && request.readableDidRead)) throw error;
-      if (!(error instanceof VolumeHeld)) {
-        if (performance.now() >= untilMs) throw error;
-        await sleep(RETRY_MS);
-        continue;
-      }
-      if (proxy === null) throw error;
+      if (!(error instanceof VolumeHeld) || proxy === null || !mayRepeat(error)) throw error;
       const { computeId: incarnation, url } = error.holder;
-      try {
-        return await proxy({ incarnation, url }, bytesOf(request, body));
-      } catch (failure) {
+      await proxy({ incarnation, url }, bytesOf(request, body)).catch((failure: unknown) => {
         if (!(failure instanceof NodeGone)) throw failure;
-        if (failure.mayHaveBegun) throw wentAway(failure, request);
-        // Storage nodes report a dead primary as alive until its last heartbeat has aged.
-        const isSpent = body === null && request.readableDidRead;
-        if (isSpent || performance.now() >= untilMs) throw error;
-        await sleep(RETRY_MS);
-      }
+        // Storage nodes report a dead primary as alive until its last heartbeat has aged, so retry.
+        throw failure.mayHaveBegun ? wentAway(failure, request) : error;
+      });
     }
-  }
+  });
 }
 
 function bytesOf({ method }: IncomingMessage, body: JsonObject | null): Uint8Array | null {

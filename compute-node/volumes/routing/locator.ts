@@ -7,6 +7,7 @@ import { isTidemarkError, type TidemarkError } from '../../../src/base/errors.ts
 import type { Clock, Timers } from '../../../src/env/env.ts';
 import { VolumeHeld } from '../../cluster/io/primary-survey.ts';
 import { pause } from '../../cluster/io/pause.ts';
+import { retryUntilDeadline } from '../../cluster/io/retry.ts';
 import type { EngineConnection } from '../../engine/api.ts';
 import type { PeerLinks } from '../../peers/links.ts';
 import type { Peer } from '../../peers/messages.ts';
@@ -52,17 +53,9 @@ export class VolumeLocator {
    * Connects to the primary, waiting through a failover. Rejects with VOLUME_NOT_FOUND, NO_QUORUM or any
    * other error from opening a volume.
    */
-  async connect(name: string, role: Role): Promise<PrimaryConnection> {
-    const { clock, timers } = this.#options;
-    const untilMs = clock.now().monotonicMs + PRIMARY_TIMEOUT_MS;
-    for (;;) {
-      try {
-        return await this.#tryConnect(name, role);
-      } catch (error) {
-        if (!isPassing(error) || clock.now().monotonicMs >= untilMs) throw error;
-        await pause(timers, RETRY_MS);
-      }
-    }
+  connect(name: string, role: Role): Promise<PrimaryConnection> {
+    const policy = { timeoutMs: PRIMARY_TIMEOUT_MS, pauseMs: RETRY_MS, shouldRetry: isPassing };
+    return retryUntilDeadline(this.#options, policy, () => this.#tryConnect(name, role));
   }
 
   /** Replaces the cached primary with `next`, or forgets it if the new primary is unknown (null). */
