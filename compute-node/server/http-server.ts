@@ -10,7 +10,7 @@ import { reportError, SessionError } from '../session/errors.ts';
 import type { Sessions } from '../session/sessions.ts';
 import type { ResolveVolume } from '../session/volume-sessions.ts';
 import { Auth } from './access/auth.ts';
-import { type AccessClient, ANYBODY, type Caller, decodeClient } from './access/caller.ts';
+import { type AccessClient, ANYBODY, type Caller } from './access/caller.ts';
 import { requireCluster } from './access/require.ts';
 import type { AuditLog } from './audit/audit-log.ts';
 import type { Tokens } from './access/tokens.ts';
@@ -27,9 +27,10 @@ import { HttpStreams } from './http/streams.ts';
 import type { HranaLimits } from './transport/limits.ts';
 import type { Logger } from '../../src/adapters/logger.ts';
 import { Origins } from './access/origins.ts';
+import { authenticatePeer } from './peers/authenticate.ts';
 import { type ClusterMember, loneMember } from './peers/member.ts';
 import { RequestProxy, type Watch } from './peers/proxy-request.ts';
-import { ANSWERED_BY, checkPeer, claimsToBePeer, CLIENT, PEER_PATH } from '../peers/peer-key.ts';
+import { claimsToBePeer, PEER_PATH } from '../peers/peer-key.ts';
 import { ResponseBudget } from './hrana/response-budget.ts';
 import { normalizeTarget } from './transport/request-target.ts';
 import { DEFAULT_VOLUME, parseRoute, type Route, type ServerPage } from './http/routes.ts';
@@ -287,7 +288,9 @@ class RunningServer implements HttpServer {
       response.setHeader('connection', 'close');
       throw closing();
     }
-    const peer = claimsToBePeer(request.headers) ? await this.#peerOf(request, response) : null;
+    const peer = claimsToBePeer(request.headers)
+      ? authenticatePeer(await this.#member(), request, response)
+      : null;
     if (route.kind === 'admin') {
       requested.isAdmin = true;
       if (peer === null) this.#context.origins.checkAdminRequest(request);
@@ -337,16 +340,6 @@ class RunningServer implements HttpServer {
       else response.once('close', stopWatching);
     }
     return { ...client, from: socket.remoteAddress ?? null, isProxied: false };
-  }
-
-  /** Verifies a request from a compute node. Returns the client that it authenticated, or the node itself. */
-  async #peerOf({ headers }: IncomingMessage, response: ServerResponse): Promise<Caller> {
-    const { incarnation, secret } = await this.#member();
-    checkPeer(headers, secret, incarnation);
-    response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
-    const client = headers[CLIENT];
-    if (client === undefined) return { ...ANYBODY, name: 'a compute node', from: null, isProxied: true };
-    return { ...decodeClient(String(client)), isProxied: true };
   }
 
   async #page(page: ServerPage, request: IncomingMessage, response: ServerResponse): Promise<void> {

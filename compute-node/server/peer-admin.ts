@@ -6,11 +6,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { noteRequestBug } from '../../src/adapters/request-bugs.ts';
 import type { ComputeNode } from '../node.ts';
-import { ANSWERED_BY, CLIENT, checkPeer } from '../peers/peer-key.ts';
 import { isExpected } from '../session/errors.ts';
-import { ANYBODY, decodeClient } from './access/caller.ts';
 import { adminHandler } from './admin/handler.ts';
 import type { Identity } from './admin/route.ts';
+import { authenticatePeer } from './peers/authenticate.ts';
 import { replyError } from './transport/http-reply.ts';
 
 export async function servePeerAdmin(
@@ -21,10 +20,7 @@ export async function servePeerAdmin(
 ): Promise<void> {
   const { incarnation, secret, logger } = node.linkAcceptor;
   try {
-    checkPeer(request.headers, await secret(), incarnation);
-    response.setHeader(ANSWERED_BY, encodeURIComponent(incarnation));
-    const reported = request.headers[CLIENT];
-    const client = reported === undefined ? ANYBODY : decodeClient(String(reported));
+    const client = authenticatePeer({ incarnation, secret: await secret() }, request, response);
     await adminHandler(node, identity)(request, response, null, client);
   } catch (error) {
     if (!isExpected(error) && !response.destroyed)
