@@ -14,6 +14,8 @@ import { acceptTls } from '../../src/adapters/tls/accept.ts';
 
 const LOOPBACK = '127.0.0.1';
 const CONNECT_TIMEOUT_MS = 1_000;
+/** This is the default of Node.js, which `requestTimeout: 0` would otherwise turn off too. */
+const HEADERS_TIMEOUT_MS = 60_000;
 
 type ServeAdmin = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 
@@ -34,15 +36,18 @@ export async function listenForPeers(towards: string, tls: Tls | null): Promise<
   let linkAcceptor: LinkAcceptor | null = null;
   let serveAdmin: ServeAdmin | undefined;
   // A forwarded import may take longer than Node.js allows a request by default.
-  const server = createServer({ requestTimeout: 0 }, (request, response) => {
-    // Another node's kept-alive connection must not keep the program running.
-    rest(request.socket);
-    response.on('error', () => response.destroy());
-    const isAdmin = request.url?.startsWith('/-/') === true && claimsToBePeer(request.headers);
-    if (serveAdmin === undefined || !isAdmin || transportRefusal(request, tls) !== null)
-      response.writeHead(404).end();
-    else serveAdmin(request, response).catch(() => response.destroy());
-  });
+  const server = createServer(
+    { requestTimeout: 0, headersTimeout: HEADERS_TIMEOUT_MS },
+    (request, response) => {
+      // Another node's kept-alive connection must not keep the program running.
+      rest(request.socket);
+      response.on('error', () => response.destroy());
+      const isAdmin = request.url?.startsWith('/-/') === true && claimsToBePeer(request.headers);
+      if (serveAdmin === undefined || !isAdmin || transportRefusal(request, tls) !== null)
+        response.writeHead(404).end();
+      else serveAdmin(request, response).catch(() => response.destroy());
+    },
+  );
   server.on('upgrade', (request, socket, head) => {
     socket.on('error', () => undefined);
     const refusal = transportRefusal(request, tls);
