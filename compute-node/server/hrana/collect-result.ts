@@ -8,14 +8,7 @@ import { NOTHING_DONE, type BatchEvent, SqlFailure, type StepEnd } from '../../e
 import { outcomeUnknown } from '../../engine/outcome.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
 import type { Part, ResultEncoding, ResultWriter } from './encoding.ts';
-import type { ResponseAccount } from './response-budget.ts';
-
-export interface CollectOptions {
-  readonly account: ResponseAccount;
-  readonly maxBytes: number;
-  /** Stops the batch when its result is too large. */
-  readonly stop: () => void;
-}
+import { type CollectOptions, ResultLimit } from './result-limit.ts';
 
 /**
  * Returns the error for a batch that was stopped for `reason` (null if it was not stopped). An unknown
@@ -28,7 +21,7 @@ export function failureOf(reason: SessionError | null, error: unknown): unknown 
 
 export class ResultCollector<T extends Part> {
   readonly #encoding: ResultEncoding<T>;
-  readonly #options: CollectOptions;
+  readonly #limit: ResultLimit;
   /** Indexed by step, with holes for steps that were skipped or not reached. */
   readonly #results: T[] = [];
   readonly #errors: T[] = [];
@@ -36,17 +29,15 @@ export class ResultCollector<T extends Part> {
   #result: ResultWriter<T> | null = null;
   #doneBytes = 0;
   #firstFailure: SqlFailure | null = null;
-  #refusal: SessionError | null = null;
-  #hasWritten = false;
 
   constructor(encoding: ResultEncoding<T>, options: CollectOptions) {
     this.#encoding = encoding;
-    this.#options = options;
+    this.#limit = new ResultLimit(options, tooLarge);
   }
 
   /** Set when the result was too large. */
   get refusal(): SessionError | null {
-    return this.#refusal;
+    return this.#limit.refusal;
   }
 
   readonly onEvent = (event: BatchEvent): void => {
@@ -55,10 +46,10 @@ export class ResultCollector<T extends Part> {
         this.#result = this.#encoding.result(event.columns);
         break;
       case 'rows':
-        if (this.#refusal === null) this.#takeRows(event.rows);
+        if (this.#limit.refusal === null) this.#takeRows(event.rows);
         break;
       case 'step-end':
-        this.#hasWritten ||= event.rowsWritten > 0;
+        this.#limit.onStepEnd(event);
         this.#keep(this.#results, event.step, this.#end(event));
         break;
       case 'step-error':
@@ -76,33 +67,20 @@ export class ResultCollector<T extends Part> {
     this.#result = null;
     this.#doneBytes = 0;
     this.#firstFailure = null;
-    this.#hasWritten = false;
+    this.#limit.onRestart();
   };
 
   /** Returns the result of a single-step batch. `isAutocommit` is the connection's state after the batch. */
   stmtResult(isAutocommit: boolean): T {
-    this.#throwRefusal(isAutocommit);
+    this.#limit.throwIfRefused(isAutocommit);
     if (this.#firstFailure !== null) throw this.#firstFailure;
     return this.#results[0] ?? this.#end(NOTHING_DONE);
   }
 
   /** Returns the result of a batch of `stepCount` steps. */
   batchResult(stepCount: number, isAutocommit: boolean): T {
-    this.#throwRefusal(isAutocommit);
+    this.#limit.throwIfRefused(isAutocommit);
     return this.#encoding.batch(this.#results, this.#errors, stepCount);
-  }
-
-  /** Throws if the result was too large. The batch may have finished before it could be stopped. */
-  #throwRefusal(isAutocommit: boolean): void {
-    const refusal = this.#refusal;
-    if (refusal === null) return;
-    if (!this.#hasWritten) throw refusal;
-    if (isAutocommit) throw outcomeUnknown(refusal);
-    throw new SessionError(
-      'RESPONSE_TOO_LARGE',
-      `${refusal.message}; the write is part of the open transaction`,
-      'do not retry the statement: continue without its result, or roll back',
-    );
   }
 
   #takeRows(rows: Extract<BatchEvent, { kind: 'rows' }>['rows']): void {
@@ -123,17 +101,18 @@ export class ResultCollector<T extends Part> {
   }
 
   #checkSize(bytes: number): void {
-    const { account, maxBytes, stop } = this.#options;
-    if (this.#refusal !== null || (bytes <= maxBytes && account.grow(bytes))) return;
-    this.#refusal = new SessionError(
-      'RESPONSE_TOO_LARGE',
-      bytes > maxBytes
-        ? `the result is larger than ${maxBytes} bytes, the limit of one response`
-        : 'this compute node has reached its memory limit for buffered results',
-      'read the result through a cursor, or in parts with LIMIT; if the statement writes in a transaction, send ROLLBACK and retry the transaction',
-    );
+    if (!this.#limit.refusesAt(bytes)) return;
     this.#result = null;
     this.#results.length = 0;
-    stop();
   }
+}
+
+function tooLarge(bytes: number, maxBytes: number): SessionError {
+  return new SessionError(
+    'RESPONSE_TOO_LARGE',
+    bytes > maxBytes
+      ? `the result is larger than ${maxBytes} bytes, the limit of one response`
+      : 'this compute node has reached its memory limit for buffered results',
+    'read the result through a cursor, or in parts with LIMIT; if the statement writes in a transaction, send ROLLBACK and retry the transaction',
+  );
 }

@@ -3,10 +3,8 @@
  * {columns, rows}} | {"error"} | null]`. Statements run one after another until one fails; values are plain
  * JSON, blobs `{"base64"}`.
  */
-import { TidemarkError } from '../../../src/base/errors.ts';
 import type { BatchEvent, SqlValue, Statement, Step, StepEnd } from '../../engine/api.ts';
 import { reportSqlError, SessionError } from '../../session/errors.ts';
-import type { CollectOptions } from './collect-result.ts';
 import { beyondFloats, decodeBlob, int64 } from './decode-value.ts';
 import { encodeError } from './encode-result.ts';
 import { encodeBase64, encodeFloat } from './encode-value.ts';
@@ -14,6 +12,7 @@ import { JsonNumber } from './exact-json.ts';
 import { asArray, asObject, asText } from './json-read.ts';
 import { joined, type Text, TextWriter, text } from './long-text.ts';
 import { MalformedError } from './protocol-error.ts';
+import { type CollectOptions, ResultLimit } from './result-limit.ts';
 
 /** `json` may come from `parseExactJson` or from an ordinary JSON parser. */
 export function decodeLegacyStatements(json: unknown): readonly Statement[] {
@@ -96,20 +95,18 @@ export function legacySteps(statements: readonly Statement[]): readonly Step[] {
 }
 
 export class LegacyCollector {
-  readonly #options: CollectOptions;
+  readonly #limit: ResultLimit;
   readonly #texts: Text[] = [];
   #columns = '';
   #rows = new TextWriter();
   #bytes = 0;
-  #refusal: SessionError | null = null;
-  #hasWritten = false;
 
   constructor(options: CollectOptions) {
-    this.#options = options;
+    this.#limit = new ResultLimit(options, tooLarge);
   }
 
   get refusal(): SessionError | null {
-    return this.#refusal;
+    return this.#limit.refusal;
   }
 
   readonly onEvent = (event: BatchEvent): void => {
@@ -122,7 +119,7 @@ export class LegacyCollector {
         for (const row of event.rows) this.#takeRow(row);
         break;
       case 'step-end':
-        this.#hasWritten ||= event.rowsWritten > 0;
+        this.#limit.onStepEnd(event);
         this.#texts[event.step] =
           text`{"results":{"columns":[${this.#columns}],"rows":[${this.#rows.take()}],${statisticsOf(event)}}}`;
         break;
@@ -137,32 +134,31 @@ export class LegacyCollector {
   readonly onRestart = (): void => {
     this.#texts.length = 0;
     this.#bytes = 0;
-    this.#hasWritten = false;
+    this.#limit.onRestart();
   };
 
   body(count: number): Text {
-    // The statements may have finished, and committed, before they could be stopped.
-    if (this.#refusal !== null && this.#hasWritten)
-      throw new TidemarkError('OUTCOME_UNKNOWN', this.#refusal.message);
-    if (this.#refusal !== null) throw this.#refusal;
+    // This interface never leaves a transaction open.
+    this.#limit.throwIfRefused(true);
     const texts = Array.from({ length: count }, (_, i) => this.#texts[i] ?? 'null');
     return text`[${joined(texts, ',')}]`;
   }
 
   #takeRow(row: readonly SqlValue[]): void {
-    if (this.#refusal !== null) return;
+    if (this.#limit.refusal !== null) return;
     const values = `[${row.map(legacyJson).join(',')}]`;
     this.#rows.add(this.#rows.length === 0 ? values : `,${values}`);
     this.#bytes += values.length;
-    const { account, maxBytes, stop } = this.#options;
-    if (this.#bytes <= maxBytes && account.grow(this.#bytes)) return;
-    this.#refusal = new SessionError(
-      'RESPONSE_TOO_LARGE',
-      `the results are larger than this compute node can buffer (${maxBytes} bytes for one response)`,
-      'read them in parts with LIMIT, or through /v3/cursor',
-    );
-    stop();
+    this.#limit.refusesAt(this.#bytes);
   }
+}
+
+function tooLarge(_bytes: number, maxBytes: number): SessionError {
+  return new SessionError(
+    'RESPONSE_TOO_LARGE',
+    `the results are larger than this compute node can buffer (${maxBytes} bytes for one response)`,
+    'read them in parts with LIMIT, or through /v3/cursor',
+  );
 }
 
 function statisticsOf({ rowsRead, rowsWritten, durationMs }: StepEnd): string {
