@@ -3,9 +3,10 @@
  * page's policy had to stop, is a fault: `faults` has them.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { accessSync, constants, readdirSync, readFileSync } from 'node:fs';
+import { accessSync, constants } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core';
+import { storagePid } from '../support/storage-process.ts';
 
 export const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 
@@ -110,20 +111,6 @@ function ready(child: ChildProcess): Promise<string> {
     });
     child.once('exit', () => fail(new Error(`the cluster did not start:\n${output}`)));
   });
-}
-
-/** Of the process that `up` started for that node. */
-function storagePid(nodeId: string, parent: number): number {
-  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
-    try {
-      const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
-      const isOurs = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ')[1] === `${parent}`;
-      if (isOurs && args.includes('storage-node') && args.includes(`--node-id=${nodeId}`)) return Number(pid);
-    } catch {
-      // It has just ended.
-    }
-  }
-  throw new Error(`no process keeps ${nodeId}`);
 }
 
 let browser: Browser | null = null;

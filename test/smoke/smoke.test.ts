@@ -1,13 +1,14 @@
 /** The main job on the cluster that `npm start` runs. CI runs this file on every supported version of Node.js. */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { mainJobTests } from '../support/main-job.ts';
 import { MAIN } from '../support/real-cluster.ts';
+import { storagePid } from '../support/storage-process.ts';
 
 describe(`the main job on Node.js ${process.versions.node}`, () => {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-smoke-'));
@@ -39,7 +40,7 @@ describe(`the main job on Node.js ${process.versions.node}`, () => {
     addresses,
     backupUrl,
     setZoneReachable: async (isReachable) => {
-      process.kill(zoneProcessOf(up.pid as number), isReachable ? 'SIGCONT' : 'SIGSTOP');
+      process.kill(storagePid('az1-a', up.pid as number), isReachable ? 'SIGCONT' : 'SIGSTOP');
     },
   }));
 
@@ -50,12 +51,3 @@ describe(`the main job on Node.js ${process.versions.node}`, () => {
     expect(output).not.toMatch(/restart|again/i);
   });
 });
-
-/** Finds the child process that runs the storage nodes of the first zone. A minimal Linux has no `ps`. */
-function zoneProcessOf(parent: number): number {
-  const children = `/proc/${parent}/task/${parent}/children`;
-  if (!existsSync(children))
-    return Number(execFileSync('pgrep', ['-P', String(parent), '-f', 'node-id=az1']));
-  const pids = readFileSync(children, 'utf8').trim().split(' ');
-  return Number(pids.find((pid) => readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('node-id=az1')));
-}
