@@ -14,7 +14,7 @@ const PROPERTIES = readdirSync(join(import.meta.dirname, 'test'), { recursive: t
   .map((path) => `test/${path}`)
   .filter((path) => /^test.(unit|contract).*\.test\.ts$/.test(path))
   .filter((path) =>
-    /fast-check|scaledRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
+    /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
   );
 
 let groupOrder = 0;
