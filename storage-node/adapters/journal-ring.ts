@@ -38,10 +38,6 @@ export class RingSpace {
     return this.#liveSectors;
   }
 
-  get oldestSequence(): number | null {
-    return this.#live[this.#first]?.sequence ?? null;
-  }
-
   /** Allocates a live entry and returns its first sector, or null if a live entry is in the way. */
   place(sequence: number, sectors: number): number | null {
     assert(

@@ -166,10 +166,6 @@ export class CoroutineRunner {
     this.#emit = emit;
   }
 
-  get waitingCount(): number {
-    return this.#waiting.size;
-  }
-
   run(coroutine: Coroutine<void>): void {
     this.#advance({ coroutine }, coroutine.next());
   }

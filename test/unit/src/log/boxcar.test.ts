@@ -1,16 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import {
-  chainsOf,
-  concatBoxcars,
-  firstRecord,
-  followsOn,
-  lastRecord,
-  sliceBoxcar,
-  splitBoxcar,
-} from '../../../../src/log/boxcar.ts';
+import { chainsOf, firstRecord, lastRecord } from '../../../../src/log/boxcar.ts';
 import { recordSizeBytes } from '../../../../src/log/codec.ts';
 import { type VolumeId, toLsn, toPgIndex } from '../../../../src/log/lsn.ts';
+import { concatBoxcars, followsOn, sliceBoxcar, splitBoxcar } from '../../../support/boxcars.ts';
 import { boxcars } from './fixtures.ts';
 
 describe('boxcars', () => {
