@@ -10,7 +10,7 @@ import type { CliContext } from './terminal/context.ts';
 import { EXIT_FAILURE, EXIT_OK, EXIT_USAGE, errorBody, errorText } from './terminal/exit.ts';
 import { styleFor } from './terminal/style.ts';
 import { checkArguments } from './text/arguments.ts';
-import { printable, printableJson } from './terminal/width.ts';
+import { prepareDisplayWidth, printable, printableJson } from './terminal/width.ts';
 
 interface CommandModule {
   readonly names: readonly string[];
@@ -92,6 +92,7 @@ const [, , word] = process.argv;
 const wanted = COMMANDS.filter(({ names }) => names.some((name) => name === word));
 for (const { load } of wanted.length > 0 ? wanted : COMMANDS) (await load())(program, context);
 overrideExits(program);
+await prepareDisplayWidth();
 
 // A closed pipe (`| head`) is not a failure, but it must not hide one or interrupt important work.
 for (const stream of [process.stdout, process.stderr]) {

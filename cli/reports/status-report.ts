@@ -239,22 +239,13 @@ export function tableText(
   style: Style,
 ): string {
   const widths = head.map((name, i) =>
-    Math.max(name.length, ...rows.map((row) => displayWidth(plain(row[i] ?? '')))),
+    Math.max(name.length, ...rows.map((row) => displayWidth(row[i] ?? ''))),
   );
   const line = (cells: readonly string[]): string =>
     `  ${cells
-      .map((cell, i) => {
-        const invisible = cell.length - plain(cell).length;
-        const width = widths[i]! + invisible;
-        return alignRight.has(i) ? padStart(cell, width) : padEnd(cell, width);
-      })
+      .map((cell, i) => (alignRight.has(i) ? padStart : padEnd)(cell, widths[i]!))
       .join('  ')}`.trimEnd();
   return `${style.dim(line(head))}\n${rows.map((row) => `${line(row)}\n`).join('')}`;
-}
-
-function plain(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: colour sequences begin with ESC
-  return text.replace(/\u001b\[\d+m/g, '');
 }
 
 function compare(a: string, b: string): number {

@@ -2,71 +2,35 @@
  * Measures text in terminal columns: East Asian wide characters and emoji take two, and combining and format
  * characters take none. It also escapes control characters, so that data cannot control the terminal.
  */
+import { createRequire } from 'node:module';
 
-/** The sorted ranges that Unicode's EastAsianWidth.txt marks W or F, coarsened to blocks. */
-const WIDE: readonly (readonly [number, number])[] = [
-  [0x1100, 0x115f],
-  [0x231a, 0x231b],
-  [0x2329, 0x232a],
-  [0x23e9, 0x23ec],
-  [0x23f0, 0x23f0],
-  [0x23f3, 0x23f3],
-  [0x2e80, 0x303e],
-  [0x3041, 0x33ff],
-  [0x3400, 0x4dbf],
-  [0x4e00, 0x9fff],
-  [0xa000, 0xa4cf],
-  [0xa960, 0xa97c],
-  [0xac00, 0xd7a3],
-  [0xf900, 0xfaff],
-  [0xfe10, 0xfe19],
-  [0xfe30, 0xfe6f],
-  [0xff00, 0xff60],
-  [0xffe0, 0xffe6],
-  [0x16fe0, 0x18aff],
-  [0x1b000, 0x1b2fb],
-  [0x1f1e6, 0x1f1ff],
-  [0x20000, 0x3fffd],
-];
+type StringWidth = typeof import('string-width');
 
-const ZERO = /^[\p{Mn}\p{Me}\p{Cf}]$/u;
-const EMOJI = /\p{Emoji_Presentation}/u;
-const SIMPLE = /^[\x20-\x7e]*$/;
+/** Loading string-width takes tens of milliseconds, so it is deferred until a text needs it. */
+let library: StringWidth | null = null;
+
+/** Loads the library now if Node.js cannot require an ES module later, as in 21 and in 22 before 22.12. */
+export async function prepareDisplayWidth(): Promise<void> {
+  if (!process.features.require_module) library = await import('string-width');
+}
+
 /**
- * Matches Latin, Greek, Cyrillic and similar text, which has one column per code unit and no combining marks.
+ * Matches text with one column per code unit: ASCII, other Latin, Greek and Cyrillic text without combining
+ * marks, common punctuation, currency signs and box drawing.
  */
-const NARROW = /^[\x20-\x7e\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482\u048a-\u0590]*$/;
+const NARROW =
+  /^[\x20-\x7e\u00a0-\u00ac\u00ae-\u02ff\u0370-\u0482\u048a-\u0590\u2010-\u2027\u20a0-\u20bf\u2500-\u257f]*$/;
 
-/** The segmenter is created lazily, because its tables take longer to load than the rest of this module. */
-let graphemes: Intl.Segmenter | null = null;
+// biome-ignore lint/suspicious/noControlCharactersInRegex: colour sequences begin with ESC
+const COLOURS = /\u001b\[\d+m/g;
 
+/** Returns the number of columns that `text` takes. Colour sequences take none. */
 export function displayWidth(text: string): number {
-  if (SIMPLE.test(text) || NARROW.test(text)) return text.length;
-  let width = 0;
-  graphemes ??= new Intl.Segmenter(undefined, { granularity: 'grapheme' });
-  for (const { segment } of graphemes.segment(text)) width += graphemeWidth(segment);
-  return width;
-}
-
-function graphemeWidth(segment: string): number {
-  // U+FE0F asks for the emoji form of a character that has both.
-  if (EMOJI.test(segment) || segment.includes('\ufe0f')) return 2;
-  let width = 0;
-  for (const char of segment) {
-    const code = char.codePointAt(0)!;
-    if (ZERO.test(char)) continue;
-    width = Math.max(width, isWide(code) ? 2 : 1);
-  }
-  return width;
-}
-
-function isWide(code: number): boolean {
-  if (code < 0x1100) return false;
-  for (const [first, last] of WIDE) {
-    if (code < first) return false;
-    if (code <= last) return true;
-  }
-  return false;
+  if (NARROW.test(text)) return text.length;
+  const plain = text.replace(COLOURS, '');
+  if (NARROW.test(plain)) return plain.length;
+  library ??= createRequire(import.meta.url)('string-width') as StringWidth;
+  return library.default(plain);
 }
 
 export function padEnd(text: string, width: number): string {

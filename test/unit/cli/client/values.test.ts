@@ -105,6 +105,10 @@ describe('cells', () => {
     ['한국', 4],
     ['ｆｕｌｌ', 8],
     ['❤️', 2],
+    ['ｶﾞ', 2],
+    ['└─ €5…', 6],
+    ['\u001b[32mup\u001b[39m', 2],
+    ['\u001b[32m中\u001b[39m', 2],
   ])('%s is %d columns wide', (text, width) => {
     expect(displayWidth(text)).toBe(width);
     expect(padEnd(text, 10)).toBe(text + ' '.repeat(10 - width));
