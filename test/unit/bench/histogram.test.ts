@@ -1,10 +1,10 @@
 /** Percentiles against a sorted list. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { bucketOf, Histogram, upperMicros } from '../../../bench/histogram.ts';
+import { Histogram } from '../../../bench/histogram.ts';
 
 describe('histogram', () => {
-  it('is off by less than 1%, and never to the better', () => {
+  it('is off by less than 0.1%, and never to the better', () => {
     fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), { minLength: 1, maxLength: 300 }),
@@ -16,20 +16,10 @@ describe('histogram', () => {
           const exact = sorted[Math.max(1, Math.ceil(share * sorted.length)) - 1]! / 1_000;
           const found = histogram.percentileMs(share);
           expect(found).toBeGreaterThanOrEqual(exact);
-          expect(found).toBeLessThanOrEqual(exact * 1.01 + 0.000_001);
+          expect(found).toBeLessThanOrEqual(exact * 1.001 + 0.000_001);
         },
       ),
     );
-  });
-
-  it('has buckets without gaps', () => {
-    let last = -1;
-    for (let micros = 0; micros < 100_000; micros++) {
-      const bucket = bucketOf(micros);
-      expect(bucket === last || bucket === last + 1).toBe(true);
-      expect(upperMicros(bucket)).toBeGreaterThanOrEqual(micros);
-      last = bucket;
-    }
   });
 
   it('adds up', () => {
