@@ -8,10 +8,9 @@ import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { createClient } from '@libsql/client';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { mainJobTests } from '../support/main-job.ts';
 
 const exec = promisify(execFile);
@@ -87,18 +86,8 @@ async function copiesOfMain() {
   return held?.status?.nodes ?? [];
 }
 
-async function until(what: string, condition: () => Promise<boolean>, timeoutMs = 90_000): Promise<void> {
-  const end = Date.now() + timeoutMs;
-  let last: unknown;
-  while (Date.now() < end) {
-    try {
-      if (await condition()) return;
-    } catch (error) {
-      last = error;
-    }
-    await sleep(500);
-  }
-  throw new Error(`not within ${timeoutMs} ms: ${what}`, { cause: last });
+function until(what: string, condition: () => Promise<boolean>, timeout = 90_000): Promise<void> {
+  return vi.waitFor(async () => expect(await condition(), what).toBe(true), { timeout, interval: 500 });
 }
 
 const ready = (): Promise<void> =>

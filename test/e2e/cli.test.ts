@@ -9,6 +9,7 @@ import { join, resolve } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { hasStockSqlite, stockQuery } from '../support/stock-sqlite.ts';
+import { until } from '../support/until.ts';
 
 const MAIN = resolve(import.meta.dirname, '../../dist/cli/main.js');
 const SLOW_MS = 90_000;
@@ -50,14 +51,6 @@ async function run(args: readonly string[], input = '', env: Record<string, stri
   child.stdin!.on('error', () => undefined);
   child.stdin!.end(input);
   return finished(child);
-}
-
-async function until(holds: () => boolean, what: string): Promise<void> {
-  for (let i = 0; i < 600; i++) {
-    if (holds()) return;
-    await new Promise((done) => setTimeout(done, 50));
-  }
-  throw new Error(`never: ${what}`);
 }
 
 /** The process that was started with these arguments. */

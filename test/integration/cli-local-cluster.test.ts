@@ -9,6 +9,7 @@ import { Keeper } from '../../client/local-cluster/keeper.ts';
 import { nodeNames, prepareLayout } from '../../client/local-cluster/layout.ts';
 import { lockDirectory } from '../../client/local-cluster/lock.ts';
 import { freePorts } from '../../client/local-cluster/ports.ts';
+import { until } from '../support/until.ts';
 
 const FAKE = resolve(import.meta.dirname, '../support/fake-tidemark.mjs');
 let folder: string;
@@ -58,14 +59,6 @@ const isAlive = (pid: number | undefined): boolean => {
     return false;
   }
 };
-async function until(holds: () => boolean, what: string): Promise<void> {
-  for (let i = 0; i < 200; i++) {
-    if (holds()) return;
-    await new Promise((done) => setTimeout(done, 50));
-  }
-  throw new Error(`never: ${what}`);
-}
-
 function listen(port: number): Promise<Server> {
   return new Promise((done) => {
     const server = createServer();

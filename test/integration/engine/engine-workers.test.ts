@@ -7,13 +7,10 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { testLimits } from '../../support/core-harness.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';
+import { until } from '../../support/until.ts';
 
 const workers = new EngineWorkers(engineWorkerUrl);
 afterEach(() => workers.close());
-
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 10));
-}
 
 it('is there soon after one was taken, and serves', async () => {
   expect(workers.hasSpare).toBe(false);

@@ -21,6 +21,7 @@ import { toLsn } from '../../../src/log/lsn.ts';
 import { stepOf, testLimits } from '../../support/core-harness.ts';
 import { engineWorkerUrl } from '../../support/engine-worker.ts';
 import { MemoryVolume } from '../../support/memory-volume.ts';
+import { until } from '../../support/until.ts';
 
 const ENDLESS =
   'SELECT max(i) FROM (WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g) SELECT i FROM g)';
@@ -72,15 +73,6 @@ async function rows(
     if (event.kind === 'step-error') throw new Error(`${event.error.code}: ${event.error.message}`);
     return event.kind === 'rows' ? [...event.rows] : [];
   });
-}
-
-/** Until something has happened that must, however slow the machine is. */
-async function until(happened: () => boolean): Promise<void> {
-  const deadline = performance.now() + 10_000;
-  while (!happened()) {
-    expect(performance.now(), 'it never happened').toBeLessThan(deadline);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
 }
 
 /** Long enough for what must not happen. */

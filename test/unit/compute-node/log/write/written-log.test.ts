@@ -19,6 +19,7 @@ import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { Mtr } from '../../../../../src/log/record.ts';
 import { TEST_NODES } from '../../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../../support/writer-memory-transport.ts';
+import { until } from '../../../../support/until.ts';
 
 const NODES = TEST_NODES.map(({ nodeId }) => nodeId) as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const open: { close(): void }[] = [];
@@ -118,14 +119,6 @@ async function commit(volume: VolumeLog, mtr: Mtr): Promise<Lsn> {
 async function readByte(volume: VolumeLog, at: Lsn, n: number): Promise<number | null> {
   const [version] = await volume.readPages(at, [page(n)]);
   return version!.lsn === 0 ? null : version!.data[17]!;
-}
-
-async function until(condition: () => boolean, timeoutMs = 5_000): Promise<void> {
-  const late = performance.now() + timeoutMs;
-  while (!condition()) {
-    if (performance.now() > late) throw new Error('it did not come to pass');
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 describe('an open volume', () => {
