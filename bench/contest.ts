@@ -140,7 +140,7 @@ export async function warmUp(
   await measure(contender, clients, { warmUpMs: 0, durationMs });
 }
 
-export function mediansOf(results: readonly Metrics[]): Metrics {
+function mediansOf(results: readonly Metrics[]): Metrics {
   return Object.fromEntries(
     METRICS.map((name) => [name, median(results.map((result) => result[name]))]),
   ) as unknown as Metrics;

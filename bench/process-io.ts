@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-export interface ProcessIo {
+interface ProcessIo {
   /** The bytes written to sockets and files. */
   readonly writtenBytes: number;
   /** The bytes written to block devices. */

@@ -72,7 +72,7 @@ export function tableText({ title, head, rows, note }: Table): string {
   return `${title}\n${textTable(head, rows)}${note === undefined ? '' : `${note.replace(/^/gm, '  ')}\n`}`;
 }
 
-export function targetsText(targets: readonly JudgedTarget[]): string {
+function targetsText(targets: readonly JudgedTarget[]): string {
   return targets.map((target) => `  ${verdictText(target)}\n`).join('');
 }
 
@@ -123,7 +123,7 @@ export function saveReport(path: string, report: BenchReport): void {
   writeFileSync(path, `${JSON.stringify(report, null, 2)}\n`);
 }
 
-export function textTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+function textTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((name, i) => Math.max(name.length, ...rows.map((row) => row[i]?.length ?? 0)));
   const line = (cells: readonly string[]): string =>
     `  ${cells.map((cell, i) => (i === 0 ? cell.padEnd(widths[i]!) : cell.padStart(widths[i]!))).join('  ')}\n`;

@@ -25,7 +25,7 @@ export type NodeHappening =
     }
   | { readonly kind: 'restarted' };
 
-export interface StorageNodeHost {
+interface StorageNodeHost {
   readonly running: readonly RunningStorageNode[];
   /** The nodes whose first start failed. They are retried. */
   readonly failed: readonly { readonly nodeId: NodeId; readonly error: Error }[];

@@ -13,14 +13,14 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { Tls } from '../src/adapters/tls/tls.ts';
 import { acceptTls } from '../src/adapters/tls/accept.ts';
 
-export interface MeasuredNode {
+interface MeasuredNode {
   readonly nodeId: NodeId;
   readonly az: string;
   /** A client for the node, which runs in this process. */
   readonly client: Pick<StorageNodeClient, 'call' | 'close'>;
 }
 
-export interface MetricsServer {
+interface MetricsServer {
   readonly port: number;
   close(): Promise<void>;
 }
@@ -84,7 +84,7 @@ export async function serveMetrics(
   };
 }
 
-export interface NodeReading {
+interface NodeReading {
   readonly nodeId: string;
   readonly az: string;
   readonly status: StatusReply | null;
@@ -99,7 +99,7 @@ async function readStatuses(nodes: readonly MeasuredNode[]): Promise<readonly No
   );
 }
 
-export function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = null): string {
+function storageMetricsText(readings: readonly NodeReading[], tls: Tls | null = null): string {
   const perNode = (pick: (status: StatusReply) => number | null): readonly Sample[] =>
     readings.flatMap(({ nodeId, az, status }): Sample[] => {
       const value = status === null ? null : pick(status);

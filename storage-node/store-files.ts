@@ -19,7 +19,7 @@ import type { StoreFaults } from './driver/driver.ts';
 /** No node keeps this much log, unless a peer was down for a long time while its volumes were busy. */
 const AMPLE_BYTES = 2 * GIB;
 
-export interface StoreFilesOptions {
+interface StoreFilesOptions {
   readonly directory: Pick<DataDirectory, 'storePath' | 'logStorePath'>;
   /** Encrypts the values. If it is null, they are stored unencrypted. */
   readonly encryptor: Encryptor | null;

@@ -5,7 +5,7 @@
  */
 import { connect, type Socket } from 'node:net';
 
-export interface PostgresStatement {
+interface PostgresStatement {
   readonly sql: string;
   readonly args: readonly (string | number | null)[];
 }

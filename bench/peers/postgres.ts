@@ -26,9 +26,9 @@ const CONFLICTS: ReadonlySet<string> = new Set(['40001', '40P01', '23505']);
 const run = promisify(execFile);
 
 /** Returns the port through which standbys reach the primary, which listens on `port`. */
-export type ReplicationRoute = (port: number, context: Lasting) => Promise<number>;
+type ReplicationRoute = (port: number, context: Lasting) => Promise<number>;
 
-export interface PostgresWay extends SqlWay {
+interface PostgresWay extends SqlWay {
   /** The server processes, each of which has child processes. */
   readonly pids: readonly number[];
   /** Connects to one of the standbys, for reads. */

@@ -32,7 +32,7 @@ export interface Setting {
   target(volume: string): WsTarget;
 }
 
-export interface SizedVolume {
+interface SizedVolume {
   /** The size factor: 1, 10 or 100. */
   readonly factor: number;
   readonly volume: string;

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { OwnCluster } from '../suite.ts';
 
-export interface NodeUse {
+interface NodeUse {
   readonly nodeId: string;
   readonly residentBytes: number;
   /** The size excludes the journal, whose size is fixed. */

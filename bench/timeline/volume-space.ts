@@ -16,7 +16,7 @@ import { STORES } from './storage-use.ts';
 
 const ENTRIES_PER_STEP = 256;
 
-export interface VolumeSpace {
+interface VolumeSpace {
   /** The size of the page history and all indexes. */
   readonly historyBytes: number;
   /** The size of the remaining log. */

@@ -15,7 +15,7 @@ import { updates } from '../workloads/update.ts';
 import { prepareWorkload, workloadContender } from '../workloads/workload.ts';
 
 export const WAYS = ['in process', 'WebSocket', 'HTTP', '@libsql/client'] as const;
-export type WayName = (typeof WAYS)[number];
+type WayName = (typeof WAYS)[number];
 
 const WARM_UP = updates('bench_warm_up', 1_000);
 const WARM_UP_CLIENTS = 64;

@@ -20,7 +20,7 @@ const END_PAUSE_MS = 20;
 const END_LIMIT_MS = 10_000;
 const CALL_TIMEOUT_MS = 5_000;
 
-export interface LogSource {
+interface LogSource {
   readonly node: ClusterNode;
   readonly clusterId: string;
   /** The volume must fit in a single PG. */

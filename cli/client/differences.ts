@@ -11,7 +11,7 @@ const RESPONSE_TIMEOUT_MS = 600_000;
 /** The two sides of a diff. Each is VOLUME or VOLUME@WHEN. */
 export type Compared = Pick<BodyOf<'POST /-/diff'>, 'from' | 'to' | 'table'>;
 
-export interface Changeset {
+interface Changeset {
   readonly bytes: Buffer;
   readonly rows: number;
   /** The number of changes that a changeset cannot represent. */

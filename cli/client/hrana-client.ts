@@ -224,7 +224,7 @@ function toColumn(column: HranaColumn): Column {
   return { name: column.name ?? '', declaredType: column.decltype ?? null };
 }
 
-export function toSqlError(error: HranaError): SqlError {
+function toSqlError(error: HranaError): SqlError {
   const offset = error.offset ?? null;
   const output = messageAlone(error.message, error.next_step);
   return {

@@ -41,7 +41,7 @@ export function addConsoleCommand(program: Command, context: CliContext): void {
     });
 }
 
-export function consoleUrl({ httpOrigin, volume }: Pick<Target, 'httpOrigin' | 'volume'>): string {
+function consoleUrl({ httpOrigin, volume }: Pick<Target, 'httpOrigin' | 'volume'>): string {
   return `${httpOrigin}/-/${volume === DEFAULT_VOLUME ? '' : `#/${encodeURI(volume)}`}`;
 }
 

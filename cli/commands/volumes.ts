@@ -66,7 +66,7 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     });
 }
 
-export function foreignKeysOption(): Option {
+function foreignKeysOption(): Option {
   return new Option(
     '--foreign-keys <on|off>',
     'enforce foreign key constraints; a connection can override this',

@@ -7,7 +7,7 @@ import { TidemarkError } from '../../src/base/errors.ts';
 import { GIB, KIB, MIB } from '../../src/base/limits.ts';
 import { readWholeText } from '../text/text-file.ts';
 
-export interface SettingDefinition<T> {
+interface SettingDefinition<T> {
   /**
    * The key in the JSON file. The flag and the variable derive from it: pageCacheBytes, --page-cache-bytes,
    * TIDEMARK_PAGE_CACHE_BYTES.

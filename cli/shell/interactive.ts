@@ -12,7 +12,7 @@ import type { Shell } from './shell.ts';
 import { SqlSplitter } from './splitter.ts';
 import { printableLine } from '../terminal/width.ts';
 
-export interface InteractiveOptions {
+interface InteractiveOptions {
   readonly shell: Shell;
   readonly history: History;
   readonly input: NodeJS.ReadableStream;

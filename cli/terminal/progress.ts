@@ -6,7 +6,7 @@
 import { formatBytes } from '../../src/base/format-bytes.ts';
 import { printableLine } from './width.ts';
 
-export interface ProgressTarget {
+interface ProgressTarget {
   readonly isTTY?: boolean;
   readonly columns?: number;
   write(text: string): unknown;

@@ -60,7 +60,7 @@ const ICONV_NAMES: Readonly<Record<string, string>> = {
 };
 
 /** The most common encodings, for help and error messages. */
-export const COMMON_ENCODINGS =
+const COMMON_ENCODINGS =
   'windows-1252, windows-1250, windows-1251, cp850, shift_jis, gb18030, big5, euc-kr, utf-16le';
 
 export function encodingNamed(requested: string): Encoding {

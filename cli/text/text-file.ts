@@ -59,7 +59,7 @@ async function* decoded(
  * Converts the lone `\r` line endings of classic Mac OS to `\n`. SQLite treats `\r` as a space, so a `--`
  * comment would otherwise run to the end of the file.
  */
-export async function* withUnixLineEnds(texts: AsyncIterable<string>): AsyncGenerator<string> {
+async function* withUnixLineEnds(texts: AsyncIterable<string>): AsyncGenerator<string> {
   let isOldMac: boolean | null = null;
   let held = '';
   for await (const piece of texts) {

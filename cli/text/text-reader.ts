@@ -154,7 +154,7 @@ export class TextReader {
   }
 }
 
-export interface TextPiece {
+interface TextPiece {
   readonly text: string;
   /** The number of bytes read from the file so far. */
   readonly doneBytes: number;

@@ -10,7 +10,7 @@ import type { ClusterNode } from '../../src/register/values.ts';
 
 const FILE = 'programs.json';
 
-export interface KeeperEndpoint {
+interface KeeperEndpoint {
   readonly port: number;
   readonly token: string;
   readonly nodes: readonly ClusterNode[];

@@ -18,7 +18,7 @@ const LINGER_MS = 5_000;
 /** How long the keeper waits for its first connection. The application that started it may have died. */
 const FIRST_APPLICATION_MS = 10_000;
 
-export type KeeperOptions = Pick<
+type KeeperOptions = Pick<
   LocalClusterOptions,
   'directory' | 'storageProcesses' | 'commandPath' | 'env' | 'onEvent'
 >;

@@ -22,7 +22,7 @@ const ZONES = 3;
 export const MIN_STORAGE_NODES = 6;
 export const MAX_STORAGE_NODES = 60;
 
-export interface LocalNode {
+interface LocalNode {
   readonly nodeId: string;
   readonly az: string;
   readonly port: number;

@@ -13,7 +13,7 @@ export type Notice =
   | { readonly kind: 'shortage'; readonly shortage: DiskSpace | null };
 
 /** A notice that one of a process's storage nodes failed or did not start. The process restarts it itself. */
-export type RestartNotice =
+type RestartNotice =
   | {
       readonly kind: 'ended' | 'not-started';
       readonly error: ErrorBody;

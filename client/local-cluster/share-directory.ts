@@ -23,7 +23,7 @@ const OTHERS_TIMEOUT_MS = 120_000;
 const LOOK_MS = 25;
 const JOIN_AGAIN_MS = 1_000;
 
-export interface SharedDirectoryOptions {
+interface SharedDirectoryOptions {
   readonly directory: string;
   readonly storageProcesses?: number | undefined;
   readonly commandPath: string;

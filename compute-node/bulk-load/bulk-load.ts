@@ -34,7 +34,7 @@ import type { Keepalive } from './keepalive.ts';
  */
 const BATCH_PAGES = (256 * KIB) / PAGE_SIZE_BYTES;
 
-export interface BulkLoadOptions {
+interface BulkLoadOptions {
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;
   readonly crc32: Crc32;

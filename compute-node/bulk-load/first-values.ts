@@ -5,7 +5,7 @@ import { type NodeId, toLsn, toPgIndex, toRunId, type VolumeId } from '../../src
 import { BULK_LOADED_CONFIG_VERSION, BULK_LOADED_LSN } from '../../src/register/bulk-loaded.ts';
 import { type ManifestValue, REGISTER_FORMAT, type RetentionValue } from '../../src/register/values.ts';
 
-export interface BulkLoadedVolumeFields {
+interface BulkLoadedVolumeFields {
   readonly volume: VolumeId;
   readonly epoch: Epoch;
   readonly pgPages: number;

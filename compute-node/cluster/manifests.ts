@@ -118,7 +118,7 @@ export function tailsBeforeHead(manifest: ManifestValue): readonly Lsn[] {
 }
 
 /** The end of the log that a takeover recovered. */
-export interface FoundLog {
+interface FoundLog {
   readonly vdl: Lsn;
   readonly tails: readonly Lsn[];
   readonly lastCommitTimeMicros: number;

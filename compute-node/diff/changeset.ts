@@ -26,10 +26,10 @@ const TABLE = 0x54;
 const ROWID = '_rowid_';
 
 /** A changeset is held in memory twice, here and in SQLite. */
-export const MAX_CHANGESET_BYTES = 64 * MIB;
+const MAX_CHANGESET_BYTES = 64 * MIB;
 const CHUNK_BYTES = MIB / 4;
 
-export interface LeftOut {
+interface LeftOut {
   readonly table: string;
   readonly because: string;
 }

@@ -6,7 +6,7 @@
 import type { Schema } from './schema.ts';
 import { type DiffSide, queryOne } from './side.ts';
 
-export type NumberName = 'user_version' | 'application_id' | 'autoincrement';
+type NumberName = 'user_version' | 'application_id' | 'autoincrement';
 
 export interface NumberChange {
   readonly name: NumberName;
@@ -19,7 +19,7 @@ export interface NumberChange {
 
 type Numbers = ReadonlyMap<string, Omit<NumberChange, 'before' | 'after'> & { readonly value: bigint }>;
 
-export const PRAGMAS = ['user_version', 'application_id'] as const;
+const PRAGMAS = ['user_version', 'application_id'] as const;
 const SEQUENCES = 'sqlite_sequence';
 
 async function readNumbers(side: DiffSide, { tables }: Schema): Promise<Numbers> {

@@ -15,7 +15,7 @@ export interface TableColumn {
 }
 
 /** How a row is found in its table's tree. */
-export type RowTree =
+type RowTree =
   | {
       readonly kind: 'rowid';
       /** A name for the rowid, or null if columns hide all three and there is no INTEGER PRIMARY KEY. */
@@ -40,7 +40,7 @@ export interface TableShape {
   readonly isStrict: boolean;
 }
 
-export interface IndexShape {
+interface IndexShape {
   readonly name: string;
   readonly rootPage: number;
   readonly columns: readonly KeyColumn[];

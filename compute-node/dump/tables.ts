@@ -1,9 +1,9 @@
 /** Lists a volume's tables and their columns. */
 import { type DumpSource, query } from './sql-client.ts';
 
-export type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
+type TableKind = 'table' | 'view' | 'virtual' | 'shadow';
 
-export interface TableInfo {
+interface TableInfo {
   readonly name: string;
   readonly kind: TableKind;
 }

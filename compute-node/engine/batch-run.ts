@@ -32,7 +32,7 @@ interface Piece {
   readonly credit: (bytes: number) => void;
 }
 
-export interface BatchRunOptions {
+interface BatchRunOptions {
   readonly volume: VolumeLog;
   readonly isStrong: boolean;
   readonly onEvent: ((event: BatchEvent) => void | Promise<void>) | null;

@@ -11,7 +11,7 @@ import { PageService } from './page-service.ts';
 import type { SharedState } from './shared-state.ts';
 import type { FromWorker, ToWorker, WorkerSetup } from './worker-messages.ts';
 
-export interface EngineThreadOptions {
+interface EngineThreadOptions {
   readonly volume: VolumeLog;
   readonly worker: Worker;
   readonly shared: SharedState;

@@ -22,7 +22,7 @@ const RETRY_MS = 100;
 const REFUSED_AFTER_MS = 30_000;
 const IDLE_MS = 10_000;
 
-export interface ReaderPoolOptions {
+interface ReaderPoolOptions {
   readonly volume: VolumeLog;
   /** Starts a reader thread, or returns null if the process is at its limit. */
   readonly start: (onMessages: (messages: readonly FromWorker[]) => void) => EngineThread | null;

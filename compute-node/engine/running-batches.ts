@@ -31,7 +31,7 @@ type ListedSource =
   | { readonly kind: 'changeset' };
 
 /** A batch as operators see it, wherever it runs. */
-export interface ListedRun {
+interface ListedRun {
   readonly waitsFor: RunningStatement['waitsFor'];
   /** Settles when the batch has stopped completely. */
   readonly finished: Promise<unknown>;

@@ -35,7 +35,7 @@ const FLAG = {
   /** The main thread sets this to 1 when the engine has ended, which ends page waits immediately. */
   closed: 3,
 } as const;
-export type FlagCell = keyof typeof FLAG;
+type FlagCell = keyof typeof FLAG;
 
 /** A wildcard batch id that matches all batches of a connection. */
 export const EVERY_RUN = -1;

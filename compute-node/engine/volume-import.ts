@@ -21,7 +21,7 @@ interface Import {
   onEnded: () => void;
 }
 
-export interface ImportingEngine {
+interface ImportingEngine {
   readonly volume: VolumeLog;
   readonly intake: MtrIntake;
   send(message: ToWorker): void;

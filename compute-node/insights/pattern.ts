@@ -7,7 +7,7 @@
  */
 import { type Token, tokensOf } from '../engine/sql/tokens.ts';
 
-export interface Pattern {
+interface Pattern {
   readonly sql: string;
   /** True if the text had no literal but 0 or 1 (`n + 1`, `LIMIT 1`), so it may be kept as a cache key. */
   readonly isWhole: boolean;
@@ -24,7 +24,7 @@ const BEFORE_NAMES: ReadonlySet<string> = new Set(
 const AFTER_SET: ReadonlySet<string> = new Set(['WHERE', 'FROM', 'RETURNING']);
 
 /** The names of tables, columns and aliases that have been seen so far. */
-export interface KnownNames {
+interface KnownNames {
   has(name: string): boolean;
   add(name: string): void;
 }

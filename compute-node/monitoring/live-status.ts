@@ -40,7 +40,7 @@ export interface LiveStatus {
   }[];
 }
 
-export interface LiveStatusSources {
+interface LiveStatusSources {
   readonly computeId: string;
   readonly cluster: Pick<ClusterValue, 'nodes'>;
   readonly isConnected: (node: NodeId) => boolean;
@@ -84,7 +84,7 @@ export function ownLiveStatus(volume: string, sources: LiveStatusSources): LiveS
   };
 }
 
-export interface PrimarySearch {
+interface PrimarySearch {
   /** The last known primary, or null if none is known. */
   readonly holder: Peer | null;
   readonly others: Pick<ComputeNodes, 'others'>;

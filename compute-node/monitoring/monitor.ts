@@ -16,7 +16,7 @@ import { type ComputeNodeStatus, readStatus } from './status.ts';
 import { StorageProbe } from './storage-probe.ts';
 import { type OwnTopology, readTopology, type Topology } from './topology.ts';
 
-export interface MonitorOptions {
+interface MonitorOptions {
   readonly self: Omit<OwnTopology, 'volumes'>;
   readonly directory: VolumeDirectory;
   readonly clients: StorageNodeClients;

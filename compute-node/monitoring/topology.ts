@@ -9,7 +9,7 @@ import { pause } from '../cluster/io/pause.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 
-export interface VolumeAtNode {
+interface VolumeAtNode {
   readonly name: string;
   readonly role: 'holder' | 'follower';
   /** The volume's VDL as that compute node knows it. */

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../src/env/env.ts';
 
-export type OperationKind = 'scrub' | 'drain' | 'replace' | 'import' | 'restore';
+type OperationKind = 'scrub' | 'drain' | 'replace' | 'import' | 'restore';
 
 export interface OperationStatus {
   /** The id is unique in the cluster. */

@@ -30,7 +30,7 @@ export interface MembersReading {
   readonly registers: RegisterPlace;
 }
 
-export type MovePhase = MemberChange['phase'] | 'waiting' | 'done';
+type MovePhase = MemberChange['phase'] | 'waiting' | 'done';
 
 export interface MoveProgress {
   readonly volume: string;

@@ -13,7 +13,7 @@ const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 const ENDS_TRANSACTION = /\b(?:COMMIT|END|RELEASE|ROLLBACK)\b/i;
 const ONLY_ENDS = /^\s*(?:COMMIT|END|ROLLBACK)(?:\s+TRANSACTION)?[\s;]*$/i;
 
-export type BatchText =
+type BatchText =
   | { readonly kind: 'steps'; readonly steps: readonly Step[] }
   | { readonly kind: 'script'; readonly sql: string }
   | { readonly kind: 'describe'; readonly sql: string };

@@ -23,7 +23,7 @@ export const ALIVE_INTERVAL_MS = 250;
 export const SILENT_AFTER_MS = 1_500;
 
 /** The callbacks through which a read replica receives its feed. */
-export interface ReplicaHandlers {
+interface ReplicaHandlers {
   readonly onBegin: (start: ReplicaStart) => void;
   readonly onChanged: (changed: PagesChanged) => void;
   readonly onManifest: (manifest: ManifestValue) => void;
@@ -45,7 +45,7 @@ export interface Taking {
   readonly isOver: Promise<void>;
 }
 
-export interface PeerLinkOptions {
+interface PeerLinkOptions {
   readonly channel: PeerChannel<ToPrimary, FromPrimary>;
   readonly timers: Timers;
   readonly onClosed: () => void;

@@ -26,7 +26,7 @@ interface ServedRun {
 
 type RunRequest = Extract<ToPrimary, { kind: 'run' }>;
 
-export interface ServedConnectionOptions {
+interface ServedConnectionOptions {
   readonly id: number;
   /** Rejects if the volume is not open here. */
   readonly opening: Promise<EngineConnection>;

@@ -22,13 +22,13 @@ import { serializeError } from './serialized-errors.ts';
  */
 export const MAX_REPLICAS = 15;
 
-export interface HeldVolume {
+interface HeldVolume {
   readonly log: AdministeredLog;
   readonly engine: Engine;
 }
 
 /** The volumes for which this compute node is the primary. */
-export interface HeldVolumes {
+interface HeldVolumes {
   /** Returns null if this node is not the volume's primary. */
   peek(name: string): Promise<HeldVolume> | null;
   /**
@@ -55,7 +55,7 @@ export class ServedFeeds {
   }
 }
 
-export interface ServedLinkOptions {
+interface ServedLinkOptions {
   /** Distinguishes this link's read replicas from those of other links. */
   readonly id: string;
   readonly channel: PeerChannel<FromPrimary, ToPrimary>;

@@ -19,7 +19,7 @@ const HEADERS_TIMEOUT_MS = 60_000;
 
 type ServeAdmin = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 
-export interface PeerListener {
+interface PeerListener {
   readonly url: string;
   /** Starts accepting links and, with `serveAdmin`, forwarded administration requests. */
   open(linkAcceptor: LinkAcceptor, serveAdmin?: ServeAdmin): void;

@@ -14,7 +14,7 @@
 import { SessionError, type SessionErrorCode } from './errors.ts';
 import { isOneStatement, onlyReads, type RequestText, transactionEffect } from './transaction-effect.ts';
 
-export type LostVerdict = 'run' | 'pretend' | 'refuse';
+type LostVerdict = 'run' | 'pretend' | 'refuse';
 
 export class LostTransaction {
   readonly #code: SessionErrorCode;

@@ -33,7 +33,7 @@ import type { IdleTimers } from './idle-timers.ts';
 import { leavesTransactionOpen, type RequestText } from './transaction-effect.ts';
 import { WriteCounts } from './write-counts.ts';
 
-export interface SessionStreamOptions {
+interface SessionStreamOptions {
   readonly connect: () => Promise<EngineConnection>;
   readonly limits: SessionLimits;
   readonly timers: IdleTimers;

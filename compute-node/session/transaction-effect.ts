@@ -10,7 +10,7 @@ import { looksLikeRead } from '../engine/sql/text.ts';
 /** The steps of a batch, or a script. */
 export type RequestText = readonly Step[] | string;
 
-export type TransactionEffect = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
+type TransactionEffect = 'begin' | 'savepoint' | 'commit' | 'rollback' | 'other';
 
 const WRITES = /\b(?:INSERT|UPDATE|DELETE|REPLACE)\b/i;
 

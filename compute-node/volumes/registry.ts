@@ -32,7 +32,7 @@ export interface OpenedVolume extends OpenedPast {
 /** Called when the engine has failed or the writer's epoch has ended. */
 export type OnEnded = (reason: Error) => void;
 
-export interface VolumeRegistryOptions {
+interface VolumeRegistryOptions {
   /**
    * Takes the volume over and starts its engine. Rejects with errors such as VOLUME_NOT_FOUND, VOLUME_HELD,
    * NO_QUORUM and DATA_AT_RISK. It must call `onEnded` when the engine fails or the epoch ends.

@@ -51,8 +51,6 @@ export type LiveStatusNode = LiveStatus['nodes'][number];
 
 export type Commit = Commits['commits'][number];
 
-export type SettledPointInTime = Pick<ResponseOf<'GET /-/volumes/NAME/moment'>, 'lsn' | 'committedAtMicros'>;
-
 export type LoadPoint = InsightsReport['load'][number];
 
 const SOON_MS = 15_000;

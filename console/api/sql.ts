@@ -19,7 +19,7 @@ export interface Result {
   readonly commit_lsn: number | null;
 }
 
-export interface Description {
+interface Description {
   readonly params: readonly { readonly name: string | null }[];
   readonly cols: readonly Column[];
   readonly is_readonly: boolean;

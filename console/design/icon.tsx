@@ -21,7 +21,7 @@ const PATHS = {
   branch: 'M4.5 2.500v11M4.5 8.500c4 0 6.5-1 6.5-4.500M9 5.500l2-2.5 2 2.5',
 } as const;
 
-export type IconName = keyof typeof PATHS;
+type IconName = keyof typeof PATHS;
 
 export function Icon({ name }: { readonly name: IconName }) {
   return (

@@ -27,7 +27,7 @@ const LIVE_STATUS_MS = 1_000;
 const VOLUMES_MS = 60_000;
 const RETRY_MS = 5_000;
 
-export interface ScreenProps {
+interface ScreenProps {
   readonly here: Place;
 }
 

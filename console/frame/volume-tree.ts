@@ -1,7 +1,7 @@
 /** Orders volumes as a tree, with each clone below its parent. */
 import type { VolumeNode } from '../api/admin.ts';
 
-export interface TreeLine {
+interface TreeLine {
   readonly volume: VolumeNode;
   readonly depth: number;
 }

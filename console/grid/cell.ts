@@ -32,7 +32,7 @@ export function floatText(value: number): string {
 }
 
 /** A run of text, or the marker for an invisible character. */
-export interface TextPart {
+interface TextPart {
   readonly text: string;
   readonly isMark: boolean;
 }

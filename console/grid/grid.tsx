@@ -10,7 +10,7 @@ import { bytesText, type Cell } from './cell.ts';
 import { CellView } from './cell-view.tsx';
 import './grid.css';
 
-export interface GridColumn {
+interface GridColumn {
   readonly name: string;
   readonly type: string;
   readonly isPrimaryKey?: boolean;

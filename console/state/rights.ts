@@ -6,7 +6,7 @@ import { useStore } from './store.ts';
 
 export { EVERY_VOLUME as CLUSTER } from '../../src/access/roles.ts';
 
-export interface Rights {
+interface Rights {
   /** Returns true if the token has the role on that volume, or on `CLUSTER`. */
   has(role: Role, volume: string): boolean;
   /** Like `has`, but also requires a quorum. */

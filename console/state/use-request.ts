@@ -1,7 +1,7 @@
 /** Hooks that send a request when a component is shown, and repeat it on demand or periodically. */
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 
-export interface RequestState<T> {
+interface RequestState<T> {
   /** The last response, which is kept during a reload. It is null until the first one arrives. */
   readonly value: T | null;
   readonly error: Error | null;

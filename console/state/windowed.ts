@@ -1,7 +1,7 @@
 /** Virtualizes long lists with a fixed line height, so that only visible lines are rendered. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 
-export interface Windowed<E extends HTMLElement> {
+interface Windowed<E extends HTMLElement> {
   /** The ref of the scrolling element. */
   readonly box: { current: E | null };
   readonly from: number;

@@ -33,7 +33,7 @@ export interface Progress {
   readonly share: number | null;
 }
 
-export interface RowImport {
+interface RowImport {
   readonly file: File;
   readonly volume: string;
   readonly table: string;
@@ -43,7 +43,7 @@ export interface RowImport {
   readonly onProgress: (progress: Progress) => void;
 }
 
-export interface ImportedRows {
+interface ImportedRows {
   readonly rowCount: number;
   readonly commitLsn: number | null;
   readonly notes: readonly string[];

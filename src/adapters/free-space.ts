@@ -26,7 +26,7 @@ interface Counts {
   readonly frsize?: number;
 }
 
-export interface SpaceTools {
+interface SpaceTools {
   readonly statfs: (directory: string) => Promise<Counts>;
   /** Returns the output of `df -P -k` for the directory. */
   readonly df: (directory: string) => Promise<string>;

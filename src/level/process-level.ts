@@ -13,7 +13,7 @@ import { FIRST_LEVEL, HIGHEST_LEVEL } from './levels.ts';
 /** A completion callback. It receives null on success and the error otherwise. */
 export type Completion = (why: Error | null) => void;
 
-export interface ProcessLevelOptions {
+interface ProcessLevelOptions {
   /** The process's name in messages, for example `storage node az1-a`. */
   readonly who: string;
   readonly inForce?: number;

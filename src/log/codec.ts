@@ -49,7 +49,7 @@ export const boxcarOverheadBytes = ENVELOPE_BYTES + 5 + (2 + MAX_ID_CHARS) + 5 +
  * The maximum size of an encoded record without its body: step, page, flags, time, body header and checksum.
  * The typical size is about 17 bytes.
  */
-export const recordOverheadBytes = 9 + 5 + 1 + 9 + 3 + 5;
+const recordOverheadBytes = 9 + 5 + 1 + 9 + 3 + 5;
 
 /**
  * Returns an upper bound on a record's encoded size. Senders use it to fill boxcars up to MAX_BOXCAR_BYTES

@@ -29,7 +29,7 @@ export interface HeartbeatRequest {
   readonly volumes: readonly HeartbeatVolume[];
 }
 
-export interface SegmentGrant {
+interface SegmentGrant {
   readonly pg: PgIndex;
   readonly scl: Lsn;
   /** True if the segment is neither quarantined nor hydrating. */

@@ -36,7 +36,7 @@ export interface Recollection {
   readonly done: boolean;
 }
 
-export interface MemoryQuestion {
+interface MemoryQuestion {
   readonly after: string;
 }
 

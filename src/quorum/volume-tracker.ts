@@ -20,7 +20,7 @@ import type { Lsn, NodeId, PgIndex } from '../log/lsn.ts';
 import { PgTracker } from './pg-tracker.ts';
 import type { QuorumSet } from './quorum-set.ts';
 
-export interface DurablePoint {
+interface DurablePoint {
   readonly vcl: Lsn;
   readonly vdl: Lsn;
 }

@@ -41,7 +41,7 @@ export function parseAz(text: string): string {
   return text;
 }
 
-export interface HostPort {
+interface HostPort {
   readonly host: string;
   readonly port: number;
 }

@@ -26,7 +26,7 @@ export interface RegisterPlace {
   readonly generation: number;
 }
 
-export interface MovedRegister {
+interface MovedRegister {
   /** The last value before the move, which is also the initial value at the new location. */
   readonly value: Uint8Array;
   readonly place: RegisterPlace;

@@ -86,7 +86,7 @@ export type ProposerEvent =
  * - UNDECIDED: a peek found no four acceptors that agree.
  * - CORRUPT: one (ballot, version) has two values.
  */
-export type ProposerFailure = 'STALE_EPOCH' | 'NO_QUORUM' | 'UNDECIDED' | 'CORRUPT';
+type ProposerFailure = 'STALE_EPOCH' | 'NO_QUORUM' | 'UNDECIDED' | 'CORRUPT';
 
 export type ProposerEffect =
   | { readonly kind: 'prepare'; readonly node: NodeId; readonly ballot: Epoch }

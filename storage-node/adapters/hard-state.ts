@@ -23,7 +23,7 @@ const HARD_STATE_FORMAT = 1;
 const HEADER_BYTES = 40;
 const RECORD_HEADER_BYTES = 14;
 
-export interface HardStateGeneration {
+interface HardStateGeneration {
   readonly generation: number;
   /** The sequence of the last journal entry that the values include. */
   readonly through: number;

@@ -25,7 +25,7 @@ import { SECTOR_BYTES } from './journal-disk.ts';
 
 export const ENTRY_HEADER_BYTES = 56;
 const MAGIC = 0x314a_4d54;
-export const ENTRY_FORMAT = 1;
+const ENTRY_FORMAT = 1;
 const CHECKSUM_AT = 52;
 
 export interface EntryHeader {

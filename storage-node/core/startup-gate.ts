@@ -14,7 +14,7 @@ export type Phase = 'new' | 'starting' | 'loaded' | 'ready';
 /** These methods promise and acknowledge nothing, so they need not wait for the peers' responses. */
 const NEED_NO_REPLIES: ReadonlySet<NodeRequest['method']> = new Set(['status', 'readPages', 'pullRecords']);
 
-export interface Visit {
+interface Visit {
   readonly to: ReplyTo;
   readonly request: NodeRequest;
 }

@@ -29,7 +29,7 @@ export interface NodeStore extends FlushableStore {
   flushLog(): Promise<void>;
 }
 
-export interface NodeParts {
+interface NodeParts {
   readonly node: NodeOptions;
   readonly store: NodeStore;
   /** The checks of the store's tables. It is absent if the store has no files. */
@@ -52,7 +52,7 @@ export interface NodeParts {
   readonly onStoreFault?: (error: Error) => void;
 }
 
-export interface AssembledNode {
+interface AssembledNode {
   readonly core: StorageNodeCore;
   readonly driver: StorageNodeDriver;
   readonly journal: Journal;

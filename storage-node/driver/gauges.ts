@@ -38,7 +38,7 @@ const INTERVAL_MS = 2_000;
 /** Free space is read in every sample. Used space takes a look at every file, so it is read every Nth. */
 const USED_EVERY = 5;
 
-export interface GaugesOptions {
+interface GaugesOptions {
   readonly directory: string;
   /** Reads the free space of the directory's disk. */
   readonly readSpace: ReadFreeSpace;

@@ -22,7 +22,7 @@ const INTERVAL_MS = 24 * 3_600_000;
 const BYTES_PER_SECOND = 32 * MIB;
 const SECOND_LOOK_MS = 3_000;
 
-export interface TableScrubOptions {
+interface TableScrubOptions {
   readonly files: TableFiles;
   readonly timers: Timers;
   readonly logger: Logger;

@@ -11,7 +11,7 @@ import { stockLevel } from './stock-level.ts';
 import { DISTRICTS, type Scale } from './tables.ts';
 import type { Profile, Terminal } from './terminal.ts';
 
-export type TransactionKind = 'New-Order' | 'Payment' | 'Order-Status' | 'Delivery' | 'Stock-Level';
+type TransactionKind = 'New-Order' | 'Payment' | 'Order-Status' | 'Delivery' | 'Stock-Level';
 
 interface Transaction {
   readonly share: number;

@@ -23,10 +23,10 @@ export interface CsvForm {
   readonly hasOneColumn: boolean;
 }
 
-export const PLAIN_CSV: CsvForm = { separator: ',', newline: '\n', skipsBlanks: false, hasOneColumn: false };
+const PLAIN_CSV: CsvForm = { separator: ',', newline: '\n', skipsBlanks: false, hasOneColumn: false };
 
 /** Counts how the fields that follow a separator begin. */
-export interface Leads {
+interface Leads {
   /** Unquoted fields that begin with a space (`blank`) or without one (`plain`). */
   blank: number;
   plain: number;

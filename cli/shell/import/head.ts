@@ -13,7 +13,7 @@ export interface Head {
   readonly title: string | null;
 }
 
-export interface Sampled {
+interface Sampled {
   readonly rows: readonly CsvRow[];
   /** The most common number of fields per row. */
   readonly columnCount: number;

@@ -6,7 +6,7 @@
 import { parseExactJson } from '../../../compute-node/server/hrana/exact-json.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 
-export interface JsonRow {
+interface JsonRow {
   /** The parsed object. Numbers that a double may not represent exactly are `JsonNumber`s. */
   readonly object: Readonly<Record<string, unknown>>;
   readonly line: number;

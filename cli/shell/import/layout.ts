@@ -11,7 +11,7 @@ import type { ImportOptions } from './options.ts';
 
 export type Layout = JsonLayout | TableLayout;
 
-export interface JsonLayout {
+interface JsonLayout {
   readonly kind: 'json';
 }
 
@@ -112,7 +112,7 @@ function separatorLine(
 }
 
 /** Returns the index just after the first `count` lines. */
-export function behindLines(text: string, count: number, newline: string): number {
+function behindLines(text: string, count: number, newline: string): number {
   let at = 0;
   for (let i = 0; i < count; i++) {
     const end = text.indexOf(newline, at);

@@ -23,7 +23,7 @@ import { tableColumns } from '../../../compute-node/dump/tables.ts';
 import { type Survey, surveyFile } from './survey.ts';
 import { ImportRecord, type Unfinished } from './unfinished.ts';
 
-export interface ImportRequest {
+interface ImportRequest {
   readonly path: string;
   readonly table: string;
   readonly options: ImportOptions;

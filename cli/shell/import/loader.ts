@@ -20,7 +20,7 @@ const PART_ROWS = 1_000_000;
 /** A mark is set every this many rows. A transaction that is still too large is split at a mark. */
 const MARKED_ROWS = 1_000;
 
-export interface LoaderOptions {
+interface LoaderOptions {
   readonly client: SqlClient;
   readonly path: string;
   readonly table: string;

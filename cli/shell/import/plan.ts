@@ -14,7 +14,7 @@ import type { FileRow } from './records.ts';
 import type { InsertableColumn } from '../../../compute-node/dump/tables.ts';
 import type { FileColumn, Survey } from './survey.ts';
 
-export interface PlannedColumn {
+interface PlannedColumn {
   /** The column's name in the table. */
   readonly name: string;
   readonly from: FileColumn;
@@ -29,7 +29,7 @@ export interface Plan {
   readonly notes: readonly string[];
 }
 
-export interface PlanRequest {
+interface PlanRequest {
   readonly path: string;
   readonly table: string;
   /** The columns of the existing table, or an empty list if the table will be created. */

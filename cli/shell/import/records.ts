@@ -18,7 +18,7 @@ export interface FileRow {
   readonly values: readonly SqlValue[];
 }
 
-export interface RowPiece {
+interface RowPiece {
   readonly rows: readonly FileRow[];
   /** The number of bytes read from the file so far. */
   readonly doneBytes: number;

@@ -15,7 +15,7 @@ export interface RestoreSelection {
   readonly id: string | null;
 }
 
-export interface ChosenState {
+interface ChosenState {
   readonly survey: ArchiveSurvey;
   readonly bound: Bound;
   /** True if the requested time is later than the newest state in the backup. */

@@ -22,7 +22,7 @@ export interface PageSink {
   apply(changes: readonly PageChange[]): void;
 }
 
-export interface ReplayWatch {
+interface ReplayWatch {
   readonly onProgress: (progress: TransferProgress) => void;
   /** Called for a piece that the store lists but that is unusable. */
   readonly onDamaged: (piece: Piece, why: string) => void;

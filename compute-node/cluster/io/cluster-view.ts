@@ -15,7 +15,7 @@ import type { Registers } from './registers.ts';
 
 const REFRESH_INTERVAL_MS = 2_000;
 
-export interface ClusterViewOptions {
+interface ClusterViewOptions {
   readonly joined: JoinedCluster;
   readonly registers: Registers;
   /** The nodes that keep the register. */

@@ -22,7 +22,7 @@ const LEAVE_TIMEOUT_MS = 3_000;
 /** How long the list is cached. Callers use it only to choose which nodes to contact. */
 const LIST_AGE_MS = 2_000;
 
-export interface ComputeNodesOptions {
+interface ComputeNodesOptions {
   readonly self: Omit<ComputeNodeEntry, 'seenAtMicros'>;
   readonly registers: Pick<Registers, 'change' | 'read'>;
   /** The nodes that keep the register. */

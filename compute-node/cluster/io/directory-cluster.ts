@@ -20,7 +20,7 @@ const STATUS_TIMEOUT_MS = 1_000;
 /** The constants for a new cluster. An existing cluster keeps its own. */
 export type ClusterSettings = Partial<ClusterValue['constants']>;
 
-export interface JoinOptions {
+interface JoinOptions {
   readonly clients: StorageNodeClients;
   readonly nodes: readonly ClusterNode[];
   readonly random: Random;
@@ -37,7 +37,7 @@ export interface JoinedCluster {
   readonly content: RegisterContent;
 }
 
-export interface FirstLook extends JoinedCluster {
+interface FirstLook extends JoinedCluster {
   /** True if this process created the cluster. */
   readonly isNew: boolean;
 }

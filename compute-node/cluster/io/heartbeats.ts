@@ -41,7 +41,7 @@ export interface HeartbeatMember {
   onSpace(node: NodeId, shortage: DiskSpace | null): void;
 }
 
-export interface HeartbeatsOptions {
+interface HeartbeatsOptions {
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
   readonly computeId: string;

@@ -16,14 +16,14 @@ const REPLY_BYTES = 512 * 1024;
 /** The number of individual register reads that run concurrently. */
 const READ_CONCURRENCY = 16;
 
-export interface ScanOptions {
+interface ScanOptions {
   readonly registers: Registers;
   readonly clients: StorageNodeClients;
   readonly clusterId: string;
   readonly members: readonly NodeId[];
 }
 
-export interface ScanFilter {
+interface ScanFilter {
   readonly isWanted?: (key: string) => boolean;
   /**
    * If false, registers without proof are omitted instead of read. Reading a manifest individually may depose

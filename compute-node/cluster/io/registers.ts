@@ -39,7 +39,7 @@ const PEEK_PAUSE_MS = 20;
 
 export type StorageNodeClients = ReadonlyMap<NodeId, StorageNodeClient>;
 
-export interface RegistersOptions {
+interface RegistersOptions {
   readonly clients: StorageNodeClients;
   /** The cluster id, which is empty while the cluster register itself is read or created. */
   readonly clusterId: string;
@@ -55,7 +55,7 @@ export interface Changed {
   readonly changed: boolean;
 }
 
-export interface PlacedContent {
+interface PlacedContent {
   readonly content: RegisterContent;
   readonly place: RegisterPlace;
 }
@@ -278,7 +278,7 @@ export class Registers {
 }
 
 /** Throws if the failure is one that no retry can fix. */
-export function failAtOnce(
+function failAtOnce(
   key: string,
   failure: FailedProposal,
   problems: ReadonlyMap<NodeId, TidemarkError>,

@@ -24,7 +24,7 @@ export interface ProposerTarget {
 
 export type ProposerEnd = Extract<ProposerEffect, { kind: 'done' | 'failed' }>;
 
-export interface ProposerRun {
+interface ProposerRun {
   readonly end: ProposerEnd;
   /** The error of each node that failed to respond or refused. */
   readonly problems: ReadonlyMap<NodeId, TidemarkError>;

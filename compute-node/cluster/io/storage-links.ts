@@ -11,7 +11,7 @@ import { readClocks } from '../clock-readings.ts';
 import { Heartbeats } from './heartbeats.ts';
 
 /** The interface through which an open volume receives events of the append streams. */
-export interface AppendMember {
+interface AppendMember {
   readonly volume: VolumeId;
   onAppendUp(node: NodeId): void;
   onAppendDown(node: NodeId): void;
@@ -26,7 +26,7 @@ export interface ReadMember {
   onReadDown(node: NodeId): void;
 }
 
-export interface StorageLinksOptions {
+interface StorageLinksOptions {
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
   /** The id of this compute node, and the URL at which clients reach it. */

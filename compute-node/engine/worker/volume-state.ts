@@ -16,7 +16,7 @@ import { ReadSchemaVersions } from './handle/read-schema-versions.ts';
 import { type SchemaHistory, SchemaVersions, ReportedSchemaVersions } from './handle/schema-versions.ts';
 import type { VolumeFile, VolumeView } from './vfs/volume-file.ts';
 
-export interface VolumeStateOptions {
+interface VolumeStateOptions {
   readonly headLsn: Lsn;
   readonly pageCacheBytes: number;
   readonly pages: SharedPages | undefined;

@@ -5,7 +5,7 @@
  */
 
 /** No read is hedged sooner: below this, a second request costs more than it saves. */
-export const MIN_HEDGE_MS = 5;
+const MIN_HEDGE_MS = 5;
 const MAX_HEDGE_MS = 500;
 /** The latency assumed for an unmeasured node: low enough to get it tried, too high to beat a fast node. */
 const ASSUMED_MS = 1;

@@ -32,7 +32,7 @@ const MAX_RETRY_PAUSE_MS = 250;
 /** For this long, a node whose segment is missing or suspect is used only as a last resort for that PG. */
 const AVOID_MS = 1_000;
 /** How long a fetch keeps looking for a node that can serve it. */
-export const DEFAULT_READ_TIMEOUT_MS = 10_000;
+const DEFAULT_READ_TIMEOUT_MS = 10_000;
 
 /** What the router knows about one copy of a PG. The writer keeps it current. */
 export interface SegmentView {
@@ -51,8 +51,8 @@ export interface Fetch {
   readonly pages: readonly PageNumber[];
 }
 
-export type FetchId = number;
-export type AttemptId = number;
+type FetchId = number;
+type AttemptId = number;
 
 export type ReadEvent =
   | { readonly kind: 'start'; readonly fetchId: FetchId; readonly fetch: Fetch }

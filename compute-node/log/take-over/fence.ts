@@ -53,7 +53,7 @@ export interface FencedSegment {
   readonly acked: Set<Lsn>;
 }
 
-export interface FenceContext {
+interface FenceContext {
   readonly clusterId: string;
   readonly epoch: Epoch;
   readonly calls: Calls;

@@ -21,7 +21,7 @@ const RETRY_PAUSE_MS = 150;
  */
 const STRAGGLER_GRACE_MS = 5;
 
-export interface InstallContext {
+interface InstallContext {
   readonly clusterId: string;
   readonly epoch: Epoch;
   readonly calls: Calls;

@@ -34,7 +34,7 @@ import { isNewerManifest } from '../../cluster/manifests.ts';
 /** The pause before retrying a segment that refused a record or could not supply one. */
 const RETRY_PAUSE_MS = 150;
 
-export interface ReplicationContext {
+interface ReplicationContext {
   readonly clusterId: string;
   readonly epoch: Epoch;
   readonly crc32: Crc32;

@@ -20,7 +20,7 @@ export const KEPT_RUNS = 16;
 const KEPT_BYTES = 128 * KIB;
 const TAIL_BYTES = 9;
 
-export interface SealOptions {
+interface SealOptions {
   readonly retention: RetentionValue;
   readonly keptRuns: number;
   /** Returns the sealable LSN that the segment reported when it was fenced, or NO_LSN if it has not. */

@@ -17,7 +17,7 @@ import type { FencedSegment, Fencing } from './fence.ts';
 /** A segment that does not respond is retried after the others. */
 const TRIES_PER_SEGMENT = 3;
 
-export interface StampContext {
+interface StampContext {
   readonly clusterId: string;
   readonly crc32: Crc32;
   readonly calls: Calls;

@@ -30,7 +30,7 @@ import type { Calls } from './calls.ts';
 /** The pause before retrying acceptors that did not respond. */
 const RETRY_PAUSE_MS = 150;
 
-export interface RegisterContext {
+interface RegisterContext {
   readonly clusterId: string;
   readonly epoch: Epoch;
   readonly calls: Calls;

@@ -13,7 +13,7 @@ import type { Lane } from './writer-lane.ts';
 import type { WriterParts } from './writer-parts.ts';
 
 /** A report that the segment itself made in this epoch. */
-export type SclReport = Pick<AppendReply, 'incarnation' | 'scl' | 'hydrated' | 'configVersion'>;
+type SclReport = Pick<AppendReply, 'incarnation' | 'scl' | 'hydrated' | 'configVersion'>;
 
 export class Counting {
   readonly #parts: WriterParts;

@@ -53,7 +53,7 @@ export class NodeLink {
 }
 
 /** `needed` means that the segment has not acknowledged this epoch's manifest; `asked` that it was sent. */
-export type InstallState = 'needed' | 'asked' | 'done';
+type InstallState = 'needed' | 'asked' | 'done';
 
 export class Lane {
   readonly node: NodeLink;

@@ -16,7 +16,7 @@ export type ProxyToPrimary = (
   body: Uint8Array | null,
 ) => Promise<void>;
 
-export interface AdminExchange {
+interface AdminExchange {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   /** Null if there are no other compute nodes. */

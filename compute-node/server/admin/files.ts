@@ -137,7 +137,7 @@ async function importDatabase(
   }
 }
 
-export interface LoadedInto {
+interface LoadedInto {
   readonly name: string;
   /** True if the volume already exists, in which case it is empty. */
   readonly isThere: boolean;

@@ -15,7 +15,7 @@ import { readJson, sendJson } from './http.ts';
 import { type Identity, Streamed } from './route.ts';
 
 /** `proxy` proxies the request to another compute node. It is null if there are none. */
-export type AdminHandler = (
+type AdminHandler = (
   request: IncomingMessage,
   response: ServerResponse,
   proxy?: ProxyToPrimary | null,

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { readStaticFiles, type StaticFiles, sendStaticFile } from './static-files.ts';
 
 /** A request's target. `volume` is null under `/-/`; otherwise `path` is what follows the volume's name. */
-export interface Destination {
+interface Destination {
   readonly volume: string | null;
   readonly path: string;
 }

@@ -36,7 +36,7 @@ export function decodeValue(json: unknown): SqlValue {
   }
 }
 
-export function decodeInteger(value: unknown): bigint {
+function decodeInteger(value: unknown): bigint {
   // The Protobuf reader already produces bigints.
   if (typeof value === 'bigint') return value;
   // Some clients send small integers as numbers; nothing is lost by taking them.

@@ -18,7 +18,7 @@ export function encodeColumns(columns: readonly Column[]): string {
   return `${text}]`;
 }
 
-export function encodeStepEnd(end: StepEnd): string {
+function encodeStepEnd(end: StepEnd): string {
   return (
     `"affected_row_count":${end.affectedRows},"last_insert_rowid":"${end.lastInsertRowid}",` +
     `"rows_read":${end.rowsRead},"rows_written":${end.rowsWritten},"query_duration_ms":${end.durationMs},` +

@@ -43,7 +43,7 @@ export function decodeStreamRequest(
   }
 }
 
-export interface PerformContext<T extends Part> {
+interface PerformContext<T extends Part> {
   readonly encoding: ResultEncoding<T>;
   readonly consistency: Consistency;
   readonly account: ResponseAccount;

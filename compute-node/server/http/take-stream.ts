@@ -18,7 +18,7 @@ import { NodeGone } from '../peers/proxy-request.ts';
 import { noteIfBug, type ServerContext } from './server-context.ts';
 import type { VolumeCall } from './volume-call.ts';
 
-export interface StreamRequestBody {
+interface StreamRequestBody {
   /** The decompressed body, which is sent on if the request is proxied. */
   readonly bytes: Uint8Array;
   readonly read: JsonObject;

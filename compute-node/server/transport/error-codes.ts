@@ -7,7 +7,7 @@ import type { ErrorCode } from '../../../src/base/errors.ts';
 import type { EngineSqlCode } from '../../engine/worker/sqlite/sql-errors.ts';
 import type { SessionErrorCode } from '../../session/errors.ts';
 
-export interface ErrorEntry {
+interface ErrorEntry {
   readonly status: number;
   readonly meaning: string;
   /** What the user can do about the error. */

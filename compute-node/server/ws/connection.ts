@@ -43,7 +43,7 @@ const MAX_FRAME_BYTES = 1024 * 1024;
 /** Longest close reason the protocol allows, in bytes. */
 const MAX_CLOSE_REASON_BYTES = 123;
 
-export interface WsConnectionOptions<T extends Part> {
+interface WsConnectionOptions<T extends Part> {
   readonly context: ServerContext;
   readonly webSocket: WebSocket;
   /** The socket under the WebSocket. */

@@ -13,7 +13,7 @@ import { failureOf } from '../hrana/collect-result.ts';
 import type { Part, ResultEncoding } from '../hrana/encoding.ts';
 import type { WaitingEntries } from '../hrana/waiting-entries.ts';
 
-export interface WsCursorOptions<T extends Part> {
+interface WsCursorOptions<T extends Part> {
   readonly encoding: ResultEncoding<T>;
   readonly stream: SessionStream;
   readonly timers: IdleTimers;
@@ -21,7 +21,7 @@ export interface WsCursorOptions<T extends Part> {
   readonly onBug: (error: unknown) => void;
 }
 
-export interface Fetched<T> {
+interface Fetched<T> {
   readonly entries: readonly T[];
   readonly done: boolean;
   readonly lsn: Lsn;

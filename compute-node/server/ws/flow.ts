@@ -13,7 +13,7 @@ const MAX_STALLED_PINGS = 6;
 /** The memory that a pending request uses in addition to its text. */
 const REQUEST_OVERHEAD_BYTES = 1024;
 
-export interface WsFlowOptions {
+interface WsFlowOptions {
   readonly webSocket: WebSocket;
   /** The socket under the WebSocket. Only its 'drain' event and its byte count are used. */
   readonly socket: Socket;

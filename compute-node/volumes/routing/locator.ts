@@ -22,7 +22,7 @@ const FOLLOW_TIMEOUT_MS = 5_000;
 /** The pause between two attempts to find the primary. */
 const RETRY_MS = 25;
 
-export interface VolumeLocatorOptions {
+interface VolumeLocatorOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'get' | 'peek'>;

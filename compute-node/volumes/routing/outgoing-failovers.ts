@@ -16,7 +16,7 @@ import type { OpenVolumes } from '../open.ts';
 /** Transactions still open after this time fail, and must be retried at the next primary. */
 export const DRAIN_MS = 2_000;
 
-export interface OutgoingFailoversOptions {
+interface OutgoingFailoversOptions {
   /** The id of this compute node's incarnation. */
   readonly incarnation: string;
   readonly volumes: Pick<OpenVolumes, 'release'>;
@@ -24,7 +24,7 @@ export interface OutgoingFailoversOptions {
   readonly logger: Logger;
 }
 
-export interface OutgoingFailover {
+interface OutgoingFailover {
   readonly next: Peer;
   /** Resolves when the failover has ended, successfully or not. */
   readonly over: Promise<void>;

@@ -4,7 +4,7 @@ import type { BatchEvent, RunOptions } from '../../engine/api.ts';
 /** The most chunks of rows to buffer, each bounded in bytes. A larger result is streamed. */
 const MAX_GATHERED_CHUNKS = 16;
 
-export interface OutputBufferOptions {
+interface OutputBufferOptions {
   /** The error codes that are hidden from the client, so that the batch can be retried. */
   readonly withheld?: ReadonlySet<string>;
   /** Buffers events until `flush`, so that a batch can still be retried after a later step fails. */

@@ -36,7 +36,7 @@ export interface CloneSource {
   readonly pointInTime: PointInTime | null;
 }
 
-export interface CloneOptions {
+interface CloneOptions {
   readonly context: TimelineContext;
   readonly resolver: PointInTimeResolver;
   /** Cleans up the remains of a clone whose creation failed. */

@@ -94,7 +94,7 @@ function described(
 }
 
 /** Throws BAD_NAME for an invalid name, or one that parses as a time and so could never be looked up. */
-export function checkSnapshotName(name: string): void {
+function checkSnapshotName(name: string): void {
   if (VOLUME_NAME_PATTERN.test(name) && parsePointInTime(name).kind === 'snapshot') return;
   throw new TidemarkError('BAD_NAME', `'${name.slice(0, 80)}' is not a valid snapshot name`, {
     nextStep:

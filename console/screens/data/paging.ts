@@ -13,7 +13,7 @@ import type { TableColumn } from '../../state/schema.ts';
 import { nameSql } from './literal.ts';
 import type { Shape } from './shape.ts';
 
-export const PAGE_ROWS = 200;
+const PAGE_ROWS = 200;
 /** The row limit for views and tables that have no key to page by. */
 const KEYLESS_ROWS = 1_000;
 /** The grid loads this much of a text. The rest is read when the value is opened. */
@@ -89,7 +89,7 @@ export async function readPage(shape: Shape, view: View, from: Anchor | null, ru
   }
 }
 
-export function pageQuery(shape: Shape, view: View, { phase, after }: Anchor, limit: number): Statement {
+function pageQuery(shape: Shape, view: View, { phase, after }: Anchor, limit: number): Statement {
   const { keys, table } = shape;
   const { sort } = view;
   const isDown = sort?.isDown ?? false;

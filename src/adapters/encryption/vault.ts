@@ -44,7 +44,7 @@ export const ENCRYPTION_OVERHEAD_BYTES: number = HEAD_BYTES + TAG_BYTES;
 const ID_AT = 1;
 const WRAP_NONCE_AT = ID_AT + 8;
 const WRAPPED_AT = WRAP_NONCE_AT + NONCE_BYTES;
-export const WRAPPED_KEY_BYTES: number = WRAPPED_AT + KEY_BYTES + TAG_BYTES;
+const WRAPPED_KEY_BYTES: number = WRAPPED_AT + KEY_BYTES + TAG_BYTES;
 
 /** The number of cached subkeys. Values are read in page order, so reads alternate between many salts. */
 const MAX_KNOWN_SALTS = 1_024;

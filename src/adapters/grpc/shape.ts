@@ -11,7 +11,7 @@ export interface MessageDescriptor {
   readonly name: string;
   readonly field: readonly FieldDescriptor[];
 }
-export interface FieldDescriptor {
+interface FieldDescriptor {
   readonly name: string;
   readonly jsonName?: string;
   readonly type: string;

@@ -19,7 +19,7 @@ export interface BucketLocation {
 }
 
 /** `url` is canonical: different spellings of a location give the same `url`, and it parses to itself. */
-export type StoreLocation = { readonly kind: 'directory'; readonly url: string } | BucketLocation;
+type StoreLocation = { readonly kind: 'directory'; readonly url: string } | BucketLocation;
 
 const PARAMETERS = ['endpoint', 'region', 'addressing'];
 const FORMS =

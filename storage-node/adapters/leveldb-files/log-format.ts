@@ -26,7 +26,7 @@ export interface LoggedRecord {
   readonly endsAt: number;
 }
 
-export interface LogContent {
+interface LogContent {
   readonly records: readonly LoggedRecord[];
   /** The end of the last valid record if invalid bytes follow it, or null if nothing follows. */
   readonly keepBytes: number | null;

@@ -2,7 +2,7 @@
 import { readdir } from 'node:fs/promises';
 
 /** File names by their numbers, which increase with every file that a store creates. */
-export type NumberedFiles = ReadonlyMap<number, string>;
+type NumberedFiles = ReadonlyMap<number, string>;
 
 export interface StoreListing {
   readonly directory: string;

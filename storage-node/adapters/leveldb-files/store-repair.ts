@@ -26,7 +26,7 @@ import { type Progress, type StoreSurvey, EVERYTHING, surveyStore } from './stor
 
 const BATCH_BYTES = MIB;
 
-export interface RepairedStore {
+interface RepairedStore {
   readonly findings: readonly string[];
   /** The suspect key ranges from this start and earlier ones that are not yet repaired. */
   readonly doubts: readonly KeyRange[];
@@ -34,7 +34,7 @@ export interface RepairedStore {
   readonly isSalvaged: boolean;
 }
 
-export interface RepairOptions {
+interface RepairOptions {
   /** True if a store existed before, so that an empty directory means that it was lost. */
   readonly isExpected: boolean;
   readonly onProgress?: Progress;

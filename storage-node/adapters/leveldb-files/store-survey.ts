@@ -23,7 +23,7 @@ export interface SurveyedTable {
   readonly verdict: TableVerdict;
 }
 
-export interface FileCut {
+interface FileCut {
   readonly path: string;
   readonly keepBytes: number;
 }

@@ -25,7 +25,7 @@ interface Manifest {
   readonly keepBytes: number | null;
 }
 
-export interface FoundVersion extends Manifest {
+interface FoundVersion extends Manifest {
   /** True if CURRENT must be rewritten to name this MANIFEST. */
   readonly isCurrentWrong: boolean;
 }

@@ -32,7 +32,7 @@ interface BlockHandle {
 }
 
 /** The user keys from `fromKey` (null for the table's first) to `throughKey`, both included to be safe. */
-export interface LostKeys {
+interface LostKeys {
   readonly fromKey: Uint8Array | null;
   readonly throughKey: Uint8Array;
 }
@@ -48,7 +48,7 @@ export type TableVerdict =
     }
   | { readonly kind: 'unreadable'; readonly why: string };
 
-export interface IndexEntry {
+interface IndexEntry {
   readonly handle: BlockHandle;
   /** A key at or above the block's last key. */
   readonly upToKey: Uint8Array;

@@ -36,7 +36,7 @@ export type Coroutine<Result> = Generator<Wait, Result, Reply>;
 
 export type Entries = readonly { readonly key: Uint8Array; readonly value: Uint8Array }[];
 
-export interface ReadOptions {
+interface ReadOptions {
   /** True if the read needs only completed `writeStore` calls, and so does not wait for writes in flight. */
   readonly isOfWritten?: boolean;
 }

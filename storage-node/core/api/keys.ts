@@ -33,7 +33,7 @@ export const KIND = {
   commits: 0x54,
   changes: 0x44,
 } as const;
-export type KeyKind = keyof typeof KIND;
+type KeyKind = keyof typeof KIND;
 const KIND_OF_BYTE = new Map<number, KeyKind>(
   Object.entries(KIND).map(([kind, byte]) => [byte, kind as KeyKind]),
 );
@@ -197,7 +197,7 @@ export function allOfKind(kind: KeyKind): KvRange {
   return { gte: Uint8Array.of(KIND[kind]), lt: Uint8Array.of(KIND[kind] + 1) };
 }
 
-export interface ParsedKey {
+interface ParsedKey {
   readonly kind: KeyKind;
   readonly volume: VolumeId;
   readonly pg: PgIndex;
@@ -217,7 +217,7 @@ export function trailingLsn(key: Uint8Array): Lsn {
   return getLsn(key, key.length - 8);
 }
 
-export interface PageEntryKey {
+interface PageEntryKey {
   readonly page: PageNumber;
   readonly lsn: Lsn;
   readonly kind: typeof BUNDLE | typeof IMAGE;

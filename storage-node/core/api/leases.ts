@@ -15,7 +15,7 @@ interface Lease {
   readonly untilMs: number;
 }
 
-export interface Holder {
+interface Holder {
   readonly computeId: string;
   readonly computeUrl: string;
   readonly atMs: number;

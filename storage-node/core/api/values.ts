@@ -33,7 +33,7 @@ export interface Bundle {
 }
 
 /** The whole page as it was after its record at the key's LSN. */
-export interface PageImage {
+interface PageImage {
   /** True for an image record, false for a materialized image. If true, `prevLsn` is as in `Bundle`. */
   readonly isRecord: boolean;
   /** True if thinning must keep this image, because enough deltas separate it from the last kept one. */

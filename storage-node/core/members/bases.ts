@@ -17,7 +17,7 @@ import type { NodeContext } from '../segment/context.ts';
 import { peersOf } from '../segment/manifests.ts';
 import type { Segment } from '../segment/segment.ts';
 
-export interface NeededBase {
+interface NeededBase {
   readonly volume: VolumeId;
   readonly pg: PgIndex;
   /** The newest branch point of the local clones, and the newest run that any branch point names. */

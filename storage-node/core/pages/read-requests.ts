@@ -21,7 +21,7 @@ import type { Segment } from '../segment/segment.ts';
 export const COUNTED_CHAIN_RECORDS = 64;
 
 /** The read point of a request, and what a segment must hold to serve it. */
-export type RequestedPoint = Pick<ReadPagesRequest, 'volume' | 'run' | 'lsn' | 'requiredScl'>;
+type RequestedPoint = Pick<ReadPagesRequest, 'volume' | 'run' | 'lsn' | 'requiredScl'>;
 
 export function onReadPages(ctx: NodeContext, request: Request<'readPages'>): void {
   const { to, body } = request;

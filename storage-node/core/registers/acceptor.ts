@@ -275,7 +275,7 @@ function lostValue(registers: Registers, key: string): Refusal {
 }
 
 /** Returns the cluster id, or null if `value` is empty or not a cluster value. */
-export function clusterIdOf(value: Uint8Array): string | null {
+function clusterIdOf(value: Uint8Array): string | null {
   return clusterOf(value)?.clusterId ?? null;
 }
 

@@ -50,7 +50,7 @@ export interface Piece {
 export type Standing = 'new' | 'known' | 'conflict';
 
 /** Limits on the total size of a sequence of pieces. */
-export interface StretchBounds {
+interface StretchBounds {
   readonly records: number;
   readonly bytes: number;
   readonly pages: number;
@@ -70,7 +70,7 @@ export interface PageRecord {
   readonly body: Uint8Array;
 }
 
-export interface LinkedRecord extends PageRecord {
+interface LinkedRecord extends PageRecord {
   /** The LSN of the page's previous record, or null if that record is not in the chain. */
   readonly prevLsn: Lsn | null;
 }

@@ -24,7 +24,7 @@ const DBCONFIG_DEFENSIVE = 1010;
 /** At most this many conflicts are reported in detail. The rest are only counted. */
 const MAX_REPORTED = 1_000;
 
-export interface AppliedChangeset {
+interface AppliedChangeset {
   readonly code: number;
   readonly conflicts: readonly ChangesetConflict[];
   readonly conflictCount: number;

@@ -79,7 +79,7 @@ export function replaceColumn(createSql: string, index: number, declaration: str
   return `${createSql.slice(0, own[0]?.at)}${declaration}${createSql.slice(own.at(-1)?.end)}`;
 }
 
-export interface CheckConstraint {
+interface CheckConstraint {
   readonly expression: string;
   /** Every word and quoted name in the expression, in lower case. */
   readonly names: readonly string[];

@@ -33,7 +33,7 @@ const STRICT_TYPES: Readonly<Record<Affinity, readonly string[]>> = {
 
 type Query = (sql: string, args?: readonly SqlValue[]) => SqlValue[][];
 
-export interface AlteredColumn {
+interface AlteredColumn {
   readonly schema: string;
   readonly table: string;
   readonly column: string;

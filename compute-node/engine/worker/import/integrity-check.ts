@@ -16,7 +16,7 @@ const INDEX_FAULT = /^(non-unique entry in|missing from) index (.*)$/s;
 const REPAIR =
   "run REINDEX, then UPDATE the rows; SET column = column converts a value, and typeof(column) = 'null' finds NULLs that IS NULL misses";
 
-export interface IntegrityReport {
+interface IntegrityReport {
   /** The first damage found, in SQLite's words; null if there is none. */
   readonly damage: string | null;
   readonly warnings: readonly string[];

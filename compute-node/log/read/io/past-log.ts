@@ -23,7 +23,7 @@ export const READONLY_REASON = 'a past point in time is read-only; clone it to w
 /** A read refreshes PG membership that is older than this: nodes can change while the log is open. */
 const MEMBERS_AGE_MS = 10_000;
 
-export interface PastLogOptions {
+interface PastLogOptions {
   /** The name that clients see: NAME@lsn:N. */
   readonly name: string;
   readonly point: ReadPoint;

@@ -23,7 +23,7 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
 }
 
-export type SegmentRequest = 'findCommit' | 'changedPages';
+type SegmentRequest = 'findCommit' | 'changedPages';
 
 interface Round<M extends SegmentRequest> {
   /** The first successful reply, or null if every node failed. */

@@ -42,7 +42,7 @@ export interface ReplicaStart {
   readonly requiredScls: readonly Lsn[];
 }
 
-export interface ReplicaLogOptions {
+interface ReplicaLogOptions {
   readonly name: string;
   readonly start: ReplicaStart;
   readonly links: StorageLinks;

@@ -15,14 +15,14 @@ import type { ManifestProposal } from '../writer-manifests.ts';
 
 const CALL_TIMEOUT_MS = 2_000;
 
-export type ManifestOutcome =
+type ManifestOutcome =
   | { readonly kind: 'committed' }
   /** Too few nodes accepted. The value may or may not be committed, and must be proposed again unchanged. */
   | { readonly kind: 'failed' }
   /** So many nodes have promised a newer epoch that this epoch can no longer commit. */
   | { readonly kind: 'refused'; readonly promised: Epoch };
 
-export interface CommitOptions {
+interface CommitOptions {
   readonly clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly clusterId: string;
   readonly epoch: Epoch;

@@ -18,7 +18,7 @@ const POLL_MS = 5;
 
 type Has = (node: NodeId) => boolean;
 
-export interface NodeNoticesOptions {
+interface NodeNoticesOptions {
   readonly epoch: Epoch;
   readonly heartbeats: Heartbeats;
   readonly clock: Clock;

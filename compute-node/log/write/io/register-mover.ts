@@ -17,7 +17,7 @@ import type { Registers } from '../../../cluster/io/registers.ts';
 const POLL_PAUSE_MS = 20;
 const TIMEOUT_MS = 20_000;
 
-export interface RegisterMoverOptions {
+interface RegisterMoverOptions {
   readonly registers: Registers;
   readonly volume: VolumeId;
   /** The location where the search for the retention register begins. */

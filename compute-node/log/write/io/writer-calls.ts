@@ -15,7 +15,7 @@ import { commitManifest } from './manifest-commit.ts';
 /** A node that has promised a lease to another epoch may delay its acknowledgement for one lease term. */
 const INSTALL_TIMEOUT_MS = 5_000;
 
-export interface WriterCallsOptions {
+interface WriterCallsOptions {
   /** The volume's name, for log messages. */
   readonly name: string;
   readonly epoch: Epoch;

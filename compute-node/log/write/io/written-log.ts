@@ -54,7 +54,7 @@ const PG_0 = toPgIndex(0);
 const TICK_MS = 100;
 const CONFIRM_TIMEOUT_MS = 5_000;
 
-export interface WrittenLogOptions {
+interface WrittenLogOptions {
   readonly takenOver: TakenOver;
   /** Returns the current cluster configuration, which changes as nodes join and leave. */
   readonly cluster: () => ClusterValue;

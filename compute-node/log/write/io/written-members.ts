@@ -12,7 +12,7 @@ import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
 import { moveRegisters } from './register-mover.ts';
 
-export interface WrittenMembersOptions {
+interface WrittenMembersOptions {
   readonly writer: VolumeWriter;
   readonly registers: Registers;
   readonly floor: FloorKeeper;

@@ -11,7 +11,7 @@ import type { VolumeWriter } from '../writer.ts';
 import type { FloorKeeper } from './floor-keeper.ts';
 import type { NodeNotices } from './node-notices.ts';
 
-export interface WrittenPastOptions {
+interface WrittenPastOptions {
   readonly writer: VolumeWriter;
   readonly floor: FloorKeeper;
   readonly told: NodeNotices;

@@ -13,7 +13,7 @@ import type { OpenedPointInTime } from '../api.ts';
 import { TimelineConnection } from './connection.ts';
 import type { TimelinesOnNode } from '../timelines.ts';
 
-export interface SessionSource {
+interface SessionSource {
   readonly timelines: TimelinesOnNode;
   connect(name: string, how: { readonly isNearby: boolean; readonly role: Role }): Promise<EngineConnection>;
   reconnecting(name: string, connect: () => Promise<EngineConnection>): Promise<EngineConnection>;
