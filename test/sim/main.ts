@@ -1,13 +1,13 @@
 /**
- * `npm run sim`: runs seeds, in two processes, and tells what they found. Ends with one line, and with exit
+ * `npm run sim`: runs seeds, in two processes, and reports the results. Ends with one line, and with exit
  * code 1 if anything was violated.
  *
  *     -- --seeds N [--from S] [--json FILE] [--workers W]     many seeds
- *     -- --seed S [--trace]                                   one, with all that happens in it
- *     -- determinism --seeds N [--from S]                     each seed in two processes: the same events
- *     -- … --more KIND=TIMES,…                                draws those faults so many times as often
- *     -- coverage [--seeds N] [--from S]                      how often each kind of fault struck
- *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    rules taken out, one by one (mutants/run.ts)
+ *     -- --seed S [--trace]                                   one seed, with a trace of its events
+ *     -- determinism --seeds N [--from S]                     each seed twice; events must match
+ *     -- … --more KIND=TIMES,…                                draws those faults TIMES as often
+ *     -- coverage [--seeds N] [--from S]                      how often each kind of fault occurred
+ *     -- mutants [--only NAME…] [--sample N] [--seeds 200]    removes rules one by one (mutants/run.ts)
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -23,7 +23,7 @@ import { LastLines } from './world/world.ts';
 const DEFAULT_SEEDS = 200;
 const COVERAGE_SEEDS = 400;
 const DEFAULT_WORKERS = 2;
-/** Failures told in full. */
+/** The number of failures that are reported in full. */
 const MAX_REPORTED = 3;
 
 interface Options {
@@ -66,7 +66,9 @@ async function main(args: readonly string[]): Promise<boolean> {
     case 'determinism':
       return twice(options);
     default:
-      throw new Error(`unknown: ${mode}. There are: determinism, coverage, mutants, --seeds N, --seed S`);
+      throw new Error(
+        `unknown mode '${mode}'. Use one of: determinism, coverage, mutants, --seeds N, --seed S`,
+      );
   }
 }
 
@@ -97,7 +99,7 @@ async function many(options: Options, isCoverage: boolean): Promise<boolean> {
   return failed.length === 0 && (!isCoverage || totals.neverStruck.length === 0);
 }
 
-/** Each seed in two processes. */
+/** Runs each seed in two processes and compares the results. */
 async function twice(options: Options): Promise<boolean> {
   const startedMs = performance.now();
   const seeds = seedsOf(options);
@@ -115,7 +117,7 @@ async function twice(options: Options): Promise<boolean> {
     });
     pool.close();
   }
-  for (const seed of different) console.log(`seed ${seed} went two ways`);
+  for (const seed of different) console.log(`seed ${seed} is not deterministic`);
   finish(options, totalsOf(results, performance.now() - startedMs), { different });
   return different.length === 0;
 }
@@ -139,7 +141,7 @@ async function one(seed: number, isTraced: boolean, weights: FaultWeights | null
   return result.violation === null;
 }
 
-/** The failure again, with as few faults as still bring it about, and what happened last. */
+/** Replays a failure with the fewest faults that reproduce it, and formats its last events. */
 async function explain(seed: number, weights: FaultWeights | null): Promise<string> {
   const least = await minimise(seed, weights);
   const lines = new LastLines();
@@ -165,7 +167,7 @@ function numberOf(text: string | undefined, otherwise: number): number {
   return value;
 }
 
-/** null: as usual. */
+/** Returns null for the default weights. */
 function weightsOf(text: string | undefined): FaultWeights | null {
   if (text === undefined) return null;
   const pairs = text.split(',').filter((pair) => pair !== '');

@@ -1,4 +1,4 @@
-/** One run: a scenario and its faults drawn from a seed, played, judged. */
+/** One run: draws a scenario and its faults from a seed, plays them, and checks the result. */
 import { splitByEra } from '../checkers/eras.ts';
 import { judge } from '../checkers/judge.ts';
 import { SimCluster, type Scenario } from './cluster/cluster.ts';
@@ -13,11 +13,11 @@ export interface SeedOptions {
   readonly trace?: (line: TraceLine) => void;
   /** Draws some kinds of fault more often. */
   readonly weights?: FaultWeights;
-  /** Leaves these faults of the plan out (by index): to find which of them matter. */
+  /** Omits these faults of the plan (by index), to find out which ones matter. */
   readonly without?: ReadonlySet<number>;
-  /** So many faults, rather than a number drawn from the seed. */
+  /** Overrides the number of faults that is drawn from the seed. */
   readonly faultCount?: number;
-  /** Takes the place of what is drawn from the seed. */
+  /** Overrides parts of the scenario that is drawn from the seed. */
   readonly scenario?: Partial<Scenario>;
 }
 
@@ -31,13 +31,13 @@ export interface SeedResult {
   readonly readsChecked: number;
   readonly restoresChecked: number;
   readonly plan: readonly PlannedFault[];
-  /** Kind of fault → how often it struck. */
+  /** How often each kind of fault occurred. */
   readonly struck: Readonly<Record<string, number>>;
 }
 
 const START_LIMIT_MS = 20_000;
 const CHAOS_MS = 7_000;
-/** Of it faults begin in this share; the rest lets what lasts have its effect. */
+/** Faults start in this first fraction of the fault phase. The rest lets lasting faults take effect. */
 const STRIKING = 0.85;
 const CALM_LIMIT_MS = 60_000;
 
@@ -45,7 +45,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   const world = new World(seed, options.trace ?? null);
   const scenario = { ...drawScenario(world), ...options.scenario };
   const cluster = new SimCluster(world, scenario);
-  const onRejection = (error: unknown): void => world.fail('a promise nobody listened to', error);
+  const onRejection = (error: unknown): void => world.fail('an unhandled rejection', error);
   process.on('unhandledRejection', onRejection);
   const { plan, faults } = play(world, cluster, options);
   process.off('unhandledRejection', onRejection);
@@ -66,7 +66,7 @@ export function runSeed(seed: number, options: SeedOptions = {}): SeedResult {
   };
 }
 
-/** Volumes that were dropped, or taken back since, have no last look. */
+/** Checks the clients' histories. Dropped volumes and backtracked eras have no final read. */
 function judgeAll(world: World, { everyWorkload, oracle }: SimCluster): void {
   const known = everyWorkload.flatMap((workload) => {
     const { volume, isDropped } = workload;
@@ -105,7 +105,7 @@ function play(world: World, cluster: SimCluster, { weights, without, faultCount 
   cluster.backups?.start();
   world.run(fromMs + CHAOS_MS);
   if (world.violation === null) {
-    world.note('world', () => 'the calm begins');
+    world.note('world', () => 'the fault phase ends');
     world.after(0, null, 'calm', () => faults.end());
     cluster.operators.stop();
     cluster.fillers.stop();
@@ -131,7 +131,7 @@ function makeVolumes(world: World, cluster: SimCluster): boolean {
   return areMade;
 }
 
-/** After the faults: all goes on by itself, within a bounded time. */
+/** Checks that after the faults the cluster recovers by itself within a bounded time. */
 function settle(world: World, cluster: SimCluster): void {
   const limitMs = world.nowMs + CALM_LIMIT_MS;
   const done = (what: string, all: () => Promise<unknown>): void => {
@@ -145,14 +145,14 @@ function settle(world: World, cluster: SimCluster): void {
       );
     });
     if (!world.run(limitMs, () => isDone))
-      world.violate('liveness', `${what}: not within ${CALM_LIMIT_MS} ms of calm`);
+      world.violate('liveness', `${what}: not within ${CALM_LIMIT_MS} ms after the faults ended`);
   };
   const each = (act: (workload: SimCluster['workloads'][number]) => Promise<void>) => () =>
     Promise.all(cluster.workloads.map(act));
   if (!world.run(limitMs, () => cluster.operators.isIdle && cluster.fillers.isIdle))
     world.violate('liveness', 'operators are still waiting');
-  done('what operators had begun', () => cluster.operators.settle());
-  done('what is left of half-filled volumes', () => cluster.fillers.settle());
+  done('finishing the requested drops', () => cluster.operators.settle());
+  done('removing unfinished bulk loads', () => cluster.fillers.settle());
   done(
     'a write of every volume',
     each((workload) => workload.until('write')),
@@ -163,7 +163,7 @@ function settle(world: World, cluster: SimCluster): void {
   if (!world.run(limitMs, isIdle)) world.violate('liveness', 'clients are still waiting');
   for (const { recorder } of cluster.everyWorkload) recorder.settle(world.nowMs);
   done(
-    'a last look at every volume',
+    'a final read of every volume',
     each((workload) => workload.until('look')),
   );
   const { backups } = cluster;
@@ -171,17 +171,14 @@ function settle(world: World, cluster: SimCluster): void {
   checkConvergence(world, cluster, limitMs);
 }
 
-/** From one machine room to zones far apart: the slower, the more is under way when something happens. */
+/** From one data centre to distant zones. On a slower network, more is in flight when a fault occurs. */
 const NETWORKS = [
   { typicalMs: 0.15, longestMs: 5 },
   { typicalMs: 0.6, longestMs: 40 },
   { typicalMs: 3, longestMs: 200 },
 ] as const;
 
-/**
- * Most seeds are no busier than it takes to have something on its way when a fault strikes; one in eight is
- * dense.
- */
+/** Most seeds have just enough load to have work in flight when a fault occurs. One in eight is dense. */
 const PAUSES_MS = [20, 60, 120, 120, 200, 200, 300, 300] as const;
 
 function drawScenario(world: World): Scenario {

@@ -1,7 +1,7 @@
 /**
- * The simulator as part of the tests: 50 seeds in `npm test`; in the deep tier a thousand, some of them twice,
- * and a few mutants chosen by the commit. It runs compiled, as `npm run sim` does, and reports its progress on
- * standard error.
+ * Runs the simulator as a test: 50 seeds in `npm test`. The deep tier runs 1,000 seeds, some of them twice,
+ * and a few mutants chosen by the commit. The simulator runs compiled, as in `npm run sim`, and reports
+ * progress on stderr.
  */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 const ROOT = join(import.meta.dirname, '../..');
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 const MAIN = join(ROOT, 'build/sim/test/sim/main.js');
-/** Only to end what hangs: the seeds take two or three minutes on two free cores. */
+/** This only ends a hang. The seeds take two or three minutes on two idle cores. */
 const TIMEOUT_MS = 1_800_000;
 
 const isDeep = process.env.TIDEMARK_TEST_TIER !== 'quick';
@@ -23,11 +23,11 @@ describe('the simulator', () => {
 
   if (!isDeep) return;
 
-  it('does the same again from the same seed, in another process', { timeout: TIMEOUT_MS }, () =>
+  it('repeats the same events for the same seed in another process', { timeout: TIMEOUT_MS }, () =>
     sim('determinism', '--seeds', '5', '--from', '7'),
   );
 
-  it('notices when a rule is taken out, in a sample of mutants', { timeout: TIMEOUT_MS }, () =>
+  it('catches a sample of mutants', { timeout: TIMEOUT_MS }, () =>
     sim('mutants', '--sample', '4', '--within-s', '60'),
   );
 });
@@ -36,7 +36,7 @@ function sim(...args: readonly string[]): Promise<void> {
   return run(MAIN, ...args);
 }
 
-/** Passes on what it says; it fails unless it exits with 0. */
+/** Runs a script, forwards its output, and fails unless it exits with 0. */
 async function run(script: string, ...args: readonly string[]): Promise<void> {
   const child = spawn(process.execPath, [script, ...args], { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';

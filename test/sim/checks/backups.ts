@@ -1,9 +1,10 @@
 /**
- * Backups of the simulated cluster, and somebody outside it who restores random moments all the time.
+ * Backs up the simulated cluster, and keeps restoring random points in time from outside it. It checks that:
  *
- * Checked here: what is restored is, page by page, what the volume showed at that moment; what a holder calls
- * restorable is; what could be restored still can, until it expires; a dropped volume's backup has its last
- * commits; in the calm every backup catches up, and where nothing went wrong it has no gap.
+ * - a restore equals, page by page, what the volume showed at that time;
+ * - every state that a primary reports as restorable can be restored, until it expires;
+ * - a dropped volume's backup has its last commits;
+ * - every backup catches up after the faults end, and has no gap in a run without faults.
  */
 import { Archive } from '../../../compute-node/backup/archive/archive.ts';
 import type { ObjectCodec } from '../../../compute-node/backup/archive/codec.ts';
@@ -25,9 +26,9 @@ import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
 
 export interface BackupShape extends Pick<BackupLimits, 'keepMs' | 'backlogBytes' | 'pieceBytes'> {
-  /** Those that the store has now and then. */
+  /** The kinds of fault that the object store has from time to time. */
   readonly spells: readonly Spell[];
-  /** Objects are damaged, or lost, where they lie. */
+  /** True if stored objects are damaged or lost. */
   readonly rots: boolean;
   readonly isStorageForgetful: boolean;
 }
@@ -38,7 +39,7 @@ const LIMITS: Omit<BackupLimits, keyof BackupShape> = {
 };
 const LOOK_EVERY_MS = 150;
 
-/** The real one works in other threads, outside of virtual time. */
+/** Replaces the real codec, which works in other threads and so outside virtual time. */
 function plainCodec(): ObjectCodec {
   let count = 0;
   return {
@@ -61,10 +62,10 @@ export class BackupChecks {
   readonly #shape: BackupShape;
   readonly #chance: Chance;
   readonly #store: SimObjectStore;
-  /** Answers at once: nothing changes while it is looked at. */
+  /** A view of the archive that responds immediately, so nothing changes during a check. */
   readonly #still: Archive;
   readonly #promised: Promised[] = [];
-  /** The furthest that any compute node's clock has come. */
+  /** The highest reading of any compute node's clock. */
   #latestMicros = 0;
   #isCalm = false;
 
@@ -110,7 +111,7 @@ export class BackupChecks {
     this.#store.spell = null;
   }
 
-  /** `lsn`: its newest commit when the drop was asked for. */
+  /** `lsn` is the volume's newest commit at the time when the drop was requested. */
   async onDropped(name: string, volume: VolumeId, lsn: Lsn): Promise<void> {
     await this.#pause(LIMITS.timeoutMs);
     if (this.#isUntroubled && !(await this.#restores({ name, volume, generation: 1 }, lsn)))
@@ -125,13 +126,13 @@ export class BackupChecks {
       while (!(await this.#restores(place, this.#cluster.oracle.vdlOf(volume))))
         await this.#pause(LOOK_EVERY_MS);
       const { spans } = (await this.#still.at(place).survey()).catalogue;
-      // An operator may have shortened the window.
+      // An operator may have shortened the history window.
       if (this.#isUntroubled && this.#cluster.chosen.retentionOf(volume)?.floor === 0 && spans.length > 1)
-        this.#world.violate('backup', `${name} has a gap, and nothing went wrong: ${JSON.stringify(spans)}`);
+        this.#world.violate('backup', `${name} has a gap in a run without faults: ${JSON.stringify(spans)}`);
     }
   }
 
-  /** Nothing fails, and nothing is forgotten or expires as quickly as only a simulation has it. */
+  /** True if nothing fails, and no limit is so small that data is discarded or expires within the run. */
   get #isUntroubled(): boolean {
     const { spells, rots, keepMs, backlogBytes } = this.#shape;
     const { windowMs, keptRuns, timelines } = this.#cluster.scenario;
@@ -177,7 +178,7 @@ export class BackupChecks {
     const kept = this.#promised.filter(({ state }) => !this.#hasExpired(state));
     for (const { place, state } of [...kept.slice(-1), ...this.#chance.some(kept, 1)]) {
       if (!(await this.#restores(place, state.lsn)))
-        this.#world.violate('backup', `${place.name}@lsn:${state.lsn} was called restorable, and is not`);
+        this.#world.violate('backup', `${place.name}@lsn:${state.lsn} was reported restorable, but is not`);
     }
   }
 
@@ -185,13 +186,13 @@ export class BackupChecks {
     return micros <= this.#latestMicros - this.#shape.keepMs * 1_000;
   }
 
-  /** It takes its time, while pieces are merged and deleted. */
+  /** Restores a random point in time slowly, while pieces are merged and deleted. */
   async #restoreAny(): Promise<void> {
     const surveys = (await this.#still.survey(null)).filter(({ catalogue }) => catalogue.newest !== null);
     if (surveys.length === 0) return;
     const { archive, catalogue, label } = this.#chance.pick(surveys);
     if (archive.place.generation > 1)
-      this.#world.violate('backup', `${archive.id} begins anew for no reason`);
+      this.#world.violate('backup', `${archive.id} started a new generation for no reason`);
     const { from, to } = this.#chance.pick(catalogue.spans);
     const bounds: Bound[] = [
       { by: 'micros', value: Math.floor(this.#chance.between(from.micros, to.micros)) },
@@ -204,7 +205,7 @@ export class BackupChecks {
       this.#chance.pick(bounds.filter((bound) => catalogue.covers(bound))),
     );
     if (!isRestored && this.#isUntroubled)
-      this.#world.violate('backup', `${archive.id} lists what it cannot give`);
+      this.#world.violate('backup', `${archive.id} lists a state that cannot be restored`);
   }
 
   async #restores(place: ArchivePlace, lsn: Lsn): Promise<boolean> {
@@ -222,7 +223,7 @@ export class BackupChecks {
     return { problem: isRestored && damaged.length === 0 ? null : 'it is damaged', damaged };
   }
 
-  /** False: it was refused. */
+  /** Returns false if the restore was refused. */
   async #restore(survey: ArchiveSurvey, bound: Bound, damaged: string[] = []): Promise<boolean> {
     const pages = new MemoryPages();
     try {
@@ -267,7 +268,7 @@ export class BackupChecks {
       const { data } = oracle.expected(point, page);
       const found = pages.read(page);
       if (data.length === 0 ? found.some((byte) => byte !== 0) : Buffer.compare(data, found) !== 0)
-        this.#world.violate('backup', `${what} has another page ${page} than lsn:${point.lsn}`);
+        this.#world.violate('backup', `${what} differs in page ${page} from lsn:${point.lsn}`);
     }
     this.restoresChecked += 1;
   }

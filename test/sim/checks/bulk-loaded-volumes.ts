@@ -1,6 +1,6 @@
 /**
- * What was sent to volumes that are filled with pages, and on which disks it has been: a volume appears only
- * when four of six copies of every protection group have all of it.
+ * Tracks the pages that were sent to bulk-loaded volumes, and the disks that they reached. A volume may
+ * appear only when four of the six copies of every protection group have all their pages.
  */
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
 import type { KvOp } from '../../../src/env/env.ts';
@@ -25,10 +25,10 @@ export class BulkLoadedVolumes {
   readonly #onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void;
   readonly #sent = new Map<VolumeId, Map<PageNumber, Uint8Array>>();
   readonly #reported = new Set<VolumeId>();
-  /** `node volume` → pages that have been on its disk as they were filled in. */
+  /** Maps `node volume` to the bulk-loaded pages that have been on that node's disk. */
   readonly #kept = new Map<string, Set<PageNumber>>();
 
-  /** `onBulkLoaded`: all pages of the volume are known, and it has no manifest yet. */
+  /** `onBulkLoaded` is called when all pages of a volume are known, before it has a manifest. */
   constructor(world: World, onBulkLoaded: (bulkLoaded: BulkLoadedPages) => void) {
     this.#world = world;
     this.#onBulkLoaded = onBulkLoaded;
@@ -60,7 +60,7 @@ export class BulkLoadedVolumes {
     }
   }
 
-  /** A volume's first. */
+  /** Checks a volume's first manifest. */
   onManifestChosen({ volume, pgPages, pgs }: ManifestValue): void {
     const pages = [...(this.#sent.get(volume)?.keys() ?? [])];
     for (const { pg, members } of pgs) {

@@ -1,6 +1,6 @@
 /**
- * After the faults everything comes together again: every segment of every PG holds all there is, none is in
- * quarantine, and the pages of all six copies are, byte for byte, what a plain replay gives.
+ * Checks that the cluster converges after the faults: every segment of every PG has all records, none is in
+ * quarantine, and the pages of all six copies equal a plain replay byte for byte.
  */
 import { Buffer } from 'node:buffer';
 import type { VolumeId } from '../../../src/log/lsn.ts';
@@ -32,28 +32,28 @@ export function checkConvergence(world: World, cluster: SimCluster, limitMs: num
   comparePages(world, cluster, limitMs);
 }
 
-/** null: nothing. */
+/** Describes what has not converged yet, or returns null if everything has. */
 function whatLags(cluster: SimCluster): string | null {
   for (const volume of volumesOf(cluster)) {
     const manifest = cluster.oracle.manifestOf(volume);
     if (manifest === null) continue;
-    // A take-over may have got as far as its installs and then been given up: the segments know its run, and
-    // no writer ever told of it.
+    // A takeover may have been abandoned after its installs. The segments then know its run, although no
+    // writer ever reported it.
     const vdl = Math.max(cluster.oracle.vdlOf(volume), headRun(manifest.runs).firstLsn - 1);
     for (const { computeId, replicas } of cluster.computes) {
       for (const { volume: log } of replicas)
         if (log.volume === volume && log.vdl !== vdl)
-          return `${computeId} follows ${log.name} at ${log.vdl} of ${vdl}`;
+          return `${computeId} replicates ${log.name} at ${log.vdl} of ${vdl}`;
     }
     for (const { pg, members, proposed } of manifest.pgs) {
-      if (proposed !== null) return `${volume}/${pg}: a change of members is under way`;
+      if (proposed !== null) return `${volume}/${pg}: a membership change is in progress`;
       const scls = new Set<number>();
       for (const member of members) {
         const core = cluster.node(member).core;
         const segment = core?.segments.get(volume, pg);
         const name = `${member} ${volume}/${pg}`;
         if (core === null || !core.isReady) return `${member} is not ready`;
-        if (!core.isIntact) return `${member} is not whole yet${doubtsOf(core)}`;
+        if (!core.isIntact) return `${member} is not repaired yet${doubtsOf(core)}`;
         if (segment == null) return `${name} has no segment`;
         if (segment.quarantine !== null) return `${name} is in quarantine: ${segment.quarantine.kind}`;
         if (segment.vdl !== vdl) return `${name} knows VDL ${segment.vdl} of ${vdl}`;
@@ -102,12 +102,12 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
               if (refusal !== null) {
                 const isMember = cluster.oracle.manifestOf(volume)?.pgs[pg]?.members.includes(member);
                 if (isMember !== true) {
-                  // It has left meanwhile.
+                  // The node has left the PG in the meantime.
                   waiting -= 1;
                   return;
                 }
                 lastRefusal = `${member} ${volume}/${pg}: ${refusal.code}: ${refusal.message}`;
-                // Damage that nobody had met yet: found now, it is to be made good.
+                // This read found damage that had gone undetected. Retry while the node repairs it.
                 world.after(LOOK_EVERY_MS, null, 'compare', request);
                 return;
               }
@@ -115,7 +115,7 @@ function comparePages(world: World, cluster: SimCluster, limitMs: number): void 
               if (page?.lsn !== expected.lsn || Buffer.compare(page.data, expected.data) !== 0)
                 world.violate(
                   'divergence',
-                  `${member} has another page ${expected.page} of ${volume} than the others`,
+                  `${member} differs from the replay in page ${expected.page} of ${volume}`,
                 );
             }),
           );

@@ -1,7 +1,7 @@
 /**
- * Which records are really on which disks. Kept by looking at what reaches the simulated disks, not at what
- * anyone says: an acknowledged commit whose records have not been on four disks of their PG was acknowledged
- * too early, whether or not a crash follows.
+ * Tracks which records are on which disks, by watching the simulated disks instead of trusting reports. A
+ * commit whose records have not been on four disks of their PG was acknowledged too early, whether or not a
+ * crash follows.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { ENVELOPE_BYTES } from '../../../src/base/envelope.ts';
@@ -22,14 +22,11 @@ interface Content {
 }
 
 export class Durability {
-  /** `node volume/pg` → LSNs that have been on the node's disk. */
+  /** Maps `node volume/pg` to the LSNs that have been on the node's disk. */
   readonly #held = new Map<string, Set<Lsn>>();
-  /**
-   * What a chunk holds, by its key and the checksum in front of it: the same one comes to six nodes, twice to
-   * each.
-   */
+  /** Decoded chunks, cached by key and leading checksum: each chunk reaches six nodes, twice on each. */
   readonly #contents = new Map<string, Content>();
-  /** Told of whatever else is on disks by now. */
+  /** Receives every synced store operation, for checks of data other than records. */
   onPages: (node: NodeId, ops: readonly KvOp[]) => void = () => undefined;
 
   onEntrySynced(node: NodeId, entry: Uint8Array): void {
@@ -47,13 +44,13 @@ export class Durability {
       try {
         if (op.type === 'put') this.#note(node, op.key, op.value);
       } catch (error) {
-        // A store that is divided copies its rotten chunks, too (seed 415): they put no record on the disk.
+        // Dividing a store also copies its damaged chunks (seed 415). They put no record on the disk.
         if (!isTidemarkError(error)) throw error;
       }
     }
   }
 
-  /** How many of `members` have had the record on disk. */
+  /** Counts the `members` that have had the record on disk. */
   count(volume: VolumeId, pg: PgIndex, lsn: Lsn, members: readonly NodeId[]): number {
     let count = 0;
     for (const member of members)

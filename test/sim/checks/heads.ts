@@ -1,4 +1,4 @@
-/** Changes of head that somebody was told of: whoever asks after that must see the volume as it is since. */
+/** Checks that every request made after a backtrack was acknowledged sees the volume's new head. */
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
 import type { World } from '../world/world.ts';
 
@@ -15,19 +15,19 @@ export class Heads {
     this.#world = world;
   }
 
-  /** The run that ended at `closedAt` is not the head any more. */
+  /** Records that the run that ended at `closedAt` is no longer the head. */
   onBacktracked(volume: VolumeId, closedAt: Lsn, toldAtMs: number): void {
     const backtracks = this.#backtracks.get(volume) ?? [];
     this.#backtracks.set(volume, [...backtracks, { closedAt, toldAtMs }]);
   }
 
-  /** Of a strong read, or of a commit. */
+  /** Checks the response to a strong read or a commit. */
   onResponse(who: string, volume: VolumeId, invokedAtMs: number, lsn: Lsn): void {
     for (const { closedAt, toldAtMs } of this.#backtracks.get(volume) ?? []) {
       if (invokedAtMs > toldAtMs && lsn <= closedAt)
         this.#world.violate(
           'undone',
-          `${who} was shown lsn:${lsn} after ${volume} had been taken back at lsn:${closedAt}`,
+          `${who} was shown lsn:${lsn} after ${volume} had been backtracked at lsn:${closedAt}`,
         );
     }
   }

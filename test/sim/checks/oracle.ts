@@ -1,11 +1,10 @@
 /**
- * What is true, by plain bookkeeping: every record that any writer ever handed over with the page as it was
- * after it, every manifest that was committed, every VDL that was told. Whatever the cluster says is compared
- * with it at once.
+ * The reference model. It keeps every record that any writer submitted (with the resulting page), every
+ * committed manifest and every reported VDL, and immediately compares what the cluster reports with them.
  *
- * Checked here: no LSN is given twice; VDL never regresses, over all writers; what was acknowledged is on
- * four disks of its PG and in no cut; a page that is served for (run, LSN), by any node, is the replay of the
- * visible records.
+ * It checks that no LSN is allocated twice; that VDL never decreases, across all writers; that acknowledged
+ * records are on four disks of their PG and in no cut; and that a page that any node serves for (run, LSN)
+ * equals the replay of the visible records.
  */
 import { Buffer } from 'node:buffer';
 import { type Epoch, compareEpochs, formatEpoch, sameEpoch } from '../../../src/log/epoch.ts';
@@ -32,27 +31,27 @@ interface KnownRecord {
   readonly epoch: Epoch;
   readonly isCpl: boolean;
   readonly commitTimeMicros: number;
-  /** The page after it. */
+  /** The page after the record was applied. */
   readonly image: Uint8Array;
 }
 
 interface KnownVolume {
   readonly records: Map<Lsn, KnownRecord>;
-  /** By page, in the order of handing over, which is that of LSNs. */
+  /** Each page's records in submission order, which is LSN order. */
   readonly byPage: Map<PageNumber, KnownRecord[]>;
   /**
-   * Every run that was ever committed, with its end: what the product makes of old ones must show the same.
+   * Every run that was ever committed, with its end. Runs that the product merges must show the same data.
    */
   runs: readonly Run[];
   manifest: ManifestValue | null;
   highestSent: Lsn;
-  /** Highest VDL that any writer told. */
+  /** The highest VDL that any writer reported. */
   vdl: Lsn;
-  /** Of the newest commit that was told durable. */
+  /** The timestamp of the newest commit that was reported durable. */
   commitTimeMicros: number;
   /**
-   * `pg/configVersion` of a proposed change of members → records that were complete before anybody had heard
-   * of it.
+   * Maps `pg/configVersion` of a proposed membership change to the records that were complete before any node
+   * accepted the proposal.
    */
   readonly completeBefore: Map<string, ReadonlySet<Lsn>>;
 }
@@ -79,7 +78,7 @@ export class Oracle {
     return this.#of(volume).manifest;
   }
 
-  /** The record lies in a run of its own epoch: it was not cut. */
+  /** True if the record is in a run of its own epoch, which means that it was not cut. */
   exists(volume: VolumeId, lsn: Lsn): boolean {
     const known = this.#of(volume);
     const epoch = known.records.get(lsn)?.epoch;
@@ -91,15 +90,12 @@ export class Oracle {
     return [...this.#volumes.keys()];
   }
 
-  /** All there ever were. */
+  /** Returns every run that the volume ever had. */
   runsOf(volume: VolumeId): readonly Run[] {
     return this.#of(volume).runs;
   }
 
-  /**
-   * What an LSN that stands for a read point names: the run it lies in, or the one that begins right after
-   * it.
-   */
+  /** Converts an LSN to a read point in the run that contains it, or that begins right after it. */
   pointAt(volume: VolumeId, lsn: Lsn): ReadPoint {
     const { runs } = this.#of(volume);
     const run = runOf(runs, lsn) ?? runs.find(({ firstLsn }) => firstLsn === lsn + 1);
@@ -107,7 +103,7 @@ export class Oracle {
     return { volume, run: run.id, lsn };
   }
 
-  /** Of the volume's own commits that exist, within these bounds; NO_LSN: none. */
+  /** Returns the volume's own newest uncut commit within the bounds, or NO_LSN if there is none. */
   newestCommit(
     volume: VolumeId,
     bounds: { readonly fromLsn?: Lsn; readonly throughLsn: Lsn; readonly throughMicros?: number },
@@ -123,12 +119,12 @@ export class Oracle {
     return newest;
   }
 
-  /** Pages that were ever written, in it or in those that it was cloned from. */
+  /** Returns the pages that were ever written in the volume or in its ancestors. */
   pagesOf(volume: VolumeId): readonly PageNumber[] {
     return [...new Set(this.#lineOf(volume).flatMap((known) => [...known.byPage.keys()]))];
   }
 
-  /** The PG's last record at or below `lsn` that exists: what a segment must hold to serve a read there. */
+  /** Returns the PG's last uncut record at or below `lsn`, which a segment needs to serve a read there. */
   tailOf(volume: VolumeId, pg: number, lsn: Lsn): Lsn {
     const known = this.#of(volume);
     const { manifest } = known;
@@ -141,7 +137,7 @@ export class Oracle {
     return tail;
   }
 
-  /** Pages that have any visible record at the newest VDL, with what they must be. */
+  /** Yields the expected version of every page that was ever written, at the newest VDL. */
   *pagesAtVdl(volume: VolumeId): Generator<PageVersion> {
     const known = this.#of(volume);
     if (known.manifest === null) return;
@@ -150,35 +146,35 @@ export class Oracle {
     for (const page of this.pagesOf(volume)) yield this.expected({ volume, ...point }, page);
   }
 
-  /** The manifest register chose a value: from now on its runs are what exists. */
+  /** Called when the manifest register chooses a value. Its runs then define which records exist. */
   onManifestChosen(manifest: ManifestValue): void {
     const known = this.#of(manifest.volume);
     if (known.manifest !== null && compareManifests(manifest, known.manifest) <= 0) return;
     const name = `the manifest of epoch ${formatEpoch(manifest.epoch)}`;
     const head = headRun(manifest.runs);
-    // The origin of a volume of its own: nobody ever wrote. The first take-over opens that very run.
+    // This is the empty initial run of a volume that is no clone. The first takeover opens that same run.
     if (manifest.runs.every((run) => run.lastLsn === 0 && run.parent === null)) return;
     const isNewRun = known.runs.every((run) => run.id !== head.id);
     if (isNewRun && known.highestSent !== NO_LSN && head.firstLsn <= known.highestSent)
       this.#violate(
         'lsn-reuse',
-        `${name} opens a run at ${head.firstLsn}; LSN ${known.highestSent} was given already`,
+        `${name} opens a run at ${head.firstLsn}; LSN ${known.highestSent} was already allocated`,
       );
     for (const old of known.runs) {
       const now = runById(manifest.runs, old.id);
       if (now === null) this.#violate('runs', `${name} forgets run ${old.id}`);
-      // A clone's origin: its first writer opens that very run.
+      // A clone's initial run is exempt, because its first writer opens that same run.
       else if (old.openedAtMicros > 0 && old.lastLsn !== null && !endsThere(now, old))
         this.#violate('runs', `${name} has run ${old.id} end at ${now.lastLsn} rather than ${old.lastLsn}`);
     }
     if (known.records.has(known.vdl) && runOf(manifest.runs, known.vdl) === null)
-      this.#violate('lost', `${name} cuts VDL ${known.vdl}, which had been told`);
+      this.#violate('lost', `${name} cuts VDL ${known.vdl}, which had been reported`);
     if (known.manifest === null && known.vdl === BULK_LOADED_LSN) this.filled.onManifestChosen(manifest);
     known.manifest = manifest;
     known.runs = everyRun(known.runs, manifest);
   }
 
-  /** All its pages are there from the beginning, as if one MTR had written them. */
+  /** Records all pages of a bulk load as if one MTR had written them. */
   #onBulkLoaded({ volume, epoch, committedAtMicros, pages }: BulkLoadedPages): void {
     const known = this.#of(volume);
     const lsn = BULK_LOADED_LSN;
@@ -192,8 +188,8 @@ export class Oracle {
   }
 
   /**
-   * An acceptor is the first to have accepted it: what is complete by the members that were may go on being
-   * so.
+   * Called when the first acceptor accepts a manifest. Records that are already complete on the old members
+   * may stay complete.
    */
   onManifestHeardOf({ volume, pgPages, pgs }: ManifestValue): void {
     const known = this.#of(volume);
@@ -212,7 +208,7 @@ export class Oracle {
 
   onTakenOver({ manifest, epoch, vdl, closedAtLsn, lastCommitTimeMicros, installed }: TakenOver): void {
     const known = this.#of(manifest.volume);
-    const name = `the take-over of epoch ${formatEpoch(epoch)}`;
+    const name = `the takeover of epoch ${formatEpoch(epoch)}`;
     if (known.manifest === null || compareEpochs(epoch, known.manifest.epoch) > 0) {
       this.#violate('manifest', `${name} opens with a manifest that was not committed`);
       return;
@@ -222,10 +218,13 @@ export class Oracle {
     if (known.records.has(known.vdl) && closedAtLsn < known.vdl)
       this.#violate(
         'lost',
-        `${name} closed the run before it at ${closedAtLsn}; VDL ${known.vdl} had been told`,
+        `${name} closed the run before it at ${closedAtLsn}; VDL ${known.vdl} had been reported`,
       );
     if (lastCommitTimeMicros < known.commitTimeMicros)
-      this.#violate('commit-time', `${name} goes on from an older commit stamp than one that was given out`);
+      this.#violate(
+        'commit-time',
+        `${name} continues from a commit timestamp older than one that was reported`,
+      );
     for (const { pg, members, proposed } of manifest.pgs) {
       const nodes = new Set(installed.filter((each) => each.pg === pg).map(({ nodeId }) => nodeId));
       for (const set of proposed === null ? [members] : [members, proposed])
@@ -240,7 +239,7 @@ export class Oracle {
     known.vdl = Math.max(known.vdl, vdl) as Lsn;
   }
 
-  /** A writer handed an MTR over; `frames` are the pages after it. */
+  /** Called when a writer submits an MTR. `frames` are the resulting pages. */
   onSubmitted(
     { volume, epoch }: VolumeLog,
     { firstLsn, commitTimeMicros }: SubmittedMtr,
@@ -253,7 +252,7 @@ export class Oracle {
       this.#violate('commit-time', `the MTR at ${firstLsn} is stamped no later than the one before it`);
     for (const [index, { page }] of changes.entries()) {
       const lsn = (firstLsn + index) as Lsn;
-      if (known.records.has(lsn)) this.#violate('lsn-reuse', `LSN ${lsn} was given twice`);
+      if (known.records.has(lsn)) this.#violate('lsn-reuse', `LSN ${lsn} was allocated twice`);
       const image = (frames[index] as Uint8Array).slice();
       const isCpl = index === changes.length - 1;
       const record = { lsn, page, epoch, isCpl, commitTimeMicros, image };
@@ -265,7 +264,7 @@ export class Oracle {
     }
   }
 
-  /** A writer says that all up to `vdl` is durable. */
+  /** Called when a writer reports that everything up to `vdl` is durable. */
   onVdl(volume: VolumeId, epoch: Epoch, vdl: Lsn): void {
     const known = this.#of(volume);
     const record = known.records.get(vdl);
@@ -274,7 +273,7 @@ export class Oracle {
     if (record !== undefined)
       known.commitTimeMicros = Math.max(known.commitTimeMicros, record.commitTimeMicros);
     if (runOf(known.runs, vdl) === null)
-      this.#violate('lost', `VDL ${vdl} is in no run: it was cut before it was told`);
+      this.#violate('lost', `VDL ${vdl} is in no run: it was cut before it was reported`);
     for (let lsn = vdl; ; lsn = (lsn - 1) as Lsn) {
       const below = known.records.get(lsn);
       if (below === undefined || lsn <= known.vdl || !sameEpoch(below.epoch, epoch)) break;
@@ -284,34 +283,35 @@ export class Oracle {
   }
 
   /**
-   * A follower shows the volume up to `vdl` from now on, and up to `before` until now. `peek`: what it has of
-   * a page, to be read there by whoever comes.
+   * Called when a read replica advances from `before` to `vdl`. `peek` returns the cached version of a page
+   * that any reader would now get.
    */
   onFollowed(volume: VolumeId, before: Lsn, vdl: Lsn, peek: (page: PageNumber) => PageVersion | null): void {
     const known = this.#of(volume);
     if (vdl > known.vdl)
-      this.#violate('followed', `a follower shows ${volume} at LSN ${vdl}; VDL is ${known.vdl}`);
+      this.#violate('followed', `a read replica shows ${volume} at LSN ${vdl}; VDL is ${known.vdl}`);
     if (known.records.get(vdl)?.isCpl === false)
-      this.#violate('followed', `a follower shows ${volume} at LSN ${vdl}, in the middle of an MTR`);
+      this.#violate('followed', `a read replica shows ${volume} at LSN ${vdl}, in the middle of an MTR`);
     for (let lsn = vdl; lsn > before; lsn = (lsn - 1) as Lsn) {
       const record = known.records.get(lsn);
       const version = record === undefined ? null : peek(record.page);
-      if (version !== null) this.onCached(this.pointAt(volume, vdl), version, 'another thread of a follower');
+      if (version !== null)
+        this.onCached(this.pointAt(volume, vdl), version, 'another thread of a read replica');
     }
   }
 
-  /** A follower has shown a page that it kept. */
+  /** Called when a read replica has served a page from its cache. */
   onCached(point: ReadPoint, version: PageVersion, who: string): void {
     const { lsn, data } = this.expected(point, version.page);
-    // Whoever never wrote it reads zeros.
+    // A page that was never written reads as zeros.
     this.onShown(point, lsn === NO_LSN && version.lsn === NO_LSN ? { ...version, data } : version, who);
   }
 
-  /** A compute node got a page for a read at `at`. */
+  /** Called when a compute node receives a page for a read at `at`. */
   onRead({ volume, epoch }: VolumeLog, at: Lsn, version: PageVersion): void {
     const known = this.#of(volume);
     const { manifest } = known;
-    // A deposed writer may still read its own past; what it gets was checked where it was served.
+    // A deposed writer may still read its own past. Those pages were checked on the node that served them.
     if (manifest === null || !sameEpoch(manifest.epoch, epoch)) return;
     const point = readPointAt(manifest, at);
     if (point !== null) this.onShown({ volume, ...point }, version, 'a compute node');
@@ -322,7 +322,7 @@ export class Oracle {
     for (const version of reply.pages) this.onShown(request, version, node);
   }
 
-  /** Somebody was given the page as of a read point. */
+  /** Checks a page that was served at a read point. */
   onShown(point: ReadPoint, version: PageVersion, who: string): void {
     this.readsChecked += 1;
     const expected = this.expected(point, version.page);
@@ -334,10 +334,7 @@ export class Oracle {
     );
   }
 
-  /**
-   * A fold over what is visible there, in the volume's own runs and then in those of the volumes that it was
-   * cloned from.
-   */
+  /** Finds the page's newest visible version, first in the volume's own runs and then in its ancestors'. */
   expected(point: ReadPoint, page: PageNumber): PageVersion {
     const path = visiblePathAcross((volume) => this.#of(volume).runs, point) ?? [];
     for (const { volume, firstLsn, lastLsn } of path) {
@@ -352,7 +349,7 @@ export class Oracle {
     return { page, lsn: NO_LSN, data: new Uint8Array(0) };
   }
 
-  /** The volume and those that it was cloned from. */
+  /** Returns the volume and its ancestors. */
   #lineOf(volume: VolumeId): KnownVolume[] {
     const known = this.#of(volume);
     const parent = known.runs[0]?.parent ?? null;
@@ -370,11 +367,12 @@ export class Oracle {
     if (config === undefined) {
       this.#violate(
         'manifest',
-        `record ${lsn} of PG ${pg} is called durable; no committed manifest names that PG`,
+        `record ${lsn} of PG ${pg} is reported durable; no committed manifest names that PG`,
       );
       return;
     }
-    // Two sets while the members change: it takes four of each, save for what the old one had alone before.
+    // During a membership change a record needs four disks of each set, unless it was complete on the old set
+    // before the change.
     const wasComplete = completeBefore.get(`${pg}/${config.configVersion}`)?.has(lsn) === true;
     const isOneSet = config.proposed === null || wasComplete;
     for (const members of isOneSet ? [config.members] : [config.members, config.proposed ?? []]) {
@@ -382,7 +380,7 @@ export class Oracle {
       if (count < WRITE_QUORUM)
         this.#violate(
           'acked-too-early',
-          `record ${lsn} is called durable, and is on ${count} disks of ${members.join(' ')}`,
+          `record ${lsn} is reported durable, and is on ${count} disks of ${members.join(' ')}`,
         );
     }
   }
@@ -416,8 +414,7 @@ function exists(runs: readonly Run[], record: KnownRecord): boolean {
 }
 
 /**
- * Whether `old` ends where it did; of a run that has become part of another it is enough that its records are
- * still in one.
+ * True if `old` still ends where it did. If it was merged, the sealed run only has to contain its records.
  */
 function endsThere(now: Run, old: Run): boolean {
   if (!isSealed(now)) return now.lastLsn === old.lastLsn;

@@ -1,4 +1,4 @@
-/** What a moment of the past must name and show, by plain looking at everything that was ever written. */
+/** Computes what a point in time must resolve to and show, by scanning everything that was ever written. */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { type Lsn, toPageNumber, type VolumeId } from '../../../src/log/lsn.ts';
 import { formatPointInTime, type PointInTime } from '../../../src/timeline/point-in-time.ts';
@@ -12,11 +12,11 @@ import type { Oracle } from './oracle.ts';
 export interface Requested {
   readonly volume: VolumeId;
   readonly pointInTime: PointInTime | null;
-  /** The newest commit that was durable when it was asked, within the moment's time; NO_LSN: none. */
+  /** The newest commit up to the point in time that was durable at the time of the request, or NO_LSN. */
   readonly newestLsn: Lsn;
 }
 
-/** null: the point is what the moment names. */
+/** Describes what is wrong with the resolved read point, or returns null if it is correct. */
 export function checkResolved(
   oracle: Oracle,
   requested: Requested,
@@ -24,7 +24,7 @@ export function checkResolved(
 ): string | null {
   const { volume, pointInTime, newestLsn } = requested;
   const { point, committedAtMicros, name } = resolved;
-  const says = `${name}@${pointInTime === null ? 'now' : formatPointInTime(pointInTime)} was taken for lsn:${point.lsn} of run ${point.run}`;
+  const says = `${name}@${pointInTime === null ? 'now' : formatPointInTime(pointInTime)} resolved to lsn:${point.lsn} of run ${point.run}`;
   if (point.volume !== volume) return `${says} of another volume`;
   const runs = oracle.runsOf(volume);
   const run = runById(runs, point.run);
@@ -42,8 +42,8 @@ export function checkResolved(
 }
 
 /**
- * The newest commit of its run at or below it. Where a run began it names that; in a cut it is refused, or
- * the run before has become one with others.
+ * Resolves an LSN to the newest commit of its run at or below it, or to the start of the run that begins
+ * there. An LSN in a cut is refused, unless the preceding run was merged with others.
  */
 function pointNamed(oracle: Oracle, volume: VolumeId, lsn: Lsn): ReadPoint {
   const runs = oracle.runsOf(volume);
@@ -55,12 +55,12 @@ function pointNamed(oracle: Oracle, volume: VolumeId, lsn: Lsn): ReadPoint {
   return { volume, run: named.id, lsn: isOwn ? expected : ((named.firstLsn - 1) as Lsn) };
 }
 
-/** Two points with the same show the same, whatever their runs are called. */
+/** Two read points with the same result show the same data, whatever their run ids are. */
 function newestSeen(runs: readonly Run[], { volume, run, lsn }: ReadPoint): Lsn | null {
   return visiblePath(runs, run, lsn, volume)[0]?.lastLsn ?? null;
 }
 
-/** What a look at everything finds there. */
+/** Returns what the read operations must find at the read point. */
 export function contentAt(
   oracle: Oracle,
   point: ReadPoint,

@@ -1,8 +1,8 @@
 /**
- * What the registers have chosen, known by counting acceptances where they are answered, or told of later
- * (one that crashed before it could answer has accepted all the same): a value is chosen once four acceptors
- * have accepted it in one ballot. Two values chosen for one version, or an install of a manifest that was
- * never chosen, are violations.
+ * Tracks the values that registers have chosen: those that four acceptors accepted in one ballot. It counts
+ * acceptances in accept responses, and also in later prepare responses, because an acceptor may crash after
+ * it accepts and before it responds. It is a violation if one version has two chosen values, or if a node
+ * installs a manifest that was never chosen.
  */
 import { Buffer } from 'node:buffer';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
@@ -19,7 +19,7 @@ import type { World } from '../world/world.ts';
 
 const MANIFEST_PREFIX = 'manifest/';
 const RETENTION_PREFIX = 'retention/';
-/** Registers of another kind, under keys of that form. */
+/** Registers of other kinds whose keys have the same prefix. */
 const NO_RETENTION = /^retention\/(settings|cluster)-/;
 
 interface ManifestListener {
@@ -27,7 +27,7 @@ interface ManifestListener {
   onManifestChosen(manifest: ManifestValue): void;
 }
 
-/** A register that has moved counts its versions from the beginning again. */
+/** A register's versions start again after it moves, so the generation is compared first. */
 interface Place {
   readonly generation: number;
   readonly version: number;
@@ -36,9 +36,9 @@ interface Place {
 export class ChosenValues {
   readonly #world: World;
   readonly #oracle: ManifestListener;
-  /** `key version ballot` → who accepted. */
+  /** Maps `key version ballot` to the nodes that accepted. */
   readonly #accepted = new Map<string, Set<NodeId>>();
-  /** `key version` → value. */
+  /** Maps `key version` to the chosen value. */
   readonly #chosen = new Map<string, Uint8Array>();
   readonly #manifests = new Map<VolumeId, Uint8Array[]>();
   /** Retention values, as text. */
@@ -61,12 +61,12 @@ export class ChosenValues {
       this.#onInstalled(node, request.body);
   }
 
-  /** Whether the retention register of any volume ever chose this. */
+  /** True if the retention register of any volume ever chose this value. */
   isChosenRetention(value: Uint8Array): boolean {
     return this.#retentions.has(Buffer.from(value).toString('latin1'));
   }
 
-  /** As chosen last; null: never. */
+  /** Returns the last chosen value, or null if there is none. */
   retentionOf(volume: VolumeId): RetentionValue | null {
     return this.#newestRetention.get(volume)?.value ?? null;
   }
@@ -87,7 +87,7 @@ export class ChosenValues {
       return;
     }
     this.#chosen.set(name, value);
-    // A tombstone carries the value that goes on elsewhere.
+    // A tombstone carries the value that the register continues with at its new location.
     const content = decodeMoved(value)?.value ?? value;
     if (key.startsWith(RETENTION_PREFIX) && !NO_RETENTION.test(key)) {
       this.#retentions.add(Buffer.from(content).toString('latin1'));
@@ -102,8 +102,8 @@ export class ChosenValues {
   }
 
   /**
-   * A clone's pin goes only when the clone's own register says that nothing reads through it any more, or
-   * ever will.
+   * A clone's pin may be removed only when the clone's own register shows that nothing reads through it, now
+   * or later.
    */
   #onRetentionChosen(key: string, version: number, value: RetentionValue): void {
     const before = this.#newestRetention.get(value.volume);
@@ -116,7 +116,7 @@ export class ChosenValues {
       if (child?.dropped !== true || child.pins.length > 0)
         this.#world.violate(
           'pin',
-          `pin ${pin.name} of ${value.volume} was taken back before that clone was dropped for good`,
+          `pin ${pin.name} of ${value.volume} was removed before that clone was finally dropped`,
         );
     }
   }
@@ -128,7 +128,7 @@ export class ChosenValues {
   }
 }
 
-/** As src/register/place.ts makes keys. */
+/** Parses the key format of src/register/place.ts. */
 function generationOf(key: string): number {
   return Number(key.split('-')[1] ?? '0');
 }

@@ -1,4 +1,4 @@
-/** What must hold in every segment after every step of its node's core. */
+/** The invariants that every segment must satisfy after every step of its node's core. */
 import { compareManifests } from '../../../storage-node/core/segment/manifests.ts';
 import type { Segment } from '../../../storage-node/core/segment/segment.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
@@ -26,7 +26,7 @@ export function checkSegments(world: World, node: SimStorageNode, chosen: Chosen
     if (coalesced > scl) world.violate('order', `${who}: coalesced ${coalesced} above SCL ${scl}`);
     if (tail > vdl) world.violate('order', `${who}: tail ${tail} above VDL ${vdl}`);
     if (collected > 0 && collected >= floor)
-      world.violate('order', `${who}: collected ${collected} at floor ${floor}`);
+      world.violate('order', `${who}: collected ${collected} at GC horizon ${floor}`);
     let seen = SEEN.get(segment);
     if (seen === undefined) {
       seen = { vdl, collected, retention: null, manifest: null };
@@ -42,7 +42,7 @@ export function checkSegments(world: World, node: SimStorageNode, chosen: Chosen
     if (retention !== null && retention !== seen.retention) {
       seen.retention = retention;
       if (!chosen.isChosenRetention(encodeRetention(retention)))
-        world.violate('register', `${who}: goes by a retention value that was never committed`);
+        world.violate('register', `${who}: uses a retention value that was never committed`);
     }
     if (vdl < seen.vdl) world.violate('regress', `${who}: VDL went from ${seen.vdl} to ${vdl}`);
     seen.vdl = vdl;

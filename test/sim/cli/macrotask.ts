@@ -1,7 +1,4 @@
-/**
- * Runs are one call from beginning to end, and drain microtasks themselves: they must not be called from
- * within one.
- */
+/** A run is one synchronous call that drains microtasks itself, so it must not start inside a microtask. */
 export function inMacrotask<Result>(run: () => Result): Promise<Result> {
   return new Promise((resolve, reject) => {
     setImmediate(() => {

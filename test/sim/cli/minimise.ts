@@ -1,10 +1,10 @@
-/** Leaves out faults, one after another, as long as the run still fails in the same way. */
+/** Minimises a failing run: removes faults one at a time, as long as the run still violates the same rule. */
 import type { FaultWeights } from '../faults/plan.ts';
 import { runSeed, type SeedOptions } from '../run-seed.ts';
 import { inMacrotask } from './macrotask.ts';
 
 export interface Minimised {
-  /** Faults that do not matter. */
+  /** The faults that the failure does not need. */
   readonly without: ReadonlySet<number>;
 }
 

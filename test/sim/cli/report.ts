@@ -1,9 +1,9 @@
-/** What the simulator says. */
+/** Formats the simulator's output. */
 import { FAULT_KINDS } from '../faults/plan.ts';
 import type { SeedResult } from '../run-seed.ts';
 import type { LastLines } from '../world/world.ts';
 
-/** Of what happened last, told per process. */
+/** How many of each process's last events a failure report prints. */
 const LINES_PER_PROCESS = 8;
 
 export interface Totals {
@@ -12,13 +12,13 @@ export interface Totals {
   readonly events: number;
   readonly virtualSeconds: number;
   readonly seconds: number;
-  /** Of processors, over all workers; 0: not measured. */
+  /** The CPU time of all workers, or 0 if it was not measured. */
   readonly cpuSeconds: number;
   readonly acknowledged: number;
   readonly readsChecked: number;
   readonly restoresChecked: number;
   readonly struck: Readonly<Record<string, number>>;
-  /** Kinds of faults that no seed has met. */
+  /** The kinds of fault that occurred in no seed. */
   readonly neverStruck: readonly string[];
 }
 
@@ -78,10 +78,10 @@ export function formatFailure(result: SeedResult, without: ReadonlySet<number>, 
   ]);
   return [
     `seed ${seed} at ${virtualMs.toFixed(2)} ms: ${violation?.rule}: ${violation?.message}`,
-    `faults that it takes (${needed.length} of ${plan.length}):`,
+    `faults needed to reproduce it (${needed.length} of ${plan.length}):`,
     ...reported,
-    'what happened last:',
+    'last events:',
     ...last,
-    `to see it all: npm run sim -- --seed ${seed} --trace`,
+    `full trace: npm run sim -- --seed ${seed} --trace`,
   ].join('\n');
 }

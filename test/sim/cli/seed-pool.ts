@@ -1,6 +1,4 @@
-/**
- * Worker processes that run seeds, each one at a time. A worker that dies is a failure of the seed it ran.
- */
+/** A pool of worker processes that each run one seed at a time. If a worker dies, its seed has failed. */
 import { type ChildProcess, fork } from 'node:child_process';
 import type { FaultWeights } from '../faults/plan.ts';
 import type { SeedResult } from '../run-seed.ts';
@@ -8,8 +6,8 @@ import type { SeedReport } from './seed-worker.ts';
 
 const WORKER = new URL('./seed-worker.js', import.meta.url);
 /**
- * A run makes much that is soon forgotten: a large nursery spares it the copying. Errors are ordinary answers
- * here, and where they came from is asked only of a run that failed, which is played again for it.
+ * A run allocates many short-lived objects, and a large young generation avoids copying them. Errors are
+ * ordinary responses here, so stack traces are off; a failed run is replayed to get them.
  */
 const NODE_OPTIONS = ['--max-semi-space-size=32', '--stack-trace-limit=0'];
 
@@ -22,7 +20,7 @@ export class SeedPool {
     );
   }
 
-  /** `cpuMs`: what the run cost its processor. */
+  /** `cpuMs` is the CPU time that the run used. */
   async run(seeds: readonly number[], onResult: (result: SeedResult, cpuMs: number) => void): Promise<void> {
     const waiting = [...seeds];
     await Promise.all(this.#workers.map((worker) => runAll(worker, waiting, onResult)));

@@ -1,4 +1,4 @@
-/** One of the processes of seed-pool.ts: a seed comes in, its result goes out. */
+/** A worker process of seed-pool.ts. It receives seeds and sends back their results. */
 import type { FaultWeights } from '../faults/plan.ts';
 import { biasOf } from './minimise.ts';
 import { runSeed, type SeedResult } from '../run-seed.ts';

@@ -1,6 +1,6 @@
 /**
- * Those who make new volumes out of pages, as imports and restores do, while things go wrong. A volume that
- * appears has clients from then on; of one that does not nothing may be left.
+ * Operators that bulk-load new volumes during faults, as imports and restores do. A volume that appears gets
+ * clients. A volume that does not appear must leave nothing behind.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
@@ -11,19 +11,19 @@ import type { SimCluster } from './cluster.ts';
 import type { SimComputeNode } from './compute-node.ts';
 
 export interface BulkLoadShape {
-  /** In a run; 0: none. */
+  /** The number of bulk loads in a run. */
   readonly bulkLoads: number;
   readonly maxPages: number;
-  /** Typical, between two writes. */
+  /** The typical pause between two writes. */
   readonly pauseMs?: number;
 }
 
 const WITHIN_MS = 6_000;
 const PAUSE_MS = 20;
-/** Longer than anything takes that ends by itself. */
+/** Longer than any operation that finishes by itself. */
 const RESPONSE_TIMEOUT_MS = 30_000;
 const LOOK_AGAIN_MS = 200;
-/** Objects take the first quarter of their slot (objects.ts): a page of zeros there is the opening state. */
+/** Objects use the first quarter of their slot (objects.ts), and zeros there are their initial state. */
 const SLOT_BYTES = PAGE_SIZE_BYTES / 4;
 const USED_BYTES = SLOT_BYTES / 4;
 
@@ -35,7 +35,7 @@ export class BulkLoadOperators {
   readonly #begun: { readonly name: string; readonly volume: VolumeId }[] = [];
   #inFlight = 0;
   #isStopped = false;
-  /** How many have appeared. */
+  /** The number of volumes that have appeared. */
   done = 0;
 
   constructor(world: World, cluster: SimCluster, shape: BulkLoadShape) {
@@ -55,12 +55,12 @@ export class BulkLoadOperators {
     }
   }
 
-  /** No clients begin any more. */
+  /** Volumes that appear after this call get no clients. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Of what has not appeared nothing is left. */
+  /** Resolves when nothing is left of the volumes that did not appear. */
   async settle(): Promise<void> {
     const kept = ({ volume }: { readonly volume: VolumeId }): boolean =>
       this.#cluster.nodes.some(({ core }) => core === null || core.segments.keptOf(volume).length > 0);
@@ -70,7 +70,7 @@ export class BulkLoadOperators {
       const left: string[] = [];
       for (const each of this.#begun) {
         if (named.has(each.volume) || !kept(each)) continue;
-        // Whoever had asked for it was not told that it is there.
+        // The volume may exist although its operator never got the response.
         if ((await this.#volumeOf(compute, each.name)) !== each.volume) left.push(each.name);
       }
       if (left.length === 0) return;

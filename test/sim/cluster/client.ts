@@ -1,7 +1,7 @@
 /**
- * Clients of one volume: each does one transaction after another at some compute node, whoever holds the
- * volume, and notes what it was told (test/checkers/history.ts). A client that does not know what became of a
- * write goes on under another name.
+ * The clients of one volume. Each runs one transaction after another on some compute node, primary or not,
+ * and records the responses (test/checkers/history.ts). A client that does not know the outcome of a request
+ * continues under a new name.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -28,20 +28,20 @@ import {
   REGISTERS,
 } from './objects.ts';
 
-/** Where clients are on the network. */
+/** The clients' name on the simulated network. */
 export const CLIENTS = 'clients';
 const RESPONSE_TIMEOUT_MS = 5_000;
 const ACTIVE_LISTS = 6;
-/** Share of transactions before which a client goes to another compute node, for no reason. */
+/** The fraction of transactions before which a client moves to another compute node at random. */
 const HOPS = 0.05;
-/** How long clients wait for an answer; the hasty ones are at a new writer soon. */
+/** The timeouts that clients choose from. Clients with a short one reach a new writer early. */
 const TIMEOUT_MS = [150, 600, RESPONSE_TIMEOUT_MS] as const;
 
 export interface WorkloadShape {
   readonly clients: number;
   /** Mean pause between two transactions of a client. */
   readonly pauseMs: number;
-  /** Share of transactions that write. */
+  /** The fraction of transactions that write. */
   readonly writes: number;
 }
 
@@ -50,7 +50,7 @@ interface Plan {
   readonly operations: readonly PlannedOperation[];
   readonly isDeferred: boolean;
   readonly thinkMs: number;
-  /** At level `session` it says how far it has seen the volume, though its stream should know. */
+  /** At level `session`, the client sends the last LSN that it saw, although its stream should know it. */
   readonly hasToken: boolean;
 }
 
@@ -61,18 +61,18 @@ export interface WorkloadOptions {
   readonly computes: readonly SimComputeNode[];
   readonly heads: Heads;
   readonly shape: WorkloadShape;
-  /** What it writes is greater than this: no two workloads write the same. */
+  /** The workload writes only values above this one, so no two workloads write the same value. */
   readonly firstElement: number;
-  /** Appended to the lists before, at most. */
+  /** An upper bound on the number of elements that the lists already have. */
   readonly appended: number;
 }
 
-/** The clients of one volume and what they did. */
+/** The clients of one volume and their history. */
 export class Workload {
   readonly name: string;
-  /** As soon as anybody was answered. */
+  /** Set when the first client gets a response. */
   volume: VolumeId | null = null;
-  /** By somebody's wish; perhaps it is not gone yet. */
+  /** True once a drop was requested. The volume may still exist. */
   isDropped = false;
   readonly recorder = new HistoryRecorder(Object.fromEntries(ACCOUNTS.map((key) => [key, OPENING_BALANCE])));
   readonly #world: World;
@@ -84,7 +84,7 @@ export class Workload {
   #isStopped = false;
   #appended: number;
   #lastElement: number;
-  /** What engines handed over, whether or not the client ever heard of it. */
+  /** The commits that engines submitted, whether or not the client got a response. */
   readonly #handedOver: { readonly open: OpenTransaction; readonly volume: VolumeId; readonly cpl: Lsn }[] =
     [];
   #inFlight = 0;
@@ -102,12 +102,12 @@ export class Workload {
     this.#chance = options.world.chance(`workload ${options.name}`);
   }
 
-  /** So many elements are in the lists, at most. */
+  /** An upper bound on the number of elements in the lists. */
   get appended(): number {
     return this.#appended;
   }
 
-  /** Nobody waits for an answer. */
+  /** True if no client is waiting for a response. */
   get isIdle(): boolean {
     return this.#inFlight === 0;
   }
@@ -124,21 +124,21 @@ export class Workload {
     }
   }
 
-  /** No new transactions. */
+  /** Stops starting transactions. */
   stop(): void {
     this.#isStopped = true;
   }
 
   /**
-   * What the clients were told, and where what they were not told about has ended up: a record that was cut
-   * has no place.
+   * Returns the clients' history, with the log position of every submitted commit that was not cut, including
+   * those that got no response.
    */
   history(oracle: Oracle): History {
     for (const { open, volume, cpl } of this.#handedOver) if (oracle.exists(volume, cpl)) open.at(cpl);
     return this.recorder.history();
   }
 
-  /** One write or a look at everything, by a client of its own, again and again until it succeeds. */
+  /** Retries one write, or one read of everything, from a separate client until it succeeds. */
   async until(kind: 'write' | 'look'): Promise<void> {
     const client = new Client(`${this.name}-${kind}`, this.#computes, 0);
     for (;;) {
@@ -165,7 +165,7 @@ export class Workload {
     const pauseMs = -Math.log(1 - this.#chance.next()) * this.#shape.pauseMs;
     this.#world.after(pauseMs, null, 'client', () => {
       if (this.#isStopped) return;
-      // Some try their luck elsewhere: so there are clients at a new writer while others still ask the old
+      // Some clients move to another node, so that a new writer has clients while others still use the old
       // one.
       if (this.#chance.chance(HOPS)) this.#leave(client);
       this.#perform(client, this.#plan()).then(
@@ -204,12 +204,12 @@ export class Workload {
     const isCertain = response.kind === 'failed' || writes.length === 0;
     open.end(isCertain ? 'failed' : 'unknown', this.#world.nowMs);
     this.#leave(client);
-    // What it gave up may still be under way on that connection: it goes on by another.
+    // The abandoned request may still be in flight on that connection, so the client uses a new one.
     if (response.kind === 'unknown') client.takeAnotherName();
     return isCertain ? 'failed' : 'unknown';
   }
 
-  /** It ends its connection, and tries its luck elsewhere. */
+  /** Closes the client's connection and moves the client to the next compute node. */
   #leave(client: Client): void {
     const { compute, connection } = client;
     const { process } = compute;
@@ -219,8 +219,8 @@ export class Workload {
   }
 
   #exchange(client: Client, plan: Plan, open: OpenTransaction): Promise<Reply> {
-    // As it is now: by the time a server that was stopped reads this, the client may have given up and taken
-    // another name.
+    // Capture these now. By the time a paused server reads the request, the client may have timed out and
+    // changed its name.
     const { compute, connection, token } = client;
     const isKnown = client.knownBy === compute.incarnation && !plan.hasToken;
     const { process: server } = compute;
@@ -292,8 +292,8 @@ export class Workload {
   }
 
   /**
-   * One transfer at most: two could cancel each other, and a transaction that changes nothing has no place of
-   * its own in the log.
+   * Plans at most one transfer. Two could cancel out, and a transaction that changes nothing has no log
+   * position of its own.
    */
   #someWrites(count: number): PlannedOperation[] {
     const writes = Array.from({ length: count }, () => this.#write());
@@ -320,7 +320,7 @@ export class Workload {
     return { kind: 'read-accounts' };
   }
 
-  /** Lists come into use as others fill up: so the volume grows. */
+  /** Picks a list. New lists come into use as others fill up, so the volume grows. */
   #list(): string {
     const first = this.#listCount - ACTIVE_LISTS;
     return `L${first + this.#chance.below(ACTIVE_LISTS)}`;
@@ -341,7 +341,7 @@ export class Workload {
 }
 
 type Reply =
-  /** `by`: a life of a compute node. */
+  /** `by` is the incarnation of the compute node that responded. */
   | { readonly kind: 'ok'; readonly result: EngineResult; readonly by: string | null }
   | { readonly kind: 'failed' | 'unknown' };
 
@@ -353,7 +353,7 @@ class Client {
   #names = 0;
   #connections = 0;
   token = 0 as Lsn;
-  /** The life of a compute node whose stream has seen all that this client has. */
+  /** The incarnation of the compute node whose stream has seen everything that this client has seen. */
   knownBy: string | null = null;
 
   constructor(

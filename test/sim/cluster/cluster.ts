@@ -1,7 +1,4 @@
-/**
- * The whole simulated cluster: storage nodes, compute nodes, clients, the network between them, and what
- * watches over it all.
- */
+/** The whole simulated cluster: storage nodes, compute nodes, clients, the network and the checks. */
 import type { IncomingRequest } from '../../../src/adapters/grpc/server.ts';
 import type { NodeId, VolumeId } from '../../../src/log/lsn.ts';
 import type { ClusterNode } from '../../../src/register/values.ts';
@@ -23,26 +20,28 @@ import { TimelineOperators, type TimelineShape } from './timeline-operators.ts';
 
 export interface Scenario extends ClusterShape {
   readonly storageNodes: number;
-  /** Beyond those that the cluster begins with. */
+  /** The number of storage nodes beyond those that the cluster starts with. */
   readonly spareNodes: number;
   readonly computeNodes: number;
   readonly volumes: number;
   readonly workload: WorkloadShape;
   readonly network: NetworkShape;
-  /** How many times slower than others a node's disk may be by nature. */
+  /** The largest factor by which a healthy disk may be slower than others. */
   readonly slowestDisk: number;
   readonly timelines: TimelineShape;
   readonly bulkLoads: BulkLoadShape;
-  /** null: none are made. */
+  /** Null if the run makes no backups. */
   readonly backups: BackupShape | null;
-  /** Of the storage nodes' limits: beyond it runs are sealed although some nodes have yet to catch up. */
+  /**
+   * A storage node limit. Above this manifest size, runs are sealed although some nodes have not caught up.
+   */
   readonly patientManifestBytes: number;
 }
 
 const CLONE_CLIENTS = 2;
 const ELEMENTS_EACH = 1_000_000;
 
-/** What is told of every message; see faults/processes.ts. */
+/** A listener that is called for every message; see faults/processes.ts. */
 export type MessageListener = (
   from: string,
   to: string,
@@ -54,19 +53,19 @@ export class SimCluster {
   readonly world: World;
   readonly links: Links;
   readonly oracle: Oracle;
-  /** Those that the cluster has, or is told to have. */
+  /** The nodes that are in the cluster or are being added to it. */
   readonly nodes: SimStorageNode[];
-  /** Machines that stand ready. */
+  /** The nodes that can be added. */
   readonly spares: SimStorageNode[];
   readonly computes: readonly SimComputeNode[];
-  /** Of volumes that are not dropped. */
+  /** The workloads of volumes that are not dropped. */
   readonly workloads: Workload[];
   readonly everyWorkload: Workload[];
   readonly chosen: ChosenValues;
   readonly heads: Heads;
   readonly operators: TimelineOperators;
   readonly fillers: BulkLoadOperators;
-  /** Nothing goes wrong in this run. */
+  /** True if this run has no faults. */
   isQuiet = false;
   readonly scenario: Scenario;
   readonly backups: BackupChecks | null;
@@ -143,7 +142,7 @@ export class SimCluster {
     this.onlookers = new Onlookers(world, this);
   }
 
-  /** Clients of a new clone. */
+  /** Adds the clients of a new clone. */
   addClone(parent: Workload, name: string, volume: VolumeId): Workload {
     const { workload } = this.scenario;
     const clients = Math.min(CLONE_CLIENTS, workload.clients);
@@ -152,7 +151,7 @@ export class SimCluster {
     return clone;
   }
 
-  /** Clients of a volume that was filled. */
+  /** Adds the clients of a bulk-loaded volume. */
   addBulkLoaded(name: string, volume: VolumeId): Workload {
     const { workload } = this.scenario;
     const clients = Math.min(CLONE_CLIENTS, workload.clients);
@@ -161,7 +160,7 @@ export class SimCluster {
     return added;
   }
 
-  /** Nobody asks for it any more. */
+  /** Stops the clients of a volume that is being dropped. */
   retire(workload: Workload): void {
     workload.isDropped = true;
     workload.stop();
@@ -185,7 +184,7 @@ export class SimCluster {
     return this.computes.find((compute) => compute.computeId === name) as SimComputeNode;
   }
 
-  /** Every process's name. */
+  /** The names of all processes. */
   get names(): string[] {
     return [...this.nodes.map(({ nodeId }) => nodeId), ...this.computes.map(({ computeId }) => computeId)];
   }

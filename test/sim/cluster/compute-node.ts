@@ -1,7 +1,7 @@
 /**
- * A compute node of the simulation: the real directory, open volumes, take-over, writer, heartbeats and
- * reads over the simulated transport, links to other compute nodes, followers and routes, with a model of the
- * SQL engine (engine.ts). Clients' requests come in by `serve`.
+ * A simulated compute node. It runs the real directory, open volumes, takeover, writer, heartbeats, reads,
+ * links, read replicas and routing over the simulated transport, with a model of the SQL engine (engine.ts).
+ * Clients call `run`, and links from other compute nodes arrive at `serve`.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { isTidemarkError, TidemarkError } from '../../../src/base/errors.ts';
@@ -61,9 +61,9 @@ export interface ClusterShape {
   readonly windowMs: number;
   readonly cachePages: number;
   readonly maxOpenVolumes: number;
-  /** Closed runs that are not sealed. */
+  /** The number of closed runs that stay unsealed. */
   readonly keptRuns: number;
-  /** How many bytes a message between compute nodes seems to have: who takes too few of them is cut off. */
+  /** The nominal size of a message between compute nodes. A peer that reads too slowly is disconnected. */
   readonly peerMessageBytes: number;
 }
 
@@ -76,13 +76,13 @@ export interface ComputeNodeOptions {
   readonly tap: Tap;
   readonly oracle: Oracle;
   readonly shape: ClusterShape;
-  /** Who has the volume open, as the storage nodes' answers would tell. */
+  /** Finds the volume's primary, as the storage nodes' responses would identify it. */
   readonly primaryOf: (volume: string) => SimComputeNode | null;
   readonly computeOf: (computeId: string) => SimComputeNode;
   readonly programs: Batches;
-  /** null: none are made. */
+  /** Null if the run makes no backups. */
   readonly backups: BackupChecks | null;
-  /** Nothing goes wrong in this run, and the volume is not dropped. */
+  /** True if this run has no faults and the volume is not dropped. */
   readonly isQuiet: (volume: VolumeId) => boolean;
 }
 
@@ -91,17 +91,23 @@ const TAKE_OVER_TIMEOUT_MS = 8_000;
 const RETRY_JOIN_MS = 300;
 const OPERATOR_TIMEOUT_MS = 3_000;
 const PRIMARY_TIMEOUT_MS = 6_000;
-/** So short that clones come to be given up while they are being made, too. */
+/** Short enough that clones are sometimes abandoned while they are still being created. */
 const ORPHAN_AGE_MS = 1_200;
-/** As often in that time as in real life. */
+/** Keepalives are as frequent, relative to the orphan age, as in production. */
 const KEEPALIVE_MS = 200;
-/** Fillings are of a few pages here: the two minutes that a real one waits for a lost answer would outlast the calm. */
+/**
+ * Bulk loads have only a few pages here. The real two-minute timeout for a lost response would outlast the
+ * time that the cluster gets to converge.
+ */
 const BULK_LOAD_CALL_MS = 5_000;
 const URL_PREFIX = 'sim://';
-/** Whoever has held a volume for so long is known to, where nothing has been in the way for so long. */
+/**
+ * A primary counts as known to all nodes once it has been primary, and the network has had no faults, for
+ * these durations.
+ */
 const PRIMARY_SETTLES_MS = 1_000;
 const NETWORK_SETTLES_MS = 3_000;
-/** Whoever has deposed a holder is left in peace by it for so long. */
+/** A deposed primary must not take the volume back from its successor within this time. */
 const SUCCESSOR_SPARED_MS = 900;
 
 interface Joined {
@@ -114,15 +120,15 @@ interface Joined {
   readonly bulkLoader: NodeBulkLoader;
 }
 
-/** A client's stream, and how far it has seen the volume. */
+/** A client's stream, and the highest LSN that it has seen. */
 interface ClientStream {
   readonly stream: SessionStream;
   seenLsn: Lsn;
-  /** By the connection that it has now. */
+  /** The highest LSN that the stream's current connection has seen. */
   seenByConnection: Lsn;
 }
 
-/** Who has the volume open; null: nobody. */
+/** Returns the node that has the volume open, or null if none has. */
 export function primaryAmong(computes: readonly SimComputeNode[], volume: string): SimComputeNode | null {
   return computes.find(({ engines }) => engines.has(volume)) ?? null;
 }
@@ -130,22 +136,22 @@ export function primaryAmong(computes: readonly SimComputeNode[], volume: string
 export class SimComputeNode implements LinkAcceptor {
   readonly computeId: string;
   readonly process: SimProcess;
-  /** As other processes know it. */
+  /** The id by which other processes know this node. */
   incarnation: string | null = null;
   serve: LinkAcceptor['serve'] = null;
   backups: Backups | null = null;
   readonly #options: ComputeNodeOptions;
   readonly #chance: Chance;
   #joined: Promise<Joined> | null = null;
-  /** Engines of this life by volume name, for those who look on. */
+  /** This incarnation's engines by volume name, for checks and faults to inspect. */
   readonly engines = new Map<string, ModelEngine>();
-  /** Clients that wait for an answer: their connections break when the process ends. */
+  /** The clients that are waiting for a response. Their connections break when the process ends. */
   readonly callers = new Set<() => void>();
   readonly #forced = new Set<string>();
-  /** By volume id, on the clock of this life. */
+  /** When this node was deposed, by volume id, on this incarnation's clock. */
   readonly #deposedAtMs = new Map<string | null, number>();
   readonly #streams = new Map<string, ClientStream>();
-  /** Of volumes that others hold. */
+  /** The engines of volumes whose primary is another node. */
   readonly replicas = new Set<ModelEngine<ReplicaLog>>();
 
   constructor(options: ComputeNodeOptions) {
@@ -183,7 +189,7 @@ export class SimComputeNode implements LinkAcceptor {
     for (const notify of waiting) notify();
   }
 
-  /** A client's transaction. Rejects with what the client is told. */
+  /** Runs a client's transaction. Rejects with the error that the client gets. */
   async run(volume: string, client: string, transaction: EngineTransaction): Promise<EngineResult> {
     const { locator } = await this.#ready();
     const key = `${volume} ${client}`;
@@ -205,7 +211,7 @@ export class SimComputeNode implements LinkAcceptor {
     }
   }
 
-  /** The client has ended its connection, or it broke. */
+  /** Called when a client's connection closes or breaks. */
   hangUp(volume: string, client: string): void {
     const key = `${volume} ${client}`;
     const known = this.#streams.get(key);
@@ -228,7 +234,7 @@ export class SimComputeNode implements LinkAcceptor {
     return opened;
   }
 
-  /** What a connection has seen it sees again; what a stream has, unless it asks for anything at all. */
+  /** Checks monotonic reads: always within a connection, and within a stream except at level `snapshot`. */
   #checkGoesOn(known: ClientStream, isolation: string, lsn: Lsn, who: string): void {
     const seen = isolation === 'snapshot' ? known.seenByConnection : known.seenLsn;
     if (lsn < seen)
@@ -237,7 +243,7 @@ export class SimComputeNode implements LinkAcceptor {
     if (lsn > known.seenByConnection) known.seenByConnection = lsn;
   }
 
-  /** Makes the volume unless it exists. */
+  /** Creates the volume unless it exists. */
   async ensureVolume(name: string): Promise<void> {
     const { directory } = await this.#ready();
     const { pgPages, windowMs } = this.#options.shape;
@@ -248,8 +254,8 @@ export class SimComputeNode implements LinkAcceptor {
   }
 
   /**
-   * Compare-and-set of the volume's retention register, as an operator's command does it. Returns what is
-   * committed.
+   * Changes the retention register by compare-and-set, as an operator's command does. Returns the committed
+   * value.
    */
   async changeRetention(
     name: string,
@@ -270,7 +276,7 @@ export class SimComputeNode implements LinkAcceptor {
     return decodeRetention(content.value);
   }
 
-  /** Failover on somebody's word: even from a holder that lives. */
+  /** Forces a failover to this node, even if the primary is alive. */
   async takeByForce(name: string): Promise<void> {
     this.#forced.add(name);
     try {
@@ -280,31 +286,31 @@ export class SimComputeNode implements LinkAcceptor {
     }
   }
 
-  /** A planned failover, as its clients notice it. */
+  /** Performs a planned failover to `to`. */
   async handOver(name: string, to: SimComputeNode): Promise<void> {
     const { outgoingFailovers } = await this.#ready();
     if (to.incarnation !== null)
       await outgoingFailovers.handOver(name, { computeId: to.incarnation, url: URL_PREFIX + to.computeId });
   }
 
-  /** Drains, gives the leases back, lets the volume go. */
+  /** Drains the volume, returns the leases and closes it. */
   async release(name: string): Promise<void> {
     const engine = this.engines.get(name);
     if (engine === undefined) return;
     await engine.close();
   }
 
-  /** What an operator's command does here. Rejects with what the operator is told. */
+  /** Runs an operator's command on this node. Rejects with the error that the operator gets. */
   async operate(act: (operations: NodeOperations) => Promise<void>): Promise<void> {
     await act((await this.#ready()).operations);
   }
 
-  /** What somebody asks of timelines here. Rejects with what they are told. */
+  /** Returns this node's timeline operations. Rejects if the node is still starting. */
   async timelines(): Promise<TimelinesOnNode> {
     return (await this.#ready()).timelines;
   }
 
-  /** Who makes volumes out of pages here. */
+  /** Returns this node's bulk loader. */
   async bulkLoader(): Promise<NodeBulkLoader> {
     return (await this.#ready()).bulkLoader;
   }
@@ -313,7 +319,7 @@ export class SimComputeNode implements LinkAcceptor {
     return (await this.#ready()).directory.lookup(name);
   }
 
-  /** The volume's members, at the compute node that holds it; opened here when none does. */
+  /** Accesses the volume's members on its primary. Opens the volume here if it has no primary. */
   async #membersOf(name: string): Promise<MembersAccess> {
     try {
       const engine = await this.#engineOf(name);
@@ -326,7 +332,7 @@ export class SimComputeNode implements LinkAcceptor {
     }
   }
 
-  /** For another compute node. */
+  /** Serves membership requests from another compute node. */
   answerMembers(asker: SimComputeNode, name: string): MembersAccess {
     const exchange = <Result>(act: (members: MembersAccess) => Promise<Result>): Promise<Result> =>
       this.#respond(asker, OPERATOR_TIMEOUT_MS, async () => {
@@ -477,7 +483,7 @@ export class SimComputeNode implements LinkAcceptor {
     return dialPeer({ links, caller: this.process, door, peer, weight: shape.peerMessageBytes });
   }
 
-  /** For links of other compute nodes. */
+  /** Starts accepting links from other compute nodes. */
   #open(volumes: OpenVolumes, places: VolumeLocator): void {
     const feeds = new ServedFeeds();
     this.serve = (channel: PeerChannel<FromPrimary, ToPrimary>): void => {
@@ -551,7 +557,7 @@ export class SimComputeNode implements LinkAcceptor {
         });
         oracle.onTakenOver(takenOver);
         if (!force && rival !== null && (!rival.isEnded || rival.isDeposed) && options.awaits === undefined)
-          world.violate('yields', `${this.computeId} took ${name} from one that lives`);
+          world.violate('yields', `${this.computeId} took ${name} from a live primary`);
         const isOrdered = force || options.awaits !== undefined || options.ownLastEpoch != null;
         if (!isOrdered && this.process.now().monotonicMs - deposedAtMs < SUCCESSOR_SPARED_MS)
           world.violate('yields', `${this.computeId} took ${name} back as soon as it was deposed`);
@@ -562,7 +568,7 @@ export class SimComputeNode implements LinkAcceptor {
 
   #openEngine(log: AdministeredLog, onEnded: (reason: Error) => void): Engine {
     const { oracle, shape } = this.#options;
-    // What was handed over hardens after the engine has been closed, too, and followers hear of it.
+    // Submitted records can become durable after the engine has closed, and read replicas learn of that.
     log.onVdl((vdl) => oracle.onVdl(log.volume, log.epoch, vdl));
     log.onDeposed(() => this.#deposedAtMs.set(log.volume, this.process.now().monotonicMs));
     const engine = new ModelEngine({
@@ -580,7 +586,7 @@ export class SimComputeNode implements LinkAcceptor {
     return this.#asEngine(engine);
   }
 
-  /** At another compute node, since so long that everybody can know, with nothing in the way. */
+  /** Returns the engine of another primary that every node must know by now, because no fault interfered. */
   #settledRival(name: string): ModelEngine | null {
     const { primaryOf, world, links, nodes, hostOf } = this.#options;
     const primary = primaryOf(name);
@@ -602,7 +608,7 @@ export class SimComputeNode implements LinkAcceptor {
   #openReplicaEngine(log: ReplicaLog, onEnded: (reason: Error) => void): Engine {
     const { world, oracle, shape, isQuiet } = this.#options;
     const { volume } = log;
-    const who = `a follower of ${log.name}`;
+    const who = `a read replica of ${log.name}`;
     let shown = log.vdl;
     const engine: ModelEngine<ReplicaLog> = new ModelEngine({
       volume: log,
@@ -633,7 +639,7 @@ export class SimComputeNode implements LinkAcceptor {
     return this.#asEngine(engine);
   }
 
-  /** What the rest of a compute node does with one. */
+  /** Adapts a model engine to the interface that the rest of a compute node uses. */
   #asEngine<Volume extends VolumeLog>(engine: ModelEngine<Volume>): Engine {
     let connections = 0;
     return Object.assign(engine as unknown as Engine, {

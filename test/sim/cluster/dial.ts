@@ -1,4 +1,6 @@
-/** How a compute node reaches another one: as server/peers/dial.ts and peer-server.ts do it over the network. */
+/**
+ * Connects one compute node to another, as server/peers/dial.ts and peer-server.ts do over a real network.
+ */
 import { PeerUnreachable } from '../../../compute-node/peers/links.ts';
 import type { FromPrimary, Peer, PeerChannel, ToPrimary } from '../../../compute-node/peers/messages.ts';
 import type { Links } from '../world/links.ts';
@@ -7,12 +9,12 @@ import type { SimProcess } from '../world/process.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 1_000;
 
-/** Where links of others end. */
+/** The side that accepts links from other compute nodes. */
 export interface LinkAcceptor {
   readonly process: SimProcess;
-  /** null: it is down. */
+  /** Null while the node is down. */
   readonly incarnation: string | null;
-  /** null: it is starting. */
+  /** Null while the node is starting. */
   readonly serve: ((channel: PeerChannel<FromPrimary, ToPrimary>) => void) | null;
 }
 
@@ -25,7 +27,7 @@ export interface DialOptions {
   readonly weight: number;
 }
 
-/** Rejects PeerUnreachable. */
+/** Rejects with PeerUnreachable if the peer cannot be reached. */
 export function dialPeer(options: DialOptions): Promise<PeerChannel<ToPrimary, FromPrimary>> {
   const { links, caller, door, peer, weight } = options;
   const there = links.between(caller.name, door.process.name);
@@ -50,11 +52,11 @@ export function dialPeer(options: DialOptions): Promise<PeerChannel<ToPrimary, F
     if (there.cuts > 0) return;
     links.world.after(links.delayMs(there, 0), null, 'dial', () => {
       if (!door.process.isUp) {
-        refuse('nobody listens', true);
+        refuse('connection refused', true);
         return;
       }
       door.process.later(0, 'accept', () => {
-        if (door.incarnation !== peer.computeId) refuse('somebody else is there', true);
+        if (door.incarnation !== peer.computeId) refuse('another incarnation is listening', true);
         else if (door.serve === null) refuse('it is starting', false);
         else if (!isOver && caller.isUp) {
           const ends = connectPeers<ToPrimary, FromPrimary>(links, caller, door.process, weight);

@@ -1,13 +1,13 @@
 /**
- * A page-level model of the SQL engine. It has the real parts that decide what a reader may see and when a
- * result may leave: the page cache, the view of the volume that a connection has (locks, read points,
- * overlay, MTRs), the writer lock, and the release of output (BatchRun). Only SQLite is missing:
- * transactions read and write the objects of objects.ts straight in the pages.
+ * A page-level model of the SQL engine. It uses the real parts that decide what a reader may see and when a
+ * result may be sent: the page cache, a connection's view of the volume (locks, read points, overlay, MTRs),
+ * the writer lock, and the release of output (BatchRun). Only SQLite is missing: transactions read and write
+ * the objects of objects.ts directly in the pages.
  *
- * A miss ends the attempt; the page is fetched and the attempt begins again at the same read point.
+ * A cache miss ends the attempt. The engine fetches the page and retries at the same read point.
  *
- * Of a volume that another compute node writes to it reads as a follower does: what it has of a page is valid
- * until the holder tells of a change.
+ * If another compute node is the primary, the engine acts as a read replica: a cached page is valid until the
+ * primary reports a change to it.
  */
 import type { Engine } from '../../../compute-node/engine/api.ts';
 import { BatchRun } from '../../../compute-node/engine/batch-run.ts';
@@ -41,13 +41,13 @@ export interface EngineTransaction {
   readonly isolation: Isolation;
   readonly operations: readonly PlannedOperation[];
   /**
-   * Like BEGIN without IMMEDIATE: reads first, and asks for the writer lock only when it comes to writing,
-   * after `thinkMs`. What it read must still be the newest then.
+   * Like BEGIN without IMMEDIATE: the transaction reads, waits `thinkMs`, and only then requests the writer
+   * lock. Its snapshot must still be the newest at that point.
    */
   readonly isDeferred: boolean;
   readonly thinkMs: number;
   readonly minLsn: Lsn | null;
-  /** Told as soon as it is known, whether or not an answer ever gets out. */
+  /** Called as soon as the commit's LSN is known, whether or not a response is ever sent. */
   readonly onCommit: (volume: VolumeId, cpl: Lsn) => void;
 }
 
@@ -55,9 +55,9 @@ export interface EngineResult {
   readonly volume: VolumeId;
   readonly lsn: Lsn;
   readonly operations: readonly MicroOperation[];
-  /** What it had read was not the newest any more when it came to writing: nothing was changed. */
+  /** True if the snapshot was stale when the transaction tried to write, so nothing was changed. */
   readonly isStale: boolean;
-  /** A page could not be had; SQLite would tell of it as of an error of the statement. */
+  /** Set if a page could not be read. SQLite would report this as an error of the statement. */
   readonly trouble: TidemarkError | null;
 }
 
@@ -68,7 +68,7 @@ export interface SessionMemory {
 
 const DONE = { isAutocommit: true, holdsWriterLock: false, error: null, description: null, changeset: null };
 
-/** Nobody wants the transaction any more. */
+/** Thrown when the transaction was cancelled. */
 class Cancelled {}
 
 class PageProblem {
@@ -79,16 +79,16 @@ class PageProblem {
   }
 }
 
-/** Of a follower, for those who look on. */
+/** Callbacks through which the checks observe a read replica. */
 export interface ReplicaWatch {
-  /** It shows the volume up to `vdl` from now on. `peek`: what another thread would find this very moment. */
+  /** The replica has advanced to `vdl`. `peek` returns what another thread would find in the cache now. */
   readonly onVdl: (vdl: Lsn, peek: (page: number) => PageVersion | null) => void;
-  /** It has shown the page, out of its cache. */
+  /** The replica has served the page from its cache. */
   readonly onUsed: (at: Lsn, version: PageVersion) => void;
   readonly onGone: (at: Lsn, error: TidemarkError) => void;
 }
 
-/** Thrown, but no error: it costs no stack. */
+/** Thrown on a cache miss. It does not extend Error, which avoids the cost of a stack trace. */
 class PageMiss {
   readonly page: number;
   readonly at: Lsn;
@@ -116,7 +116,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   #head: Lsn;
   #ended: TidemarkError | null = null;
   #draining: { readonly over: Promise<void>; readonly end: () => void } | null = null;
-  /** By another writer. */
+  /** True if another writer took the volume over. */
   isDeposed = false;
   #nextRun = 1;
 
@@ -125,10 +125,10 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     readonly process: SimProcess;
     readonly oracle: Oracle;
     readonly cachePages: number;
-    /** Every page that it is given. */
+    /** Called for every page that the engine fetches. */
     readonly onRead: (at: Lsn, version: PageVersion) => void;
     readonly onEnded: (reason: Error) => void;
-    /** Another compute node writes. */
+    /** Set if another compute node is the primary. */
     readonly replicas?: { readonly others: OthersChanges; readonly watch: ReplicaWatch };
   }) {
     const { volume, process, oracle, replicas } = options;
@@ -148,7 +148,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       source: { read: (page, at) => this.#read(page, at) },
       head: () => (replicas === undefined ? this.#head : volume.vdl),
       vdl: () => volume.vdl,
-      // No SQLite, none of its schemas.
+      // The model has no SQLite, and so no schemas.
       schemaChanged: () => {},
       submit: (changes, frames) => this.#submit(changes, frames),
       readPointTaken: (file) => this.#readers.add(file),
@@ -180,7 +180,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     return this.#ended !== null;
   }
 
-  /** Resolves once the engine has ended; null: it goes on. */
+  /** A promise that resolves when the engine has ended, or null if the engine is not draining. */
   get draining(): Promise<void> | null {
     return this.#draining?.over ?? null;
   }
@@ -189,7 +189,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     return this.running === 0;
   }
 
-  /** As engine.ts has it. */
+  /** Drains like the real engine. */
   async drain(timeoutMs: number): Promise<void> {
     if (this.#draining === null) {
       let end = (): void => {};
@@ -206,7 +206,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
       await new Promise<void>((resolve) => this.#process.after(DRAIN_LOOK_MS, resolve));
   }
 
-  /** Transactions under way. */
+  /** The number of transactions in flight. */
   get running(): number {
     return this.#runs.size;
   }
@@ -219,7 +219,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     this.#end(reason);
   }
 
-  /** Resolves with what may be shown to the client, once it may. */
+  /** Resolves with the result once it may be shown to the client. */
   async run(
     transaction: EngineTransaction,
     session: SessionMemory,
@@ -229,7 +229,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     if (isolation === 'session' && minLsn !== null && minLsn > this.volume.vdl) {
       if (minLsn > this.volume.headLsn) await this.volume.confirmReadable();
       if (minLsn > this.volume.headLsn)
-        throw new TidemarkError('BAD_REQUEST', `LSN ${minLsn} was never given out`);
+        throw new TidemarkError('BAD_REQUEST', `LSN ${minLsn} was never allocated`);
       await this.volume.whenDurable(minLsn);
     }
     if (this.#ended !== null) throw this.#ended;
@@ -286,7 +286,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     }
   }
 
-  /** Returns false when it was refused for what it had read being old. */
+  /** Returns false if the write was refused because the snapshot was stale. */
   async #work(
     work: Work,
     transaction: EngineTransaction,
@@ -298,7 +298,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     if (writes && !isDeferred) await this.#becomeWriter(work);
     work.readMode = writes || isDeferred ? 'head' : 'vdl';
     work.file.lockTo(LOCK.shared);
-    // Who thinks in between comes to the other pages only then.
+    // A read with think time reads its other pages only after the pause.
     const first = writes || thinkMs === 0 ? operations : operations.slice(0, 1);
     await this.#retry(work, () => {
       for (const operation of first)
@@ -335,7 +335,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     if (work.isCancelled) throw new Cancelled();
   }
 
-  /** Until all pages it wants are at hand. */
+  /** Retries `attempt` until all the pages that it needs are cached. */
   async #retry(work: Work, attempt: () => void): Promise<void> {
     for (;;) {
       try {
@@ -385,7 +385,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
     try {
       submitted = volume.submit({ changes }, this.#lock.inLine);
     } catch (error) {
-      // The engine's state is ahead of the truth.
+      // The engine's state is now ahead of the log.
       this.#end(asTidemark(error));
       throw error;
     }
@@ -413,7 +413,7 @@ export class ModelEngine<Volume extends VolumeLog = AdministeredLog> {
   }
 }
 
-/** One transaction under way: a connection's view of the volume. */
+/** One transaction in flight, with its connection's view of the volume. */
 class Work {
   readonly file: VolumeFile;
   readonly session: SessionMemory;
@@ -446,7 +446,7 @@ class Work {
     );
   }
 
-  /** Each page is read once; SQLite's own cache holds it then. */
+  /** Reads each page once and then keeps it, as SQLite's own cache would. */
   read(page: number): Uint8Array {
     let bytes = this.#pages.get(page);
     if (bytes === undefined) {
@@ -468,7 +468,7 @@ class Work {
     this.#granted?.();
   }
 
-  /** Now and then a neighbour comes along, as SQLite's read-ahead would have it. */
+  /** Sometimes adds the next page, to imitate read-ahead. */
   readAhead(page: number): number[] {
     return page > 1 && page % 3 === 0 ? [page, page + 1] : [page];
   }
@@ -478,7 +478,7 @@ class Work {
     this.#lock.release(this, this.#process.now().monotonicMs);
   }
 
-  /** As worker/handle/sql-handle.ts has it. */
+  /** Mirrors worker/handle/sql-handle.ts. */
   #nextReadPoint(): Lsn {
     const vdl = this.#view.vdl();
     const { session } = this;

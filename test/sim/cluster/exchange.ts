@@ -1,6 +1,6 @@
 /**
- * What one compute node asks another for, over the network: an exchange that gets lost is told as such,
- * whatever became of it.
+ * A request from one compute node to another over the network. If the request or the response is lost, the
+ * caller gets UNAVAILABLE, whether or not the request took effect.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { Links } from '../world/links.ts';

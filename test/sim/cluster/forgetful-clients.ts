@@ -1,6 +1,6 @@
 /**
- * Storage nodes that forget at once whatever they may forget: their logs, and which pages changed in states
- * that are not kept. Real ones take longer for that than a seed lasts.
+ * Makes storage nodes appear to discard immediately everything that they may discard: their logs, and the
+ * changed pages of states that are not retained. Real nodes take longer to do so than a seed lasts.
  */
 import type { StorageNodeClients } from '../../../compute-node/cluster/io/registers.ts';
 import type { Lsn, PageNumber } from '../../../src/log/lsn.ts';
@@ -24,7 +24,7 @@ export function forgetfulClients(clients: StorageNodeClients, cluster: SimCluste
       };
     },
   });
-  // Nodes join later, too.
+  // Look clients up on demand, because nodes can join later.
   const get: StorageNodeClients['get'] = (node) => {
     const client = clients.get(node);
     return client && forgetful(client);

@@ -1,4 +1,4 @@
-/** What the product's processes log goes to the run's trace. */
+/** Sends the log lines of the product's processes to the run's trace. */
 import type { LogFields, Logger } from '../../../src/adapters/logger.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,6 +1,6 @@
 /**
- * A client's connection to the model of the SQL engine, as the rest of a compute node knows connections. A
- * program names its transaction, which is known here by number: so it can go from node to node as text does.
+ * A client's connection to the model engine, behind the usual connection interface. A batch refers to its
+ * transaction by number, so it can be forwarded between nodes like real SQL.
  */
 import type {
   EngineConnection,
@@ -18,7 +18,7 @@ import type { MicroOperation } from '../../checkers/history.ts';
 import type { EngineResult, EngineTransaction, ModelEngine, SessionMemory } from './engine.ts';
 import { isWriting } from './objects.ts';
 
-/** Transactions under way anywhere, by number. */
+/** The transactions of the whole cluster, by number. */
 export class Batches {
   readonly #transactions = new Map<number, EngineTransaction>();
   #last = 0;
@@ -34,12 +34,12 @@ export class Batches {
 
   of([step]: readonly Step[]): EngineTransaction {
     const transaction = this.#transactions.get(Number(step?.statement.args[0]));
-    if (transaction === undefined) throw new Error('a program that nobody has begun');
+    if (transaction === undefined) throw new Error('the batch was never begun');
     return transaction;
   }
 }
 
-/** What a program has said, put together again. */
+/** Reassembles a batch's events into a result. */
 export class Reported {
   readonly #operations: MicroOperation[] = [];
   #end: { readonly volume: VolumeId; readonly isStale: boolean } | null = null;
@@ -52,7 +52,7 @@ export class Reported {
     }
     if (event.kind !== 'rows') return;
     for (const [row] of event.rows as unknown as readonly (readonly [Row])[]) {
-      if (this.#end !== null) throw new Error('a program that goes on after its end');
+      if (this.#end !== null) throw new Error('the batch sent rows after its end');
       if (row.kind === 'end') this.#end = row;
       else this.#operations.push(row);
     }
@@ -60,7 +60,7 @@ export class Reported {
 
   result({ lsn }: BatchResult): EngineResult {
     if (this.#problem !== null) throw this.#problem;
-    if (this.#end === null) throw new Error('a program that has told nothing');
+    if (this.#end === null) throw new Error('the batch reported no result');
     return { ...this.#end, lsn, operations: this.#operations, trouble: null };
   }
 }

@@ -1,7 +1,7 @@
 /**
- * What the simulated database holds: accounts, registers and lists (the objects of test/checkers/history.ts),
- * four to a page, spread over pages and so over protection groups. Page 1 tells the database's size where
- * SQLite does, and nothing else: it changes only when the database grows.
+ * The contents of the simulated database: accounts, registers and lists (the objects of
+ * test/checkers/history.ts). A page has four of them, so they spread over pages and protection groups. Page 1
+ * has only the database's size, at SQLite's offset, and changes only when the database grows.
  */
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { databasePages, putU32, u32 } from '../../../compute-node/engine/database-file/sqlite-header.ts';
@@ -10,19 +10,19 @@ import type { MicroOperation } from '../../checkers/history.ts';
 export const ACCOUNTS = ['A0', 'A1', 'A2', 'A3', 'A4'];
 export const OPENING_BALANCE = 100;
 export const REGISTERS = ['R0', 'R1', 'R2', 'R3', 'R4', 'R5'];
-/** Elements of a list: what fits its slot. Appenders go on to the next list then. */
+/** The number of elements that fit in a list's slot. Clients then append to the next list. */
 export const LIST_CAPACITY = 60;
 
 const SLOTS_PER_PAGE = 4;
 const SLOT_BYTES = PAGE_SIZE_BYTES / SLOTS_PER_PAGE;
 const FIRST_LIST_SLOT = ACCOUNTS.length + REGISTERS.length;
-/** Balances are stored as differences, so that a page of zeros is the opening state. */
+/** Balances are stored as differences, so that a page of zeros is the initial state. */
 const BIAS = 0x8000_0000;
 const SIZE_AT = 28;
 
 /** Pages as a transaction sees and changes them. */
 export interface Pages {
-  /** The page's bytes, zeros beyond the end; to be copied before it is changed. */
+  /** Returns the page's bytes, or zeros beyond the end. The caller must copy them before changing them. */
   read(page: number): Uint8Array;
   write(page: number, bytes: Uint8Array): void;
 }
@@ -32,7 +32,7 @@ interface Slot {
   readonly offset: number;
 }
 
-/** Everything, in the order of slots. */
+/** Returns all keys in slot order. */
 export function keysUpTo(lists: number): string[] {
   return [...ACCOUNTS, ...REGISTERS, ...Array.from({ length: lists }, (_, i) => `L${i}`)];
 }
@@ -77,10 +77,7 @@ export function pagesOf(operations: readonly PlannedOperation[]): number[] {
   return [...pages];
 }
 
-/**
- * Performs the operations in order; `did` hears of each with what it read. An append to a full list is left
- * out.
- */
+/** Performs the operations in order, and calls `did` with each result. Skips an append to a full list. */
 export function perform(
   operations: readonly PlannedOperation[],
   pages: Pages,
@@ -147,7 +144,7 @@ export function perform(
   }
   if (own.size === 0) return;
   const size = Math.max(databasePages(look(1)), ...own.keys());
-  // As SQLite does, whether or not it changed.
+  // Write the size whether or not it changed, as SQLite does.
   putU32(change(1), SIZE_AT, size);
   for (const [page, bytes] of [...own].sort(([a], [b]) => a - b)) pages.write(page, bytes);
 }

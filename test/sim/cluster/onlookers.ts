@@ -1,7 +1,7 @@
 /**
- * Those who read at older moments than clients do: any node is asked for any page at any read point that was
- * ever durable, pins above all. What they are given is compared with a plain replay like every other answer
- * (checks/oracle.ts); here is only that a pin is never refused as collected.
+ * Readers of older points in time than clients use. They request any page from any node at any read point
+ * that was ever durable, especially at pins. checks/oracle.ts compares the pages with a plain replay, like
+ * every other response. This file only checks that a pinned read point is never refused as collected.
  */
 import { type Lsn, type PageNumber, pgOfPage, type RunId, type VolumeId } from '../../../src/log/lsn.ts';
 import type { ReadPagesReply } from '../../../src/messages/pages.ts';
@@ -17,7 +17,7 @@ export class Onlookers {
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #chance: Chance;
-  /** Committed, and not taken back. */
+  /** The pins that are committed and not removed. */
   readonly #pins = new Map<string, ReadPoint>();
   #requests = 0;
 
@@ -27,7 +27,7 @@ export class Onlookers {
     this.#chance = world.chance('onlookers');
   }
 
-  /** Looks for ever. */
+  /** Keeps reading until the run ends. */
   start(): void {
     this.#world.after(this.#chance.between(0.5, 1.5) * LOOK_EVERY_MS, null, 'onlooker', () => {
       this.#look();
@@ -39,7 +39,7 @@ export class Onlookers {
     this.#pins.set(name, point);
   }
 
-  /** About to be taken back. */
+  /** Called just before a pin is removed. */
   unpinned(name: string): void {
     this.#pins.delete(name);
   }
@@ -91,7 +91,7 @@ export class Onlookers {
     );
   }
 
-  /** Of any run, at or below the VDL that was told. */
+  /** Picks a read point in any run, at or below the reported VDL. */
   #anyPoint(): ReadPoint | null {
     const { oracle } = this.#cluster;
     const volumes = oracle.volumes.filter((volume) => oracle.manifestOf(volume) !== null);

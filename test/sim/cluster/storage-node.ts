@@ -1,7 +1,7 @@
 /**
- * A storage node of the simulation: the real core, driver, journal and store's writer over simulated disks,
- * network, clock and timers. A life ends by a kill (what the operating system had is kept), a power cut (what
- * was not synced may be lost) or a fatal error of its own; the next one begins with what the disks hold.
+ * A simulated storage node: the real core, driver, journal and store writer over simulated disks, network,
+ * clock and timers. An incarnation ends with a kill (the operating system keeps its data), a power cut
+ * (unsynced data may be lost) or a fatal error. The next incarnation starts from what is on the disks.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
@@ -26,7 +26,7 @@ import { simLogger } from './logger.ts';
 
 export const LEASE_TERM_MS = 500;
 const RING_BYTES = 256 * 1024;
-/** Small, so that everything they bound happens within seconds. */
+/** The limits are small, so that everything that they trigger happens within seconds. */
 const CORE_LIMITS: Partial<CoreLimits> = {
   roundAgeMs: 300,
   roundRecords: 40,
@@ -44,7 +44,7 @@ const CORE_LIMITS: Partial<CoreLimits> = {
   scrubStepMs: 60,
 };
 const LATEST_DIVISION_MS = 15_000;
-/** Until a process manager has started it again. */
+/** The time that a process manager takes to restart the node. */
 const RESTART_AFTER_FATAL_MS = 700;
 
 export interface StorageNodeOptions {
@@ -57,18 +57,18 @@ export interface StorageNodeOptions {
   readonly durability: Durability;
   readonly slowestDisk: number;
   readonly limits: Partial<CoreLimits>;
-  /** Whenever it answers. */
+  /** Called for every response that the node sends. */
   readonly onExchange: (node: NodeId, request: IncomingRequest, reply: OutgoingReply) => void;
-  /** After every step of the core. */
+  /** Called after every step of the core. */
   readonly onStep: (node: SimStorageNode) => void;
 }
 
-/** What a machine keeps. */
+/** A machine's persistent state. */
 export interface DiskImage {
   readonly journal: JournalFiles;
-  /** The pages' part, and the log's: each loses by a power cut what it has not synced. */
+  /** The page store and the log store. In a power cut, each may lose what it has not synced. */
   readonly stores: readonly [KvFiles, KvFiles];
-  /** When the store is divided at the latest, as the directory's format says. */
+  /** The time at which the store is divided at the latest. It stands in for the directory's format. */
   readonly dividedFromMs: number;
 }
 
@@ -102,7 +102,7 @@ export class SimStorageNode implements Host {
     options.links.watch(this.process);
   }
 
-  /** Half of all stores are divided from the first start on, the others somewhere on their way. */
+  /** Half of all stores are divided from their first start, and the others at a random later time. */
   #blankDisks(): DiskImage {
     const sinceMs = this.#chance.chance(0.5) ? 0 : this.#chance.below(LATEST_DIVISION_MS);
     return {
@@ -112,7 +112,7 @@ export class SimStorageNode implements Host {
     };
   }
 
-  /** The disk is as it was made. */
+  /** True if the disk is no slower than it was initially, and does not fail writes. */
   get isDiskWell(): boolean {
     return this.disk.slowness <= this.#usualSlowness * 1.001 && !this.disk.failsWrites;
   }
@@ -129,7 +129,7 @@ export class SimStorageNode implements Host {
     });
   }
 
-  /** SIGKILL: what was handed to the operating system is kept. */
+  /** Simulates SIGKILL: data that the operating system already has is kept. */
   kill(): void {
     this.#end('killed');
   }
@@ -141,7 +141,7 @@ export class SimStorageNode implements Host {
     for (const store of stores) store.losePower(this.#chance.below(store.unsynced.length + 1));
   }
 
-  /** What is on the disks now, as a later start would find it. */
+  /** Copies the disks as a later start would find them. */
   image(): DiskImage {
     const { journal, stores, dividedFromMs } = this.files;
     const copies = [stores[0].copy(), stores[1].copy()] as const;
@@ -149,7 +149,7 @@ export class SimStorageNode implements Host {
     return { journal: journal.copy(), stores: copies, dividedFromMs };
   }
 
-  /** Down, and its disks hold something else from now on; null: nothing at all. */
+  /** Kills the node and replaces its disks with `image`, or with blank disks if `image` is null. */
   replaceDisks(image: DiskImage | null): void {
     this.kill();
     this.files = image ?? this.#blankDisks();
@@ -158,7 +158,7 @@ export class SimStorageNode implements Host {
   #end(how: string): void {
     if (!this.process.isUp) return;
     this.#options.world.note(this.nodeId, () => how);
-    // Nobody was told, yet a later life finds it and counts it.
+    // A write that survived whole was never acknowledged, but a later incarnation finds it and counts it.
     const whole = this.files.journal.tear(this.#chance);
     if (whole !== null) this.#options.durability.onEntrySynced(this.nodeId, whole);
     this.core = null;
@@ -177,8 +177,8 @@ export class SimStorageNode implements Host {
     const onDurable = (ops: readonly KvOp[]): void => durability.onStoreSynced(nodeId, ops);
     for (const files of stores) {
       files.mend();
-      // LevelDB reads its log and writes it to a synced table of its own before it serves anything: what a
-      // kill or a power cut left is durable.
+      // Before it serves anything, LevelDB rewrites its log into a synced table. Everything that survived a
+      // kill or a power cut is therefore durable.
       files.flush(onDurable);
     }
     const [pages, log] = stores.map((files) => new SimKv({ files, process, chance, state, onDurable })) as [
@@ -187,7 +187,7 @@ export class SimStorageNode implements Host {
     ];
     const store = new DividedStore(pages);
     if (world.nowMs >= dividedFromMs) await store.divide(log);
-    // Nodes are reached by their id: where the cluster register has them is one and the same place here.
+    // Nodes are reached by id here, so their addresses in the cluster register do not matter.
     const peers = new Map<NodeId, SimClient>();
     const clientOf = (peer: NodeId): SimClient => {
       let client = peers.get(peer);
@@ -264,13 +264,13 @@ export class SimStorageNode implements Host {
     }
   }
 
-  /** The disk, or the data, is at fault: the process ends and is started again. Anything else is a bug. */
+  /** After a disk or data error, the process ends and is restarted. Any other error is a bug. */
   #onFatal(error: Error): void {
     const { world } = this.#options;
     world.note(this.nodeId, () => `fatal: ${error.message}`);
     if (error.name === 'AssertionError' || !('code' in error))
       world.fail(`storage node ${this.nodeId}`, error);
-    // In the middle of a step: the rest of it must not meet a life that is over.
+    // Defer the kill: this runs in the middle of a step, which must finish in a live incarnation.
     world.after(0, this.process.incarnation, 'fatal', () => {
       this.kill();
       world.after(RESTART_AFTER_FATAL_MS, null, 'restart', () => this.start());

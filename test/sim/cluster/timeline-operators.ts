@@ -1,7 +1,7 @@
 /**
- * Those who clone, drop, take back and look back, while clients work and things go wrong: what they are told
- * is compared with what is known to be true. Each of them asks one compute node for one thing after another;
- * now and then that node dies in the middle of it.
+ * Operators that clone, drop, backtrack and read the past while clients work and faults occur. Their
+ * responses are compared with the oracle. Each operator sends one request at a time to one compute node,
+ * which is sometimes killed during the request.
  */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import type { Lsn, VolumeId } from '../../../src/log/lsn.ts';
@@ -19,21 +19,21 @@ import type { SimComputeNode } from './compute-node.ts';
 import type { ModelEngine } from './engine.ts';
 
 export interface TimelineShape {
-  /** How many go about it at once; 0: nobody. */
+  /** The number of concurrent operators. */
   readonly operators: number;
-  /** Mean pause between two things that one of them does. */
+  /** The mean pause between two operations of one operator. */
   readonly pauseMs: number;
-  /** Share of what they do during which the compute node is killed. */
+  /** The fraction of operations during which the compute node is killed. */
   readonly kills: number;
   readonly maxVolumes: number;
-  /** How far back they mostly look. */
+  /** How far back operators typically go. */
   readonly backMs: number;
 }
 
-/** Longer than anything takes that ends by itself. */
+/** Longer than any operation that finishes by itself. */
 const RESPONSE_TIMEOUT_MS = 15_000;
 const RETRY_MS = 200;
-/** By then no raising of the floor is under way any more that began before; where nothing is slow. */
+/** In a run without faults, any advance of the GC horizon that began earlier has finished after this time. */
 const FLOOR_SETTLES_MS = 1_500;
 const MAX_HELD_MS = 1_500;
 
@@ -44,15 +44,15 @@ export class TimelineOperators {
   readonly #cluster: SimCluster;
   readonly #shape: TimelineShape;
   readonly #chance: Chance;
-  /** Where volumes were before they were taken back. */
+  /** The undo bookmarks of backtracks. */
   readonly #bookmarks: { readonly workload: Workload; readonly undo: PointInTime }[] = [];
   readonly #snapshots: { readonly workload: Workload; readonly name: string }[] = [];
-  /** Perhaps dropped, perhaps not. */
+  /** The volumes whose drop was requested and may or may not have happened. */
   readonly #dropping: Workload[] = [];
   #names = 0;
   #inFlight = 0;
   #isStopped = false;
-  /** What was done, by name: for the coverage table. */
+  /** Counts of successful operations by name, for the coverage table. */
   readonly done = new Map<string, number>();
 
   constructor(world: World, cluster: SimCluster, shape: TimelineShape) {
@@ -74,7 +74,7 @@ export class TimelineOperators {
     this.#isStopped = true;
   }
 
-  /** What was begun comes to an end that is known. */
+  /** Repeats every requested drop until the volume is known to be gone. */
   async settle(): Promise<void> {
     for (const workload of this.#dropping) {
       for (let isGone = false; !isGone; ) {
@@ -88,7 +88,7 @@ export class TimelineOperators {
     }
   }
 
-  /** Somebody does that to the volume, now. */
+  /** Drops or backtracks the volume now. */
   interfere(compute: SimComputeNode, how: 'drop' | 'backtrack', volume: string): void {
     const workload = this.#cluster.workloads.find(({ name }) => name === volume);
     if (this.#isStopped || workload?.volume == null) return;
@@ -149,7 +149,7 @@ export class TimelineOperators {
   async drop(compute: SimComputeNode, which: Workload | null = null): Promise<void> {
     const { workloads, onlookers } = this.#cluster;
     const choices = workloads.filter((workload) => workload.volume !== null && !workload.isDropped);
-    // The first volumes only once there are clones.
+    // Drop a volume only if another one remains.
     if (choices.length < 2) return;
     const workload = which ?? this.#chance.pick(choices);
     const force = this.#chance.chance(0.7);
@@ -212,7 +212,7 @@ export class TimelineOperators {
     if (!workload.isDropped) this.#cluster.onlookers.pinned(`${workload.name} ${name}`, made.result.point);
   }
 
-  /** Looks, stays a while, and looks again. */
+  /** Reads a point in time, keeps it open for a while, and reads it again. */
   async lookBack(compute: SimComputeNode): Promise<void> {
     const workload = this.#anyWorkload();
     if (workload === null) return;
@@ -236,7 +236,7 @@ export class TimelineOperators {
     past.release();
   }
 
-  /** Whoever reads beside the writer holds the floor; where nothing is slow, one can tell from when on. */
+  /** A reader on the primary holds back the GC horizon. In a run without faults, it is known from when on. */
   async #lookAgain(compute: SimComputeNode, workload: Workload, past: OpenedPointInTime): Promise<void> {
     const { chosen, oracle, isQuiet } = this.#cluster;
     const term = () => compute.engines.get(workload.name)?.volume;
@@ -321,7 +321,7 @@ export class TimelineOperators {
     if (wrong !== null) this.#world.violate('moment', wrong);
   }
 
-  /** As a command does it. A compute node that dies, or never answers, leaves the outcome unknown. */
+  /** Sends a request as a command does. The outcome is unknown if the compute node dies or never responds. */
   #request<Result>(
     compute: SimComputeNode,
     what: string,

@@ -1,16 +1,16 @@
-/** How a machine's disk behaves just now. Faults change it. */
+/** The current behaviour of a machine's disk. Faults change it. */
 import type { Chance } from '../world/random.ts';
 import type { World } from '../world/world.ts';
 
 export class DiskState {
   readonly #world: World;
-  /** Every write and sync is refused with EIO. */
+  /** True if every write and sync fails with EIO. */
   failsWrites = false;
-  /** As the gauges tell it. */
+  /** True if the gauges report little free space. */
   isNearlyFull = false;
-  /** How many times slower than usual. */
+  /** The factor by which the disk is slower than usual. */
   slowness = 1;
-  /** Nothing comes back before. */
+  /** No operation completes before this time. */
   stalledUntilMs = 0;
 
   constructor(world: World) {

@@ -1,7 +1,7 @@
 /**
- * The journal's ring and guard files on a simulated disk. A write takes time; a crash in the middle of one
- * leaves nothing of it, all of it, its beginning, or any of its blocks. Whatever it left, the kernel may show
- * all of it until the power is cut. Faults make a write land elsewhere, or nowhere although it was
+ * The journal's ring and hard-state files on a simulated disk. A write takes time, and a crash during it
+ * leaves nothing of it, all of it, a prefix, or any subset of its blocks. In each case the kernel may still
+ * show the whole write until the power is cut. Faults can misdirect a write, or lose it although it was
  * acknowledged.
  */
 import { Buffer } from 'node:buffer';
@@ -15,7 +15,7 @@ import type { SimProcess } from '../world/process.ts';
 import type { Chance } from '../world/random.ts';
 import type { DiskState } from './disk-state.ts';
 
-/** What of a write a disk does as one. */
+/** The unit that a disk writes atomically. */
 const BLOCK_BYTES = 512;
 
 interface Write {
@@ -27,12 +27,9 @@ export class JournalFiles {
   ring: Uint8Array;
   readonly guards: Map<HardStateCopy, Uint8Array>;
   isNew: boolean;
-  /** The write that is on its way; a crash tears it. */
+  /** The write in flight, which a crash tears. */
   underWay: Write | null = null;
-  /**
-   * What the kernel took and the disk did not: read as if it were there, and never written by the kernel
-   * again.
-   */
+  /** A write that is in the page cache but not on the disk. Reads see it, but the kernel never retries it. */
   #cached: Write | null = null;
   /** Sectors that cannot be read. */
   readonly unreadable = new Set<number>();
@@ -75,10 +72,7 @@ export class JournalFiles {
     this.#cached = null;
   }
 
-  /**
-   * The process is gone in the middle of whatever was written, or the disk refused it. Returns the write when
-   * all of it is on the disk.
-   */
+  /** Tears the write in flight, after a crash or a disk error. Returns it if all of it reached the disk. */
   tear(chance: Chance): Uint8Array | null {
     if (this.underWay === null) return null;
     const { offset, bytes } = this.underWay;
@@ -129,7 +123,7 @@ export class SimJournalDisk implements JournalDisk {
     readonly process: SimProcess;
     readonly chance: Chance;
     readonly state: DiskState;
-    /** An entry of the ring is on the disk. */
+    /** Called when an entry of the ring is on the disk. */
     readonly onDurable: (entry: Uint8Array) => void;
   }) {
     this.#files = options.files;
@@ -176,7 +170,7 @@ export class SimJournalDisk implements JournalDisk {
     return this.#later('guard-read', 0.1, () => this.#files.guards.get(copy) ?? null);
   }
 
-  /** By rename: all or nothing. */
+  /** Replaces the file atomically, like a rename. */
   replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
     return this.#later('guard-write', 1, () => {
       if (this.#state.failsWrites) throw ioError(`writing ${copy} failed`);

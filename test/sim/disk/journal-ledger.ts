@@ -1,7 +1,7 @@
 /**
- * What a journal and its store were given, what of it they acknowledged, and what of that a start finds.
- * Every home key is written once; guard keys again and again, deleted now and then: their value says which
- * writing it was.
+ * Tracks what a journal and its store were given, what they acknowledged, and what recovery finds. Every home
+ * key is written once. Hard-state keys are overwritten and sometimes deleted, and each value identifies its
+ * write.
  */
 import { Buffer } from 'node:buffer';
 import type { DurableOp, JournalRecovery } from '../../../storage-node/core/api/effects.ts';
@@ -11,7 +11,7 @@ import { textOf } from './kv.ts';
 
 const HARD_STATE_KEYS = ['promise', 'marks', 'register', 'doubt'] as const;
 const MAX_OPS = 5;
-/** Mostly small; now and then more than any entry holds. */
+/** Most values are small, but a few are larger than any entry. */
 const VALUE_BYTES = [10, 60, 600, 5_000, 40_000] as const;
 const LARGE_VALUES = 0.02;
 
@@ -22,16 +22,16 @@ interface Home {
 }
 
 interface HardState {
-  /** Every value given, in order; null: it was deleted. */
+  /** Every value that was written, in order. Null stands for a deletion. */
   readonly given: (string | null)[];
-  /** Index of the newest that was acknowledged; -1: none. */
+  /** The index of the newest acknowledged value, or -1. */
   acknowledged: number;
 }
 
 export interface Found {
-  /** Acknowledged, and not there. */
+  /** Data that was acknowledged but not found. */
   readonly missing: readonly string[];
-  /** There, and never given like that. */
+  /** Data that was found but never written. */
   readonly invented: readonly string[];
   /** Home ops that only the journal has. */
   readonly toReplay: readonly DurableOp[];
@@ -48,7 +48,7 @@ export class JournalLedger {
     this.#chance = chance;
   }
 
-  /** The ops of one persist, and what to call when they are durable. */
+  /** Returns the ops of one persist, and a function to call when they are durable. */
   next(): { readonly ops: readonly DurableOp[]; readonly acknowledge: () => void } {
     const ops: DurableOp[] = [];
     const acknowledged: (() => void)[] = [];
@@ -64,8 +64,8 @@ export class JournalLedger {
   }
 
   /**
-   * Compares what a start found with what was given. What it found counts as acknowledged from now on:
-   * somebody acts on it.
+   * Compares what recovery found with what was written. Everything found counts as acknowledged from now on,
+   * because the node acts on it.
    */
   judge(recovery: JournalRecovery, isInStore: (key: string) => boolean): Found {
     const missing: string[] = [];
@@ -90,8 +90,9 @@ export class JournalLedger {
       const value = recovery.hardState.get(key);
       const found = value === undefined ? null : Buffer.from(value).toString('latin1');
       const at = hardState.given.lastIndexOf(found);
-      if (found !== null && at < 0) invented.push(`the guard has another value of ${key}`);
-      if (at < hardState.acknowledged) missing.push(`value ${hardState.acknowledged} of guard key ${key}`);
+      if (found !== null && at < 0) invented.push(`the hard state has an unknown value for ${key}`);
+      if (at < hardState.acknowledged)
+        missing.push(`value ${hardState.acknowledged} of hard-state key ${key}`);
       hardState.acknowledged = Math.max(at, -1);
     }
     return { missing, invented, toReplay };

@@ -1,12 +1,11 @@
 /**
- * The journal beside its store, over simulated disks: groups of ops go in until the node is killed, loses its
- * power, or its disk fails; now and then something on the disk is damaged before. The store is one at first,
- * and divided at some moment of some life. Every start must find all
- * that was acknowledged, or say that something is damaged, and call nothing damaged that merely was on its
- * way.
+ * Tests the journal and its store on simulated disks. Groups of ops are written until the node is killed,
+ * loses power or has a disk failure, sometimes after the disk was damaged. The store starts undivided and is
+ * divided at a random time. Every recovery must find all acknowledged data or report damage, and must not
+ * report a write that was merely in flight as damage.
  *
- * Damage keeps to what the design promises to notice: one place at a time, and not the newest entry before
- * another one followed it (an empty one does, within milliseconds).
+ * Damage is limited to what the design promises to detect: one place at a time, and never the newest entry
+ * before another has followed it (an empty one follows within milliseconds).
  */
 import { HARD_STATE_COPIES, SECTOR_BYTES } from '../../../storage-node/adapters/journal-disk.ts';
 import type { DurableOp } from '../../../storage-node/core/api/effects.ts';
@@ -22,17 +21,17 @@ import { JournalFiles, SimJournalDisk } from './journal-disk.ts';
 import { JournalLedger } from './journal-ledger.ts';
 import { KvFiles, SimKv } from './kv.ts';
 
-/** Small, so that space is reused all the time. */
+/** The rings are small, so that space is reused all the time. */
 const RING_SECTORS = [16, 32, 64] as const;
 const SCENARIOS = 6;
 const MAX_PERSISTS = 60;
-/** By then all is on the disk, and the empty entry behind it. */
+/** After this time everything is on the disk, followed by the empty entry. */
 const QUIET_MS = 2_000;
 /** Every start of a node writes something. */
 const INCARNATION: DurableOp = { kind: 'guard', key: 'incarnation', value: Uint8Array.of(1) };
 
 export class JournalScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
   readonly #world: World;
   readonly #chance: Chance;
@@ -43,7 +42,7 @@ export class JournalScenario {
   readonly #logFiles = new KvFiles();
   readonly #ledger: JournalLedger;
   #wasDamaged = false;
-  /** As the directory's format says. */
+  /** Stands in for the directory's format. */
   #isDivisionDue = false;
   #divide: () => Promise<void> = async () => undefined;
 
@@ -56,7 +55,7 @@ export class JournalScenario {
     this.#ledger = new JournalLedger(this.#chance);
   }
 
-  /** The same disks through several lives of a node, or until the journal says that they are damaged. */
+  /** Runs several incarnations of a node on the same disks, and stops early if the journal reports damage. */
   run(): void {
     for (let scenario = 0; scenario < SCENARIOS; scenario += 1) {
       const opened = this.#start();
@@ -104,7 +103,7 @@ export class JournalScenario {
     return opened;
   }
 
-  /** Whether the node goes on with these disks. */
+  /** Checks a recovery. Returns true if the node can continue with these disks. */
   #judge(opened: OpenedJournal): boolean {
     const { recovery } = opened;
     const { damaged, findings } = recovery;
@@ -112,7 +111,8 @@ export class JournalScenario {
       this.#storeFiles.some((files) => files.get(key) !== null),
     );
     this.faults.push(...found.invented);
-    if (!damaged) this.faults.push(...found.missing.map((what) => `${what} is lost without a word`));
+    if (!damaged)
+      this.faults.push(...found.missing.map((what) => `${what} was lost, and no damage was reported`));
     if (!this.#wasDamaged) this.faults.push(...findings.map((finding) => `without any damage: ${finding}`));
     if (damaged) {
       this.#crash();
@@ -143,7 +143,7 @@ export class JournalScenario {
     this.#persist(opened, ops, acknowledge);
   }
 
-  /** As the driver does. */
+  /** Persists ops as the driver does. */
   #persist(
     { journal, storeWriter }: OpenedJournal,
     ops: readonly DurableOp[],
@@ -178,7 +178,7 @@ export class JournalScenario {
     if (this.#chance.chance(0.3)) this.#work(opened);
   }
 
-  /** Most of the ring is padding, where a flipped bit hurts nobody. */
+  /** Flips a bit in a non-zero byte, because most of the ring is padding, where a flip is harmless. */
   #flipWritten(ring: Uint8Array): void {
     for (let tries = 0; tries < 1_000; tries += 1) {
       const at = this.#chance.below(ring.length);
@@ -202,7 +202,7 @@ export class JournalScenario {
     this.#crash();
   }
 
-  /** A kill, or a power cut, and perhaps a flipped bit in the store's own log. */
+  /** Simulates a kill or a power cut, and sometimes a flipped bit in the store's own log. */
   #crash(): void {
     this.#journalFiles.tear(this.#chance);
     this.#process.end();
@@ -221,9 +221,7 @@ export class JournalScenario {
     return [this.#pagesFiles, this.#logFiles];
   }
 
-  /**
-   * All that the product does happens in events of the world: what they promise comes about before the next.
-   */
+  /** Runs product code in an event of the world, so that its microtasks finish before the next event. */
   #act(run: () => void): void {
     this.#process.later(0, 'act', run);
     this.#pass(0);

@@ -1,7 +1,8 @@
 /**
- * A storage node's LevelDB as far as it matters: batches are atomic; what was written since the last sync is
- * lost by a power cut, always a suffix, and kept by a kill; what is visible after opening is durable. It
- * takes time, may stall, fail, and lose a batch in its middle (a flipped bit in LevelDB's write-ahead log).
+ * A model of a storage node's LevelDB. Write batches are atomic. A power cut loses a suffix of what was
+ * written since the last sync, and a kill loses nothing. Everything visible after opening is durable.
+ * Operations take time and may stall or fail, and a write batch may be lost from the middle of the log (a
+ * flipped bit in LevelDB's write-ahead log).
  */
 import type { KvEntry, KvOp, KvRange } from '../../../src/env/env.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -12,13 +13,13 @@ import type { SimProcess } from '../world/process.ts';
 import type { DiskState } from './disk-state.ts';
 
 interface Entry extends KvEntry {
-  /** The key, one character a byte: strings that order as the bytes do. */
+  /** The key with one character per byte, so that strings sort like the bytes. */
   readonly text: string;
 }
 
 interface Undo {
   readonly text: string;
-  /** What stood there before; null: nothing. */
+  /** The previous entry, or null if there was none. */
   readonly before: Entry | null;
 }
 
@@ -30,26 +31,25 @@ interface Batch {
 const MEMORY_TABLE_BATCHES = 256;
 const STALE_ENTRIES = 128;
 
-/** What lies on the disk, whichever process has it open. */
+/** The contents of the disk, which outlive the process that has it open. */
 export class KvFiles {
   entries: Entry[] = [];
   /** Batches since the last sync, oldest first. */
   unsynced: Batch[] = [];
-  /** Operations that are on the disk for good, and of which nobody has been told yet. */
+  /** Operations that are durable but have not been reported to `onDurable` yet. */
   #settled: (readonly KvOp[])[] = [];
   /**
-   * What was deleted or written over lately: LevelDB's tables hold it still, and damage can bring it back.
+   * Recently deleted or overwritten entries. LevelDB's tables still have them, and damage can revive them.
    */
   stale: Entry[] = [];
   /**
-   * Where damage was found in the tables and mended, as told to the node at its starts until all is made
-   * good.
+   * Key ranges in which tables were damaged and repaired. Every start reports them until they are recovered.
    */
   doubts: KeyRange[] = [];
-  /** Blocks that cannot be read; found out when they are, and mended before the next start. */
+  /** Unreadable blocks. A read detects them, and they are repaired before the next start. */
   unreadable: KeyRange[] = [];
 
-  /** An independent copy. Keys and values are never changed in place. */
+  /** Returns an independent copy. Keys and values are shared, because they never change in place. */
   copy(): KvFiles {
     const copy = new KvFiles();
     copy.entries = [...this.entries];
@@ -105,20 +105,20 @@ export class KvFiles {
     this.unsynced = [];
   }
 
-  /** Syncs, and tells all that came to the disk since this was done last. */
+  /** Syncs, and reports everything that became durable since the last flush. */
   flush(onDurable: (ops: readonly KvOp[]) => void): void {
     this.sync();
     for (const ops of this.#settled) onDurable(ops);
     this.#settled = [];
   }
 
-  /** Power is cut: of what was not synced the oldest `kept` batches had reached the disk. */
+  /** Simulates a power cut that only the oldest `kept` unsynced write batches survive. */
   losePower(kept: number): void {
     for (const { undo } of this.unsynced.splice(kept).reverse()) this.#undo(undo);
     this.sync();
   }
 
-  /** One batch that is not in a table yet is gone when the log is read again; those after it are there. */
+  /** Loses one write batch that is not in a table yet. The later ones survive the replay of the log. */
   loseBatch(index: number): void {
     const after = this.unsynced.slice(index);
     for (const { undo } of [...after].reverse()) this.#undo(undo);
@@ -128,8 +128,8 @@ export class KvFiles {
   }
 
   /**
-   * A stretch of a table is damaged: of its keys some are gone, some show an older value, some that were
-   * deleted are back. The check of the tables at the next start finds where.
+   * Damages a range of a table: some keys disappear, some show an older value, and some deleted ones return.
+   * The table check at the next start finds the range.
    */
   damageTable(chance: Chance): boolean {
     const first = this.entries[chance.below(Math.max(1, this.entries.length))];
@@ -149,7 +149,7 @@ export class KvFiles {
     return true;
   }
 
-  /** One bit of one value, under LevelDB's own eyes: the value's checksum is all that can tell. */
+  /** Flips one bit of one value without LevelDB noticing. Only the value's own checksum can detect it. */
   flipValueBit(chance: Chance): boolean {
     const at = chance.below(Math.max(1, this.entries.length));
     const entry = this.entries[at];
@@ -161,7 +161,7 @@ export class KvFiles {
     return true;
   }
 
-  /** From now on a block fails its checksum whenever it is read, and all of it is lost. */
+  /** Makes a block fail its checksum on every read, so that all of it is lost. */
   spoilBlock(chance: Chance): boolean {
     const first = this.entries[chance.below(Math.max(1, this.entries.length))];
     if (first === undefined) return false;
@@ -171,7 +171,7 @@ export class KvFiles {
     return true;
   }
 
-  /** What the start does before it opens the store: what cannot be read is left out and told. */
+  /** Drops and reports unreadable blocks, as a starting node does before it opens the store. */
   mend(): void {
     for (const range of this.unreadable) {
       const [from, to] = [textOf(range.gte), textOf(range.lt)];
@@ -220,7 +220,7 @@ export class SimKv implements FlushableStore {
     readonly process: SimProcess;
     readonly chance: Chance;
     readonly state: DiskState;
-    /** Operations that are in synced tables now. */
+    /** Called with the operations that are now in synced tables. */
     readonly onDurable: (ops: readonly KvOp[]) => void;
   }) {
     this.#files = options.files;
@@ -272,7 +272,7 @@ export class SimKv implements FlushableStore {
     });
   }
 
-  /** These files have no space to give back. */
+  /** The model has no space to reclaim. */
   async reclaim(): Promise<void> {}
 
   async close(): Promise<void> {}

@@ -1,6 +1,6 @@
 /**
- * What the design promises to survive, as far as data on disks is concerned: any one or two nodes that lose
- * acknowledged data, or have it damaged, at one time. A third has to wait until one of them is whole again.
+ * Limits disk damage to what the design tolerates: at most two nodes at a time have lost or damaged
+ * acknowledged data. A third must wait until one of them is repaired.
  */
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 
@@ -10,7 +10,7 @@ export class DamageBudget {
   readonly #damaged = new Set<SimStorageNode>();
   readonly #forGood = new Set<SimStorageNode>();
 
-  /** Whether data of this node may be taken away now; if so it counts from now on. */
+  /** Returns true, and counts the node as damaged, if it may lose data now. */
   take(node: SimStorageNode): boolean {
     for (const damaged of this.#damaged)
       if (isWhole(damaged) && !this.#forGood.has(damaged)) this.#damaged.delete(damaged);
@@ -20,8 +20,8 @@ export class DamageBudget {
   }
 
   /**
-   * Damage that nobody may have met yet: the node does not count as whole any more, however it looks, unless
-   * it is `met`.
+   * Like `take`, for damage that may go undetected. The node counts as damaged, even if it looks intact,
+   * until `met` is called.
    */
   takeForGood(node: SimStorageNode): boolean {
     if (!this.take(node)) return false;
@@ -29,7 +29,7 @@ export class DamageBudget {
     return true;
   }
 
-  /** The node is down, and will find its damage at the next start. */
+  /** Records that the node is down and will detect its damage at the next start. */
   met(node: SimStorageNode): void {
     this.#forGood.delete(node);
   }

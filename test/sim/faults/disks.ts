@@ -1,17 +1,17 @@
-/** What disks do. Those that take acknowledged data away respect the fault model (budget.ts). */
+/** Disk faults. Those that destroy acknowledged data respect the fault model (budget.ts). */
 import type { HardStateCopy } from '../../../storage-node/adapters/journal-disk.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 import type { Fault, FaultKind } from './fault.ts';
 
-/** Takes a node down, does something to its disks while it is, and lets it come back. */
+/** Takes a node down, damages its disks, and restarts it later. */
 function whileDown(fault: Fault, node: SimStorageNode, how: 'kill' | 'power', damage: () => void): void {
   fault.nodesDown([node], how, 50, 2_000);
   damage();
 }
 
 /**
- * Whether the peers have been able to hear of this node for a while: their memory of it is then at most a
- * second old. Whoever is put back to an image from before must be found out.
+ * If peers could reach a node for this long, their memory of it is at most a second old. They must then
+ * detect a rollback to an earlier image.
  */
 const HEARD_FOR_MS = 1_600;
 
@@ -30,7 +30,7 @@ function isCached(fault: Fault, node: SimStorageNode): boolean {
   return isSteady(node) && hearing.length >= 4;
 }
 
-/** Takes images now, and puts the nodes back to them later. */
+/** Takes disk images now, and rolls the nodes back to them later. */
 function rollBack(fault: Fault, count: number): void {
   const nodes = fault.chance.some(fault.cluster.nodes, count).filter((node) => node.process.isUp);
   const images = nodes.map((node) => node.image());

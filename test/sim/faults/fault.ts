@@ -1,7 +1,6 @@
 /**
- * A fault: something that goes wrong in the simulated world, drawn from the seed with chance of its own, so
- * that leaving one out changes nothing of the others. What lasts is taken back after a while, and at the
- * latest when the calm begins.
+ * A fault in the simulated world. Each fault has its own random stream, so omitting one does not change the
+ * others. A lasting fault is undone after a while, at the latest when the fault phase ends.
  */
 import type { SimCluster } from '../cluster/cluster.ts';
 import type { SimComputeNode } from '../cluster/compute-node.ts';
@@ -13,13 +12,13 @@ import type { DamageBudget } from './budget.ts';
 
 export interface FaultKind {
   readonly name: string;
-  /** How often it is drawn, beside the others. */
+  /** The relative frequency with which it is drawn. */
   readonly weight: number;
   readonly strike: (fault: Fault) => void;
 }
 
 export interface PlannedFault {
-  /** Names its stream of chance. */
+  /** Identifies the fault's random stream. */
   readonly index: number;
   readonly kind: string;
   readonly atMs: number;
@@ -49,13 +48,13 @@ export class Fault {
     this.#onHit = options.onHit;
   }
 
-  /** It really happened, to this. For the coverage table and the trace. */
+  /** Records that the fault took effect on `what`, for the coverage table and the trace. */
   hit(what: string): void {
     this.#onHit(this.#plan.kind);
     this.world.note('fault', () => `#${this.#plan.index} ${this.#plan.kind}: ${what}`);
   }
 
-  /** To be taken back after a while, or when the calm begins. */
+  /** Schedules `undo` after a random time, or when the fault phase ends. */
   lasts(lowMs: number, highMs: number, undo: () => void): void {
     let isUndone = false;
     const once = (): void => {
@@ -68,7 +67,7 @@ export class Fault {
     this.world.after(this.chance.between(lowMs, highMs), null, 'fault-over', once);
   }
 
-  /** Part of the same fault, a little later; not after the calm has begun. */
+  /** Schedules a later part of the same fault, unless the fault phase has ended by then. */
   later(ms: number, run: () => void): void {
     let isOff = false;
     this.#undos.push(() => {
@@ -85,7 +84,7 @@ export class Fault {
     for (const undo of undos) undo();
   }
 
-  // What faults are made of
+  // Building blocks of faults
 
   get anyNode(): SimStorageNode {
     return this.chance.pick(this.cluster.nodes);
@@ -114,7 +113,7 @@ export class Fault {
     this.lasts(lowMs, highMs, () => compute.start());
   }
 
-  /** Links between every process of `some` and every other, both ways. */
+  /** Returns the links, in both directions, between the processes in `some` and all others. */
   linksOf(some: readonly string[]): Link[] {
     const others = this.cluster.names.filter((name) => !some.includes(name));
     return some.flatMap((one) =>

@@ -1,4 +1,4 @@
-/** What the network does. */
+/** Network faults. */
 import type { Fault, FaultKind } from './fault.ts';
 
 const SHORT_MS = 200;

@@ -1,4 +1,4 @@
-/** What operators do, at the worst of times. */
+/** Operator actions at the worst possible times. */
 import { isTidemarkError } from '../../../src/base/errors.ts';
 import { readPointAt } from '../../../compute-node/log/read-point.ts';
 import type { NodeOperations, OperationProgress } from '../../../compute-node/operations/nodes.ts';
@@ -6,7 +6,7 @@ import type { SimStorageNode } from '../cluster/storage-node.ts';
 import { primaryAmong, type SimComputeNode } from '../cluster/compute-node.ts';
 import type { Fault, FaultKind } from './fault.ts';
 
-/** A failover that fails is no violation: others went on, or there was no quorum. */
+/** A failed attempt is no violation: another node may have won, or there was no quorum. */
 function attempt(fault: Fault, compute: SimComputeNode, what: string, act: () => Promise<void>): void {
   compute.process.later(0, what, () => {
     act().catch((error: unknown) => {
@@ -21,7 +21,7 @@ function anyVolume(fault: Fault): string {
   return fault.chance.pick(fault.cluster.workloads).name;
 }
 
-/** undefined: there is no other compute node. */
+/** Returns undefined if there is no other compute node. */
 function anotherThan(fault: Fault, primary: SimComputeNode | null): SimComputeNode | undefined {
   const others = fault.cluster.computes.filter((compute) => compute !== primary);
   return others.length === 0 ? undefined : fault.chance.pick(others);
@@ -49,7 +49,7 @@ export const OPERATIONS: readonly FaultKind[] = [
         });
         if (!pins.some((other) => other.name === name)) return;
         fault.hit(`${volume} at ${point.lsn}`);
-        // Dropped meanwhile: then no pin but a clone's counts.
+        // If the volume was dropped in the meantime, only the pins of clones count.
         if (fault.cluster.workloads.some((workload) => workload.name === volume))
           fault.cluster.onlookers.pinned(name, pin.point);
       });
@@ -162,7 +162,7 @@ export const OPERATIONS: readonly FaultKind[] = [
       const primary = primaryAmong(fault.cluster.computes, volume);
       const to = anotherThan(fault, primary);
       if (primary === null || to?.process.isUp !== true) return;
-      // Some hear one or two nodes still, which nobody else reaches.
+      // Sometimes the writer still hears one or two nodes that no other process can reach.
       const loyal = fault.chance.chance(0.4)
         ? fault.chance
             .some(fault.cluster.nodes, fault.chance.pick([1, 2]))
@@ -193,10 +193,10 @@ export const OPERATIONS: readonly FaultKind[] = [
       const kill = (rest: number): void => {
         const primary = primaryAmong(fault.cluster.computes, volume);
         if (primary !== null) {
-          fault.hit(`${primary.computeId}, which holds ${volume}`);
+          fault.hit(`${primary.computeId}, the primary of ${volume}`);
           fault.computeDown(primary, 50, 4_000);
         }
-        // Whoever takes over next, in the middle of that or soon after.
+        // Kill the next primary too, during its takeover or soon after.
         if (rest > 0) fault.later(fault.chance.between(300, 1_200), () => kill(rest - 1));
       };
       kill(fault.chance.integer(1, 2));
@@ -209,7 +209,7 @@ export const OPERATIONS: readonly FaultKind[] = [
       const volume = anyVolume(fault);
       const primary = primaryAmong(fault.cluster.computes, volume);
       if (primary === null) return;
-      fault.hit(`${primary.computeId}, which holds ${volume}`);
+      fault.hit(`${primary.computeId}, the primary of ${volume}`);
       primary.process.stop(fault.chance.chance(0.3));
       fault.lasts(200, 5_000, () => primary.process.goOn());
     },
@@ -222,7 +222,7 @@ export const OPERATIONS: readonly FaultKind[] = [
       const primary = primaryAmong(fault.cluster.computes, volume);
       if (primary === null) return;
       const nodes = fault.cluster.nodes.map(({ nodeId }) => nodeId as string);
-      fault.hit(`${primary.computeId}, which holds ${volume}; other compute nodes reach it`);
+      fault.hit(`${primary.computeId}, the primary of ${volume}; other compute nodes reach it`);
       const links = fault
         .linksOf([primary.computeId])
         .filter(({ from, to }) => nodes.includes(from) || nodes.includes(to));
@@ -311,7 +311,7 @@ export const OPERATIONS: readonly FaultKind[] = [
   },
 ];
 
-/** Until it has worked, or the calm begins: an operator would not give up either. */
+/** Retries, as an operator would, until the node is added, the attempts run out or the fault phase ends. */
 function addNode(fault: Fault, node: SimStorageNode, attempts: number): void {
   const compute = fault.anyCompute;
   attempt(fault, compute, 'add a node', async () => {
@@ -335,8 +335,8 @@ function empty(fault: Fault, begin: (operations: NodeOperations) => AsyncGenerat
 }
 
 /**
- * One segment of an open volume goes to another node of its zone; `revertAfterMs`: and back, if it is not
- * there by then.
+ * Moves one segment of an open volume to another node of its zone. If `revertAfterMs` is set, reverts the
+ * move unless it has finished by then.
  */
 function moveSegment(fault: Fault, revertAfterMs: number | null): void {
   const { chance, cluster } = fault;
@@ -360,7 +360,7 @@ function moveSegment(fault: Fault, revertAfterMs: number | null): void {
     fault.later(revertAfterMs, () => request(fault, () => operator.revert(config.pg)));
 }
 
-/** An operator may be refused. */
+/** A refused request is no violation. */
 function request(fault: Fault, act: () => void): void {
   try {
     act();

@@ -1,4 +1,4 @@
-/** Which faults a run gets, when. */
+/** Plans which faults a run gets, and when. */
 import type { SimCluster } from '../cluster/cluster.ts';
 import { derive } from '../world/random.ts';
 import { DamageBudget } from './budget.ts';
@@ -15,10 +15,10 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   ...OPERATIONS,
 ];
 
-/** How many times as often as usual a kind is drawn; kinds that are not named stay as they are. */
+/** Multipliers for how often each kind is drawn. Kinds that are not listed keep their weight. */
 export type FaultWeights = Readonly<Record<string, number>>;
 
-/** Share of runs in which nothing goes wrong. */
+/** The fraction of runs without faults. */
 const NO_FAULTS = 0.03;
 const FAULT_COUNTS = [2, 3, 5, 7, 9, 12] as const;
 
@@ -37,9 +37,9 @@ export function drawPlan(
   const total = kinds.reduce((sum, { weight }) => sum + weight, 0);
   const drawn = chance.chance(NO_FAULTS) ? 0 : chance.pick(FAULT_COUNTS);
   const count = faultCount ?? drawn;
-  // Some runs know few kinds, so that each gets to strike more than once and together with itself.
+  // Some runs favour a few kinds, so that each occurs several times and overlaps with itself.
   const favourites = chance.chance(0.3) && bias.weights === undefined ? chance.some(kinds, 3) : null;
-  // Some strike while the ones before are still being coped with.
+  // In some runs faults come in bursts, while the cluster is still recovering from earlier ones.
   const bursts = chance.chance(0.4) ? Array.from({ length: 2 }, () => chance.between(fromMs, untilMs)) : null;
   return Array.from({ length: count }, (_, index) => {
     const atMs =
@@ -66,7 +66,7 @@ function pickByWeight(
 
 const BURST_MS = 1_500;
 
-/** Lets the planned faults strike; `end` takes back what lasts. */
+/** Injects the planned faults. `end` undoes those that last. */
 export class Faults {
   readonly struck = new Map<string, number>();
   readonly #faults: Fault[] = [];

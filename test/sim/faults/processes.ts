@@ -1,11 +1,11 @@
-/** What becomes of processes, and of their clocks. */
+/** Faults of processes and their clocks. */
 import type { SimComputeNode } from '../cluster/compute-node.ts';
 import type { SimStorageNode } from '../cluster/storage-node.ts';
 import { CLIENTS } from '../cluster/client.ts';
 import type { Fault, FaultKind } from './fault.ts';
 
 const DOWN_MS = [20, 3_000] as const;
-/** Methods at whose messages a crash is worth most. */
+/** The methods during which a crash is most likely to expose a bug. */
 const MOMENTS = [
   'fence',
   'install',
@@ -22,7 +22,7 @@ function stop(fault: Fault, one: SimStorageNode | SimComputeNode, isSuspended: b
   fault.lasts(50, 5_000, () => one.process.goOn());
 }
 
-/** Waits for one message that `matches`, the `nth`, and acts just before it is delivered or shortly after. */
+/** Waits for the `nth` message that `matches`, and acts just before or shortly after its delivery. */
 function atMessage(
   fault: Fault,
   matches: (from: string, to: string, method: string, phase: 'request' | 'reply') => boolean,
@@ -232,7 +232,7 @@ export const PROCESS_FAULTS: readonly FaultKind[] = [
     weight: 2,
     strike(fault) {
       const one = fault.chance.chance(0.5) ? fault.anyCompute : fault.anyNode;
-      // Two such clocks lie apart by less than the rate error that leases allow for.
+      // Two such clocks differ by less than the rate error that leases allow for.
       const rate = 1 + fault.chance.between(-0.02, 0.02);
       fault.hit(`${one.process.name} at ${rate.toFixed(3)}`);
       one.process.setRate(rate);

@@ -1,4 +1,4 @@
-/** The arenas find nothing wrong with the product as it is. */
+/** Checks that the arenas report no violation for the unmodified product. */
 import { describe, expect, it } from 'vitest';
 import { arenaOf } from './arenas/arenas.ts';
 
@@ -22,7 +22,7 @@ describe('the arenas of mutants', () => {
     'registers',
     'staleness',
     'levels',
-  ] as const)('%s is quiet over sound code', async (name) => {
+  ] as const)('%s finds no violation in the unmodified product', async (name) => {
     const arena = await arenaOf(name);
     for (let seed = 1; seed <= 4; seed += 1) expect(await arena.runSeed(seed), `seed ${seed}`).toEqual([]);
   });

@@ -1,7 +1,7 @@
 /**
- * One process, one mutant (or none): runs an arena's seeds until one is caught. Arguments: arena, first seed,
- * number of seeds, hint as JSON. Says one line of JSON per seed on its standard output; the parent (trial.ts)
- * reads them.
+ * The child process of a trial, with one mutant or none. It runs an arena's seeds until one finds a
+ * violation. The arguments are the arena, the first seed, the number of seeds, and the hint as JSON. It
+ * prints one JSON line per seed to stdout for the parent (trial.ts).
  */
 import type { ArenaName } from './mutant.ts';
 import { arenaOf } from './arenas/arenas.ts';
@@ -25,7 +25,7 @@ async function main(): Promise<void> {
   const [name, first, count, hint] = process.argv.slice(2);
   let seed = Number(first);
   const end = seed + Number(count);
-  // A bug that surfaces in a timer or an unawaited promise is caught all the same.
+  // A bug that surfaces in a timer or an unawaited promise also counts as caught.
   process.on('uncaughtException', (error) => {
     caught(seed, error);
     process.exit(0);

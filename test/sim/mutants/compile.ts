@@ -1,19 +1,16 @@
-/**
- * A mutated module as plain JavaScript, the way the build makes it: types stripped, imports of `.ts` files
- * leading to their `.js`.
- */
+/** Compiles mutated modules as the build does: it strips types and rewrites `.ts` imports to `.js`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformWithEsbuild } from 'vite';
 import { applyEdits, editsByFile, type Mutant } from './mutant.ts';
 
 export interface MutatedModule {
-  /** From the project's root, `.ts`. */
+  /** The path of the `.ts` file, relative to the project root. */
   readonly file: string;
   readonly source: string;
 }
 
-/** Throws when an edit does not fit its file, or what comes of it is no module. */
+/** Throws if an edit does not match its file, or if the result does not compile. */
 export async function compileMutant(root: string, mutant: Mutant): Promise<readonly MutatedModule[]> {
   const modules: MutatedModule[] = [];
   for (const [file, edits] of editsByFile(mutant)) {

@@ -1,7 +1,7 @@
 /**
- * The module loader that makes one mutant: it answers for the mutated modules with their changed source, for
- * everything else it stands aside. Runs in Node's loader thread. `loadedFile` is told of every mutated module
- * that was really loaded: one that is not proves nothing.
+ * The module loader for one mutant, which runs in Node's loader thread. It supplies the changed source of
+ * mutated modules and delegates all others. It appends each mutated module that it loads to `loadedFile`,
+ * because a mutant that is never loaded proves nothing.
  */
 import { appendFileSync } from 'node:fs';
 import type { LoadHook } from 'node:module';

@@ -1,45 +1,45 @@
 /**
- * A mutant is the product with one safety rule taken out, as an edit of its source: product code has no
- * switches, so nothing of this can be reached in production. A rule that no mutant proves is not tested.
+ * A mutant is the product with one safety rule removed by a source edit. Product code has no test switches,
+ * so production cannot reach a mutant. A rule without a mutant counts as untested.
  *
- * Where two lines keep the same rule (belt and braces), the mutant removes both and says so in its `rule`.
+ * If two redundant lines enforce one rule, the mutant removes both and says so in its `rule`.
  */
 
 export interface Edit {
-  /** From the project's root. */
+  /** The path relative to the project root. */
   readonly file: string;
-  /** Occurs exactly once in the file. */
+  /** Text that occurs exactly once in the file. */
   readonly find: string;
   readonly replace: string;
 }
 
 import type { SeedOptions } from '../run-seed.ts';
 
-/** How the simulator's scenario is bent. */
+/** Adjustments to the simulator's scenario. */
 export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
 
 /**
- * Where the mutant must be caught.
+ * The arena that must catch the mutant.
  * - cluster: whole clusters in the simulator (test/sim).
- * - pages: storage cores under random timelines, with backtracks, pins and collection (arenas/pages.ts).
- * - members: storage cores while a PG's members change (arenas/members.ts).
- * - take-over: storage cores and take-overs over a bad network (arenas/take-over.ts).
- * - installs: the same, and nothing may be installed before it is committed.
- * - losses: the same as `take-over`, and nodes lose what they acknowledged just before one.
- * - copies: copies of a segment's pages in parts (arenas/copies.ts).
- * - engine: the SQL engine against plain SQLite, over a volume that hardens late (arenas/engine.ts).
- * - readers: reads in a thread of their own, while others commit (arenas/readers.ts).
- * - output: what a program gives out, and when (arenas/output.ts).
- * - memory: storage nodes whose disks go back in time (arenas/memory.ts).
- * - codec: bytes of records and values, moved and flipped (arenas/codec.ts).
- * - journal: the journal beside its store, over disks that are torn and damaged (arenas/journal.ts).
- * - floor: the retention floor, raised while others pin and read (arenas/floor.ts).
- * - quorums: what a writer counts while a PG's members change (arenas/quorums.ts).
- * - inventories: what a take-over makes of what segments tell it (arenas/inventories.ts).
- * - leases: read leases while writers take a volume from each other (arenas/leases.ts).
+ * - pages: storage cores on random timelines, with backtracks, pins and GC (arenas/pages.ts).
+ * - members: storage cores during membership changes (arenas/members.ts).
+ * - take-over: storage cores and takeovers over a lossy network (arenas/take-over.ts).
+ * - installs: like `take-over`, and nothing may be installed before it is committed.
+ * - losses: like `take-over`, and nodes lose acknowledged data just before a takeover.
+ * - copies: a segment's pages, copied in parts (arenas/copies.ts).
+ * - engine: the SQL engine against plain SQLite, with delayed durability (arenas/engine.ts).
+ * - readers: reads on a reader thread while other connections commit (arenas/readers.ts).
+ * - output: what output a batch releases, and when (arenas/output.ts).
+ * - memory: storage nodes whose disks are rolled back (arenas/memory.ts).
+ * - codec: encoded records and values, moved and corrupted (arenas/codec.ts).
+ * - journal: the journal and its store, with torn writes and damage (arenas/journal.ts).
+ * - floor: the GC horizon, raised while others pin and read (arenas/floor.ts).
+ * - quorums: a writer's quorums during membership changes (arenas/quorums.ts).
+ * - inventories: how a takeover evaluates the inventories of segments (arenas/inventories.ts).
+ * - leases: read leases while writers depose each other (arenas/leases.ts).
  * - registers: a volume's registers, which move while messages are lost (arenas/registers.ts).
- * - staleness: how old a follower's reads are while its holder answers slowly (arenas/staleness.ts).
- * - levels: processes of several releases, while the cluster's level rises (arenas/levels.ts).
+ * - staleness: the age of a read replica's reads while its primary is slow (arenas/staleness.ts).
+ * - levels: processes of several releases while the cluster's level rises (arenas/levels.ts).
  */
 export type ArenaName =
   | 'cluster'
@@ -65,15 +65,15 @@ export type ArenaName =
 
 export interface Mutant {
   readonly name: string;
-  /** The rule that is taken out, one sentence. */
+  /** The rule that the mutant removes. */
   readonly rule: string;
   readonly arena: ArenaName;
   readonly edits: readonly Edit[];
-  /** Bias of the simulator's scenario (SimOptions), so that the rule is put to the test often. */
+  /** Biases the simulator's scenario so that it exercises the rule often. */
   readonly hint?: SeedBias;
 }
 
-/** `source` with every edit of one file made. Throws when a text to find is not there exactly once. */
+/** Applies one file's edits to `source`. Throws unless each `find` text occurs exactly once. */
 export function applyEdits(source: string, edits: readonly Edit[]): string {
   let mutated = source;
   for (const { file, find, replace } of edits) {
@@ -86,7 +86,6 @@ export function applyEdits(source: string, edits: readonly Edit[]): string {
   return mutated;
 }
 
-/** Edits by file. */
 export function editsByFile(mutant: Mutant): ReadonlyMap<string, readonly Edit[]> {
   const byFile = new Map<string, Edit[]>();
   for (const edit of mutant.edits) byFile.set(edit.file, [...(byFile.get(edit.file) ?? []), edit]);

@@ -1,4 +1,6 @@
-/** The table fits the source: every text to find is there exactly once, and what comes of it is a module. */
+/**
+ * Checks that the table matches the source: every `find` text occurs exactly once, and the result compiles.
+ */
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { compileMutant } from './compile.ts';
@@ -18,7 +20,7 @@ describe('the table of mutants', () => {
   });
 
   it.each(MUTANTS.map((mutant) => [mutant.name, mutant] as const))(
-    '%s fits the source',
+    '%s matches the source',
     async (_, mutant) => {
       for (const { file, source } of await compileMutant(root, mutant)) {
         expect(source.length, file).toBeGreaterThan(100);

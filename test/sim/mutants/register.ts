@@ -1,6 +1,6 @@
 /**
- * Given to `node --import`: puts the loader of hook.ts in front, with the mutant that TIDEMARK_MUTANT (a
- * file) describes.
+ * Loaded with `node --import`. Registers the loader of hook.ts with the mutant in the file that
+ * TIDEMARK_MUTANT names.
  */
 import { readFileSync } from 'node:fs';
 import { register } from 'node:module';

@@ -1,10 +1,10 @@
 /**
  * `npm run sim -- mutants [--only NAME…] [--sample N] [--within-s S] [--seeds 200] [--from 1] [--jobs 2]
- * [--json FILE]`: every mutant must be caught within the seeds, and the product as it is must be quiet over
- * the very seeds at which they were.
+ * [--json FILE]`. Every mutant must be caught within the seeds, and the unmodified product must pass the same
+ * seeds.
  *
- * `--sample N` takes N of them, chosen by the commit. `--within-s S` ends after so many seconds: a mutant that is
- * not caught by then is left undecided, which is no failure.
+ * `--sample N` runs N mutants, chosen by the commit. `--within-s S` stops after S seconds. A mutant that is
+ * not caught by then is undecided, which is no failure.
  */
 import { writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -15,7 +15,7 @@ import { MUTANTS } from './table.ts';
 import { type Places, runTrial, type Verdict } from './trial.ts';
 import { commitSeed } from '../../support/commit-seed.ts';
 
-/** Of the time there is; the rest is left for the product as it is. */
+/** The fraction of the time limit for mutants. The rest is for the unmodified product. */
 const MUTANTS_SHARE = 2 / 3;
 
 interface Options {
@@ -23,7 +23,7 @@ interface Options {
   readonly seeds: number;
   readonly firstSeed: number;
   readonly jobs: number;
-  /** null: until all is done. */
+  /** The time limit, or null for none. */
   readonly withinMs: number | null;
   readonly json: string | null;
 }
@@ -34,13 +34,13 @@ interface Outcome {
   readonly tookMs: number;
 }
 
-/** One arena with one bias: mutants that share it share a control. */
+/** One arena with one bias. Mutants with the same scenario share a control run. */
 interface Scenario {
   readonly arena: ArenaName;
   readonly hint: Readonly<Record<string, unknown>>;
 }
 
-/** Run from the project's root. Returns whether all is as it should be. */
+/** Must run in the project root. Returns true if no mutant survived and there was no false alarm. */
 export async function runMutants(args: readonly string[]): Promise<boolean> {
   const options = readOptions(args);
   const places: Places = {
@@ -87,7 +87,7 @@ async function tryMutant(
   return { mutant, verdict, tookMs: Date.now() - startedAt };
 }
 
-/** The unmutated product, over the seeds that were needed. */
+/** Runs the unmodified product on the seeds that the mutants needed. */
 async function control(
   outcomes: readonly Outcome[],
   endAtMs: number | null,
@@ -110,7 +110,7 @@ async function control(
     const name = `${scenario.arena}${Object.keys(scenario.hint).length > 0 ? ` ${JSON.stringify(scenario.hint)}` : ''}`;
     if (verdict.kind !== 'caught') {
       const through = verdict.kind === 'undecided' ? verdict.seeds : seeds;
-      console.log(`control  ${name}: quiet over ${through} seeds`);
+      console.log(`control  ${name}: no violation in ${through} seeds`);
       return [];
     }
     const alarm = `${name}: seed ${verdict.seed}: ${verdict.why}`;
@@ -161,7 +161,7 @@ function readOptions(args: readonly string[]): Options {
       json: { type: 'string' },
     },
   });
-  // `--only a b c`: the names after the first come as positionals.
+  // In `--only a b c`, the names after the first are parsed as positionals.
   const names =
     values.only === undefined ? [] : [...values.only.flatMap((name) => name.split(',')), ...positionals];
   const unknown = names.filter((name) => !MUTANTS.some((mutant) => mutant.name === name));
@@ -171,7 +171,7 @@ function readOptions(args: readonly string[]): Options {
   const chosen = names.length === 0 ? MUTANTS : MUTANTS.filter(({ name }) => names.includes(name));
   const number = (text: string): number => {
     const value = Number(text);
-    if (!Number.isInteger(value) || value < 1) throw new Error(`"${text}" is not a number from 1 on`);
+    if (!Number.isInteger(value) || value < 1) throw new Error(`"${text}" is not a positive integer`);
     return value;
   };
   return {

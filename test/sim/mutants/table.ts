@@ -1,4 +1,4 @@
-/** Every mutant, kept for ever: a rule once proven stays proven. */
+/** All mutants. None is ever removed, so that every rule stays tested. */
 import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';

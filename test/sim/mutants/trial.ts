@@ -1,6 +1,6 @@
 /**
- * One trial: a child process with a mutant in it (or none) goes through seeds until it is caught, falls
- * silent, or is through.
+ * One trial: a child process with a mutant (or none) runs seeds until it finds a violation, hangs or
+ * finishes.
  */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,37 +16,37 @@ import type { ArenaName, Mutant } from './mutant.ts';
 export interface Trial {
   readonly arena: ArenaName;
   readonly hint: Readonly<Record<string, unknown>>;
-  /** null: the product as it is. */
+  /** Null for the unmodified product. */
   readonly mutant: Mutant | null;
   readonly firstSeed: number;
   readonly seeds: number;
-  /** When it is to end, caught or not; null: when the seeds are through. */
+  /** The deadline, or null to run all seeds. */
   readonly endAtMs: number | null;
 }
 
 export type Verdict =
   | { readonly kind: 'caught'; readonly seed: number; readonly why: string }
   | { readonly kind: 'survived'; readonly seeds: number }
-  /** Time was up after so many seeds. */
+  /** The time limit was reached after this many seeds. */
   | { readonly kind: 'undecided'; readonly seeds: number }
-  /** The mutated code never ran: the trial says nothing. */
+  /** The mutated code never ran, so the trial proves nothing. */
   | { readonly kind: 'not-loaded'; readonly files: readonly string[] };
 
 /** Where the compiled tree and the sources are. */
 export interface Places {
   /** The project's root, with the sources that mutants edit. */
   readonly root: string;
-  /** The same tree compiled: build/sim. */
+  /** The compiled tree, build/sim. */
   readonly compiled: string;
 }
 
 /**
- * A seed that takes longer has hung: the unmutated product takes a second or so, ten times that where the
- * machine has other work.
+ * A seed that takes longer counts as hung. The unmodified product takes about a second, or ten on a busy
+ * machine.
  */
 const SEED_TIMEOUT_MS = 240_000;
 
-/** Whoever ends a trial's process by these did so from outside; the mutant has nothing to do with it. */
+/** These signals come from outside the trial, so they are not the mutant's doing. */
 const FROM_OUTSIDE: ReadonlySet<NodeJS.Signals> = new Set(['SIGTERM', 'SIGINT', 'SIGHUP']);
 
 export async function runTrial(trial: Trial, { root, compiled }: Places): Promise<Verdict> {
@@ -129,7 +129,7 @@ function runChild(trial: Trial, dataFile: string): Promise<Verdict> {
   });
 }
 
-/** What the arena itself may print is none of ours. */
+/** Returns null for lines that the arena itself printed. */
 function readLine(text: string): ChildLine | null {
   if (!text.startsWith('{"kind":')) return null;
   try {

@@ -1,7 +1,6 @@
 /**
- * The calling end: `StorageNodeClient` over the simulated network. Unary calls may be lost either way,
- * delivered twice, overtaken, and arrive long after their caller gave up; streams (stream.ts) keep their
- * order or break.
+ * `StorageNodeClient` over the simulated network. Unary calls may be lost in either direction, duplicated,
+ * reordered, or delivered long after the caller timed out. Streams (stream.ts) keep their order or break.
  */
 import type { IncomingRequest, OutgoingReply } from '../../../src/adapters/grpc/server.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -17,20 +16,20 @@ import { SimStream } from './stream.ts';
 /** A storage node as seen from outside. */
 export interface Host {
   readonly process: SimProcess;
-  /** null while it does not listen. */
+  /** Null while the node is not listening. */
   readonly server: SimServer | null;
 }
 
-/** Looks at every message before it is delivered; may make something happen first. */
+/** Observes every message before its delivery, and may inject a fault first. */
 export type Tap = (from: string, to: string, method: string, phase: 'request' | 'reply') => void;
 
-/** What a connection to a process that does not run costs before it is refused. */
+/** The time until a connection to a process that is down is refused. */
 const REFUSED_AFTER_MS = 0.5;
 
 export class SimClient implements StorageNodeClient {
   readonly nodeId: NodeId;
   readonly #caller: SimProcess;
-  /** Of the caller, when it made this client. */
+  /** The caller's incarnation when it created this client. */
   readonly #incarnation: Incarnation | null;
   readonly #host: Host;
   readonly #links: Links;
@@ -62,7 +61,7 @@ export class SimClient implements StorageNodeClient {
     request: StorageNodeMethods[M]['request'],
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<StorageNodeMethods[M]['reply']> {
-    // A fault may still hold objects of a process that was killed since. The dead send nothing.
+    // A fault may still hold objects of a process that has been killed. Such a process sends nothing.
     if (this.#incarnation?.isOver !== false) return new Promise(() => {});
     if (this.#isClosed) return Promise.reject(this.#unavailable('the client is closed'));
     return new Promise((resolve, reject) => {
@@ -108,7 +107,7 @@ export class SimClient implements StorageNodeClient {
     for (const stream of this.#streams) stream.close();
   }
 
-  /** Returns what to do when the caller gives up. */
+  /** Returns a function to call when the caller times out. */
   #deliver(message: IncomingRequest, response: (reply: OutgoingReply | null) => void): () => void {
     const { world } = this.#links;
     const caller = this.#caller.incarnation;
@@ -130,8 +129,7 @@ export class SimClient implements StorageNodeClient {
           backToCaller(null);
           return;
         }
-        // The connection, and with it the call, dies with the process; until then it waits for a process that
-        // is stopped.
+        // The call fails when the process ends. If the process is only paused, the call waits.
         const forget = server.onClosed(() => backToCaller(null));
         process.later(0, message.method, () => {
           this.#tap(this.#caller.name, process.name, message.method, 'request');

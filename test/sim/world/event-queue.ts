@@ -1,20 +1,20 @@
-/** What is to happen, by (time, order of planning): a binary heap. */
+/** A binary heap of pending events, ordered by time and then by the order in which they were scheduled. */
 
 export interface PlannedEvent {
   atMs: number;
   order: number;
-  /** Whose turn it is: events of a life that is over are dropped, those of one that is stopped wait. */
+  /** The event's owner. Events of an ended incarnation are dropped, and those of a paused one wait. */
   readonly incarnation: Incarnation | null;
   readonly what: string;
   readonly run: () => void;
   isCancelled: boolean;
 }
 
-/** One life of a simulated process. */
+/** One lifetime of a simulated process. */
 export interface Incarnation {
   readonly name: string;
   isOver: boolean;
-  /** Events that came while the process was stopped, in order; null while it runs. */
+  /** The events that arrived while the process was paused, in order. Null while it runs. */
   waiting: PlannedEvent[] | null;
 }
 

@@ -1,4 +1,4 @@
-/** One direction of a connection: in order, one arrival not before the last. */
+/** One direction of a connection. Messages arrive in the order in which they were sent. */
 import type { Link, Links } from './links.ts';
 import type { SimProcess } from './process.ts';
 
@@ -28,13 +28,13 @@ export class Lane {
     world.after(atMs - world.nowMs, incarnation, what, () => this.#arriveOrPark(arrive));
   }
 
-  /** Of what is under way the share `part` still arrives. */
+  /** Stops the lane. The fraction `part` of the messages in flight still arrives. */
   stop(part: number): void {
     const inFlight = this.#sent - this.#arrived;
     this.#stopAfter = Math.min(this.#stopAfter, this.#arrived + Math.floor(part * (inFlight + 1)));
   }
 
-  /** TCP sends again after a while what had to wait. */
+  /** Delivers blocked messages after a delay, as TCP retransmission does. */
   flush(): void {
     if (this.#parked.length === 0 || this.#isBlocked || this.#isFlushing) return;
     this.#isFlushing = true;

@@ -1,7 +1,6 @@
 /**
- * The network between processes: for each ordered pair a link with its delays and whatever faults lie on it
- * just now. A fault is put on by adding to a link's counts and taken off by subtracting, so that any number
- * of them can overlap.
+ * The network. Each ordered pair of processes has a link with its delays and current faults. A fault adds to
+ * a link's counters and subtracts from them when it ends, so any number of faults can overlap.
  */
 import type { SimProcess } from './process.ts';
 import type { Chance } from './random.ts';
@@ -10,42 +9,42 @@ import type { World } from './world.ts';
 export interface Link {
   readonly from: string;
   readonly to: string;
-  /** How many times slower than most it is. */
+  /** The factor by which this link is slower than a typical one. */
   readonly factor: number;
-  /** > 0: nothing arrives. */
+  /** While positive, nothing arrives. */
   cuts: number;
-  /** > 0: what is on a stream waits, and nobody notices. */
+  /** While positive, messages on streams wait, and neither end notices. */
   stalls: number;
-  /** Shares of unary messages. */
+  /** The fractions of unary messages that are lost and duplicated. */
   loss: number;
   duplication: number;
-  /** Up to so much is added to every message, differently for each: unary ones overtake each other. */
+  /** The maximum random delay that is added to each message. It reorders unary messages. */
   jitterMs: number;
-  /** Typical extra delay with a heavy tail. */
+  /** The typical extra delay, which has a heavy tail. */
   slownessMs: number;
-  /** > 0: so long a byte takes. */
+  /** The transmission time per byte. */
   msPerByte: number;
-  /** When something was put on it last, or taken off. */
+  /** When a fault was last added or removed. */
   changedAtMs: number;
 }
 
-/** A connection that is up, as far as what happens around it goes. */
+/** An open connection, which is notified of changes to links and processes. */
 export interface Watcher {
   onLinksChanged(): void;
   onStopped(process: SimProcess): void;
   onEnded(process: SimProcess): void;
-  /** The connection between the two breaks, if it is this one. */
+  /** Breaks the connection if it is between these two processes. */
   onReset(one: string, other: string): void;
 }
 
-/** The network of a run, before anything goes wrong in it. */
+/** A run's network without faults. */
 export interface NetworkShape {
-  /** Of one message on a link that is as fast as most. */
+  /** The delay of one message on a typical link. */
   readonly typicalMs: number;
   readonly longestMs: number;
 }
 
-/** How much slower than most a link may be by nature. */
+/** The largest factor by which a healthy link may be slower than a typical one. */
 const SLOWEST_LINK = 12;
 const LONGEST_SLOW_DELAY_MS = 3_000;
 
@@ -84,7 +83,7 @@ export class Links {
     return link;
   }
 
-  /** Puts something on links, or takes it off, and tells whoever waits for one. */
+  /** Adds a fault to links or removes it, and notifies the open connections. */
   change(links: readonly Link[], apply: (link: Link) => void): void {
     for (const link of links) {
       apply(link);
@@ -97,7 +96,7 @@ export class Links {
     for (const watcher of [...this.watchers]) watcher.onReset(one, other);
   }
 
-  /** Its connections notice when it stops or ends. */
+  /** Notifies connections when the process is paused or ends. */
   watch(process: SimProcess): void {
     process.onStopped = () => {
       for (const watcher of [...this.watchers]) watcher.onStopped(process);
@@ -107,7 +106,7 @@ export class Links {
     };
   }
 
-  /** Both ways were without any fault since then. */
+  /** True if neither direction has had a fault since `sinceMs`. */
   isCleanSince(one: string, other: string, sinceMs: number): boolean {
     return [this.between(one, other), this.between(other, one)].every(
       (link) =>
@@ -124,7 +123,7 @@ export class Links {
     return delayMs + link.msPerByte * sizeBytes;
   }
 
-  /** Whether a unary message gets lost on its way. */
+  /** Decides whether a unary message is lost. */
   loses(link: Link): boolean {
     return link.cuts > 0 || (link.loss > 0 && this.#chance.chance(link.loss));
   }

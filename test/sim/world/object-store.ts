@@ -1,6 +1,6 @@
 /**
- * An object store in virtual time. In its bad spells it is away, slow, answers a write that it did with an
- * error or does it late, says yes to one that it drops or changes, and lists only some of what it has.
+ * An object store in virtual time. During a fault ("spell") it is unreachable, is slow, fails a write that it
+ * still performs (possibly late), acknowledges a write that it drops or corrupts, or lists only some objects.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ObjectStore } from '../../../src/env/object-store.ts';
@@ -15,7 +15,7 @@ export type Spell = (typeof SPELLS)[number];
 const LATE_MS = 1_500;
 
 export class SimObjectStore {
-  /** What it really has. */
+  /** The store's actual contents. */
   readonly content = new MemoryObjectStore();
   spell: Spell | null = null;
   readonly #world: World;
@@ -26,7 +26,7 @@ export class SimObjectStore {
     this.#chance = world.chance('object store');
   }
 
-  /** `process` null: for somebody outside the cluster, to whom it is always good. */
+  /** Returns the store as `process` sees it. Null stands for an outside observer, which sees no faults. */
   reachedBy(process: SimProcess | null): ObjectStore {
     const { content } = this;
     const isNow = (spell: Spell, share: number): boolean =>

@@ -1,7 +1,7 @@
 /**
- * Connections between compute nodes, as a WebSocket is one: messages arrive in order until it breaks. What one
- * event sends goes together. On a link that is cut it waits, and neither end notices by itself; a process that
- * has ended is found out by whoever sends to it.
+ * WebSocket-like connections between compute nodes. Messages arrive in order until the connection breaks, and
+ * those of one event travel together. On a cut link they wait, and neither end notices by itself. A sender
+ * finds out that its peer has ended when it sends to it.
  */
 import type { PeerChannel } from '../../../compute-node/peers/messages.ts';
 import type { Incarnation } from './event-queue.ts';
@@ -10,19 +10,19 @@ import type { Links, Watcher } from './links.ts';
 import type { SimProcess } from './process.ts';
 
 const MESSAGE_BYTES = 100;
-/** What an orderly end waits for the other side. */
+/** How long an orderly close waits for the other side. */
 const CLOSE_MS = 1_000;
-/** Lanes that belong to no life: what arrives for one that is over is answered. */
+/** Lanes belong to no incarnation, so a message for an ended one still arrives and causes a reset. */
 const NO_LISTENER_CODES = { incarnation: null };
 
 export interface ChannelEnds<ToServer, ToCaller> {
   readonly caller: PeerChannel<ToServer, ToCaller>;
   readonly server: PeerChannel<ToCaller, ToServer>;
-  /** Both ends lose it, as far as they can be reached. */
+  /** Breaks the connection at both ends that are still running. */
   readonly break: () => void;
 }
 
-/** `weight`: how many bytes one seems to have that waits to be taken. */
+/** `weight` is the nominal size in bytes of each message that waits for delivery. */
 export function connectPeers<ToServer, ToCaller>(
   links: Links,
   caller: SimProcess,
@@ -47,7 +47,7 @@ export function connectPeers<ToServer, ToCaller>(
     },
     onStopped() {},
     onEnded() {
-      // Its machine says so, where that can arrive.
+      // The ended process's machine sends a reset, which arrives if the link allows it.
       one.reportIfDead();
       other.reportIfDead();
     },
@@ -68,7 +68,7 @@ class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
   readonly #weight: number;
   #other!: ChannelEnd<Received, Sent>;
   #listener: ((messages: readonly Received[]) => void) | null = null;
-  /** Until somebody listens. */
+  /** Messages that arrived before a listener was set. */
   #early: (readonly Received[])[] = [];
   #outbox: Sent[] = [];
   #waiting = 0;
@@ -113,7 +113,7 @@ class ChannelEnd<Sent, Received> implements PeerChannel<Sent, Received> {
     this.#process.after(CLOSE_MS, () => this.#end('the connection ended'));
   }
 
-  /** It has broken, or the other end has closed it. */
+  /** Called when the connection has broken or the other end has closed it. */
   lose(): void {
     if (!this.isOver) this.#process.later(0, 'peer-lost', () => this.#end('the connection broke'));
   }

@@ -1,37 +1,37 @@
 /**
- * A simulated process: its lives, its clocks, its timers. A life ends by a kill; what was planned for it
- * never happens then. A stopped process (SIGSTOP) finds all that came meanwhile when it goes on.
+ * A simulated process with its incarnations, clocks and timers. A kill ends an incarnation and drops its
+ * pending events. A paused process (SIGSTOP) gets all events that arrived in the meantime when it resumes.
  *
- * Clocks: the monotonic one starts near zero in every life and runs at the machine's rate; the wall clock is
- * off by a skew and may jump; the uptime goes on while the machine is suspended, when the monotonic one
- * stands still.
+ * The monotonic clock starts near zero in every incarnation and runs at the machine's rate. The wall clock
+ * has a skew and may jump. While the machine is suspended, the uptime advances but the monotonic clock does
+ * not.
  */
 import type { Clock, Now, Timer, Timers } from '../../../src/env/env.ts';
 import type { Incarnation } from './event-queue.ts';
 import type { World } from './world.ts';
 
 const EPOCH_MICROS = 1_750_000_000_000_000;
-/** As Linux tells it to `os.uptime`. */
+/** The resolution of `os.uptime` on Linux. */
 const UPTIME_STEP_MS = 10;
 
 export class SimProcess implements Clock, Timers {
   readonly name: string;
   readonly world: World;
-  /** Of the current life; null while it is down. */
+  /** The current incarnation, or null while the process is down. */
   incarnation: Incarnation | null = null;
   lives = 0;
   wallSkewMs = 0;
-  /** It has run, without being stopped, since this world time. */
+  /** The world time since which the process has run without a pause. */
   steadySinceMs = 0;
   #rate = 1;
-  /** Where the machine's own time was, at world time `#rateSinceMs`. */
+  /** The machine's own time at world time `#rateSinceMs`. */
   #machineMs = 1_000;
   #rateSinceMs = 0;
-  /** Machine time at which this life's monotonic clock started, plus all time it was suspended for. */
+  /** The machine time at which this incarnation's monotonic clock started, plus all time spent suspended. */
   #monotonicFromMs = 0;
   #stoppedAtMs = 0;
   #isSuspended = false;
-  /** Told to the network. */
+  /** These callbacks notify the network. */
   onStopped: () => void = () => {};
   onEnded: () => void = () => {};
 
@@ -56,7 +56,7 @@ export class SimProcess implements Clock, Timers {
     return this.incarnation;
   }
 
-  /** SIGKILL: nothing of this life happens any more. */
+  /** Simulates SIGKILL: no further event of this incarnation runs. */
   end(): void {
     if (this.incarnation === null) return;
     this.incarnation.isOver = true;
@@ -64,7 +64,7 @@ export class SimProcess implements Clock, Timers {
     this.onEnded();
   }
 
-  /** SIGSTOP; `isSuspended`: the whole machine, whose monotonic clock then stands still. */
+  /** Simulates SIGSTOP. With `isSuspended` the whole machine is suspended, and its monotonic clock stops. */
   stop(isSuspended: boolean): void {
     if (this.incarnation === null || this.incarnation.waiting !== null) return;
     this.incarnation.waiting = [];
@@ -125,14 +125,15 @@ export class SimProcess implements Clock, Timers {
     return this.#plan(0, 'soon', run);
   }
 
-  /** For whatever comes from outside to this process. */
+  /** Schedules an event that comes to this process from outside. */
   later(delayMs: number, what: string, run: () => void): void {
     if (this.incarnation !== null) this.world.after(delayMs, this.incarnation, what, run);
   }
 
   #plan(delayMs: number, what: string, run: () => void): Timer {
     const event = this.world.after(delayMs / this.#rate, this.incarnation, what, run);
-    // Killed in the middle of a step. Without a life the event would be the world's, and happen.
+    // The process was killed during a step. Without an incarnation the event would belong to the world and
+    // run.
     event.isCancelled = this.incarnation === null && this.lives > 0;
     return {
       cancel: () => {

@@ -1,6 +1,6 @@
 /**
- * Streams of chance derived from one seed by name: each part of the simulation draws from its own, so that a
- * new part, or a fault that is left out, changes no draw of the others.
+ * Random streams that are derived from one seed by name. Each part of the simulation has its own, so adding a
+ * part or omitting a fault does not change the draws of the others.
  */
 import { SeededRandom } from '../../support/seeded-random.ts';
 
@@ -14,12 +14,12 @@ export class Chance extends SeededRandom {
     return low + this.below(high - low + 1);
   }
 
-  /** Mostly near `typical`, seldom many times that: Pareto with shape 1.5, cut off at `most`. */
+  /** Draws from a Pareto distribution with shape 1.5, capped at `most`. Most values are near `typical`. */
   heavyTailed(typical: number, most: number): number {
     return Math.min(most, typical * (1 - this.next()) ** (-1 / 1.5));
   }
 
-  /** `count` different ones, in random order. */
+  /** Returns `count` distinct choices in random order. */
   some<T>(choices: readonly T[], count: number): T[] {
     const rest = [...choices];
     const taken: T[] = [];
@@ -32,7 +32,7 @@ export function derive(seed: number, name: string): Chance {
   return new Chance(hashText(name, seed));
 }
 
-/** FNV-1a with a final mix, from any start. */
+/** FNV-1a with a final mix, seeded with `start`. */
 export function hashText(text: string, start = 0): number {
   let hash = (0x811c9dc5 ^ start) | 0;
   for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);

@@ -1,13 +1,13 @@
 /**
- * The serving end of a storage node's transport: numbers requests, hands them to the driver and carries
- * replies back, as the gRPC server does. Lives and dies with the process.
+ * The server side of a storage node's transport. Like the gRPC server, it numbers requests, passes them to
+ * the driver and returns the replies. It ends with its process.
  */
 import type { IncomingRequest, OutgoingReply, ServerHandlers } from '../../../src/adapters/grpc/server.ts';
 import type { ReplyPort } from '../../../storage-node/driver/driver.ts';
 
 export type Respond = (reply: OutgoingReply) => void;
 
-/** What waits to be told that appends are read again. */
+/** A connection that must be notified when the server reads appends again. */
 export interface AppendSource {
   onAppendsResumed(): void;
 }
@@ -17,7 +17,7 @@ export class SimServer implements ReplyPort {
   readonly #onExchange: (request: IncomingRequest, reply: OutgoingReply) => void;
   readonly #pending = new Map<number, { readonly request: IncomingRequest; readonly respond: Respond }>();
   readonly #appendSources = new Set<AppendSource>();
-  /** Told when the process ends. */
+  /** The listeners to call when the process ends. */
   readonly #onClosed = new Set<() => void>();
   areAppendsPaused = false;
   #nextId = 1;
@@ -30,7 +30,7 @@ export class SimServer implements ReplyPort {
     this.#onExchange = onExchange;
   }
 
-  /** `onId` hears the request's id, for `abandon`, before there can be a reply. */
+  /** `onId` receives the request's id, for `abandon`, before any reply is possible. */
   receive(request: IncomingRequest, respond: Respond, onId: (id: number) => void = () => {}): void {
     const id = this.#nextId++;
     onId(id);
@@ -67,13 +67,13 @@ export class SimServer implements ReplyPort {
     this.#appendSources.delete(source);
   }
 
-  /** `hear` is called when the process has ended; returns how not to be called. */
+  /** Calls `hear` when the process ends. Returns a function that unsubscribes. */
   onClosed(hear: () => void): () => void {
     this.#onClosed.add(hear);
     return () => this.#onClosed.delete(hear);
   }
 
-  /** The process is gone. */
+  /** Called when the process has ended. */
   close(): void {
     const listeners = [...this.#onClosed];
     this.#onClosed.clear();

@@ -1,7 +1,7 @@
 /**
- * One long-lived stream to a storage node, as src/adapters/grpc/client-stream.ts keeps it: it connects, again
- * after every loss, and messages arrive in order or not at all. On a link that is cut they wait as TCP's do,
- * until the link is whole again or keepalive ends the connection.
+ * One long-lived stream to a storage node, modelled on src/adapters/grpc/client-stream.ts. It reconnects
+ * after every loss, and messages arrive in order or not at all. On a cut link they wait, as in TCP, until the
+ * link recovers or keepalive ends the connection.
  *
  * Handlers are called as (onUp (onReply | onDrain)* onDown)*, never from within openStream, send or close.
  */
@@ -20,10 +20,10 @@ import type { AppendSource, SimServer } from './server.ts';
 const MIN_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 1_000;
 const CONNECT_TIMEOUT_MS = 3_000;
-/** When keepalive finds a dead connection (src/adapters/grpc/channel-options.ts). */
+/** The time until keepalive detects a dead connection (src/adapters/grpc/channel-options.ts). */
 const KEEPALIVE_MIN_MS = 3_000;
 const KEEPALIVE_MAX_MS = 5_000;
-/** What a connection takes before `send` says to hold. */
+/** How much a connection buffers before `send` signals backpressure. */
 const BUFFER_BYTES = 64 * 1024;
 const MESSAGE_BYTES = 120;
 
@@ -149,14 +149,14 @@ interface ConnectionHandlers {
   readonly onBroken: () => void;
 }
 
-/** A connection that is up. Broken once, and for good. */
+/** An established connection. Once broken, it stays broken. */
 class Connection implements AppendSource, Watcher {
   readonly #place: ConnectionPlace;
   readonly #handlers: ConnectionHandlers;
   readonly #toServer: Lane;
   readonly #toClient: Lane;
   readonly #unanswered = new Set<number>();
-  /** Read by the server's machine, not yet by the server. */
+  /** Requests that reached the server's machine, but that the server has not read yet. */
   #held: IncomingRequest[] = [];
   #bufferedBytes = 0;
   #isClogged = false;
@@ -170,7 +170,7 @@ class Connection implements AppendSource, Watcher {
     this.#handlers = handlers;
     const { links, outward, inward, host, caller, server } = place;
     this.#toServer = new Lane(links, outward, host.process);
-    // To this life of the caller: an answer that is sent after its death must not wake it.
+    // Bind to this incarnation of the caller, so that a reply sent after it was killed is dropped.
     this.#toClient = new Lane(links, inward, { incarnation: caller.incarnation });
     links.watchers.add(this);
     server.joinAppends(this);
@@ -195,7 +195,7 @@ class Connection implements AppendSource, Watcher {
     for (const message of held) this.#arrive(message);
   }
 
-  /** The client closes: what it sent still arrives, nothing comes back to it. */
+  /** Closes the client side. Messages already sent still arrive, but no reply does. */
   finish(): void {
     this.#isFinished = true;
     this.#toServer.send(0, 'finish', () => this.#leaveServer());
@@ -203,7 +203,7 @@ class Connection implements AppendSource, Watcher {
     this.#place.links.watchers.delete(this);
   }
 
-  /** Both ends lose it. Of what is on its way a part arrives: what had reached the other machine. */
+  /** Breaks both ends. Some messages in flight still arrive: those that had reached the other machine. */
   #breakNow(): void {
     if (this.#isBroken) return;
     const { links, inward, host } = this.#place;
@@ -226,7 +226,7 @@ class Connection implements AppendSource, Watcher {
       this.#suspect(() => process.isStopped);
   }
 
-  /** The other end is told by the caller's machine, if anything arrives from there. */
+  /** If the caller has ended, its machine notifies the server, or keepalive does if the link is cut. */
   onEnded(process: SimProcess): void {
     const { caller, links, outward, host } = this.#place;
     if (process !== caller) return;
@@ -241,7 +241,7 @@ class Connection implements AppendSource, Watcher {
     if (names.includes(one) && names.includes(other)) this.#breakNow();
   }
 
-  /** What keepalive finds out, unless it passes before. */
+  /** Breaks the connection after the keepalive timeout, unless the problem has ended by then. */
   #suspect(isStill: () => boolean): void {
     const { links } = this.#place;
     if (this.#isSuspected) return;

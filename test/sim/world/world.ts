@@ -1,20 +1,19 @@
 /**
- * The simulated world: virtual time, one event after another, all chance from one seed.
+ * The simulated world: virtual time, one event at a time, and all randomness from one seed.
  *
  * Invariants
- * 1. Nothing happens but in an event, and events happen in the order of (time, planning). After each one,
- *    everything that promises make of it (microtasks) happens before the next.
- * 2. Nothing is asked of the real world: same seed, same events, same hash, on every machine.
- * 3. What throws, or rejects with nobody listening, ends the run as a violation: a process would have died of
- *    it.
+ * 1. Everything happens in an event, and events run by time and then in scheduling order. The
+ *    microtasks of one event finish before the next event starts.
+ * 2. Nothing depends on the real world: a seed gives the same events and the same hash on every machine.
+ * 3. An exception or an unhandled rejection ends the run as a violation, because it would kill a process.
  */
 import { type Chance, derive, hashText } from './random.ts';
 import { EventQueue, type Incarnation, type PlannedEvent } from './event-queue.ts';
 
 /**
- * Runs all microtasks that are waiting, now. Node runs this after each of its own callbacks; without it every
- * event would need a turn of the real event loop, which costs more than the event. It must not be called from
- * within a microtask.
+ * Runs all pending microtasks now, as Node does after each of its own callbacks. Without it, every event
+ * would need a turn of the real event loop, which costs more than the event. It must not be called from a
+ * microtask.
  */
 const drainMicrotasks = (process as unknown as { _tickCallback(): void })._tickCallback;
 
@@ -66,7 +65,7 @@ export class World {
     return event;
   }
 
-  /** A stopped process goes on: what came meanwhile happens now, in order. */
+  /** Requeues the events that a paused process missed, so that they run now and in order. */
   release(events: readonly PlannedEvent[]): void {
     for (const event of events) {
       if (event.isCancelled) continue;
@@ -76,7 +75,9 @@ export class World {
     }
   }
 
-  /** Until `isDone`, or `untilMs`; returns whether `isDone`. Ends at once with a violation. */
+  /**
+   * Runs until `isDone` or `untilMs`, and returns whether `isDone` was reached. A violation stops it at once.
+   */
   run(untilMs: number, isDone: () => boolean = () => false): boolean {
     while (this.violation === null) {
       if (isDone()) return true;
@@ -95,12 +96,12 @@ export class World {
     this.violation ??= { rule, message };
   }
 
-  /** For readers of a failed run; costs a closure unless traced. */
+  /** Adds a line to the trace. Without tracing, it costs only a closure. */
   note(who: string, text: () => string): void {
     if (this.#trace !== null) this.#trace({ atMs: this.nowMs, who, text: text() });
   }
 
-  /** Mixes something of the outcome into the run's hash, beyond which events happened when. */
+  /** Mixes a value into the run's hash, which otherwise covers only which events happened when. */
   mix(value: number): void {
     this.hash = Math.imul(this.hash ^ value, 0x01000193) | 0;
   }
@@ -159,7 +160,7 @@ export class LastLines {
     }
   }
 
-  /** By process, oldest first. */
+  /** Returns each process's lines, oldest first. */
   all(): ReadonlyMap<string, readonly TraceLine[]> {
     return this.#lines;
   }

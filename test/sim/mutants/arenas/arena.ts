@@ -1,9 +1,6 @@
-/** A place where rules are put to the test, one seed at a time. */
+/** A harness that exercises safety rules, one seed at a time. */
 
 export interface Arena {
-  /**
-   * What went wrong with this seed; nothing when all is well. An assertion in the product is caught by
-   * whoever calls.
-   */
+  /** Returns the violations that the seed found. The caller catches the product's failed assertions. */
   runSeed(seed: number): Promise<readonly string[]>;
 }

@@ -1,4 +1,4 @@
-/** The arenas by name. The cluster's is the simulator; it is loaded only when asked for. */
+/** The arenas by name, each loaded on demand. The `cluster` arena is the simulator. */
 import type { ArenaName } from '../mutant.ts';
 import type { Arena } from './arena.ts';
 

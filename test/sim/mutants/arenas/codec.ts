@@ -1,7 +1,6 @@
 /**
- * Bytes of records and values, changed on their way: whatever is moved to another page, LSN, chain, term or
- * key, or flipped, must be refused when it is read, also when the envelope around it was made anew (as by a
- * node that re-packs what it holds).
+ * Corrupts encoded records and values. Data that is moved to another page, LSN, chain, epoch or key, or has a
+ * flipped bit, must be rejected on read, even if its envelope was rebuilt (as when a node repacks its data).
  */
 import { nodeCrc32 } from '../../../../src/adapters/crc32.ts';
 import { isTidemarkError } from '../../../../src/base/errors.ts';
@@ -25,7 +24,7 @@ export const codec: Arena = {
     const refuses = (what: string, read: () => unknown): void => {
       try {
         read();
-        violations.push(`${what} was taken for good`);
+        violations.push(`${what} was accepted as valid`);
       } catch (error) {
         if (!isTidemarkError(error)) throw error;
       }
@@ -61,7 +60,7 @@ function movedRecords(random: SeededRandom, refuses: Refuses): void {
   refuses('a CPL that is none', read(changed({ isCpl: !record.isCpl, commitTimeMicros: 0 })));
   refuses('records of another PG', read({ ...boxcar, pg: (boxcar.pg + shift) as PgIndex }));
   const { number, writerId } = boxcar.birthEpoch;
-  refuses('records of another term', read({ ...boxcar, birthEpoch: { number: number + shift, writerId } }));
+  refuses('records of another epoch', read({ ...boxcar, birthEpoch: { number: number + shift, writerId } }));
   refuses('records of another writer', read({ ...boxcar, birthEpoch: { number, writerId: `${writerId}x` } }));
 }
 

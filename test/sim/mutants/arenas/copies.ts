@@ -1,6 +1,5 @@
 /**
- * Copies of pages from any point on, in parts of any size, from one node and another. See
- * test/support/copied-segment.ts.
+ * Copies pages from any cursor, in parts of any size, from varying nodes. See test/support/copied-segment.ts.
  */
 import { strict as assert } from 'node:assert';
 import type { NodeId } from '../../../../src/log/lsn.ts';
@@ -20,7 +19,7 @@ export const copies: Arena = {
     for (let copy = 0; copy < COPIES; copy += 1) {
       const record = volume.log[pick(volume.log.length)]?.record;
       assert.ok(record !== undefined);
-      // The middle of a bundle, as likely as not: another source's ended there.
+      // The cursor is often in the middle of a bundle, as when another source's bundle ended there.
       const from: PageCursor = { page: record.page, lsn: record.lsn, image: record.kind === 'image' };
       const through = record.lsn + pick(volume.lastLsn - record.lsn + 1);
       const entries: PageEntry[] = [];

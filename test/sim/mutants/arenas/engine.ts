@@ -1,7 +1,8 @@
 /**
- * The SQL engine, over a volume that hardens when it likes: random SQL gives what plain SQLite gives
- * (test/support/random-sql.ts), of transactions that read a counter before others have changed it none gets
- * its write through, and answers that leave early are true whatever is lost (test/support/early-answers.ts).
+ * Tests the SQL engine on a volume whose commits become durable at random times. Random SQL must give the
+ * same results as plain SQLite (test/support/random-sql.ts). A transaction that read a counter before another
+ * changed it must fail to write. Early responses must stay true whatever is lost
+ * (test/support/early-answers.ts).
  */
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { checkEarlyResponses } from '../../../support/early-answers.ts';
@@ -20,7 +21,7 @@ export const engine: Arena = {
   },
 };
 
-/** Every connection adds 1 to what it has read; whatever was committed must be in the sum. */
+/** Every connection adds 1 to the value that it read. The sum must include every commit. */
 async function lostUpdates(seed: number): Promise<readonly string[]> {
   const random = new SeededRandom(seed);
   const harness = await CoreHarness.create();

@@ -1,5 +1,5 @@
 /**
- * The retention floor, raised while others change the register and read the past. See
+ * Raises the GC horizon while others change the register and read the past. See
  * test/support/floor-scenario.ts.
  */
 import { FloorScenario } from '../../../support/floor-scenario.ts';

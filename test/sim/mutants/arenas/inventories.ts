@@ -1,7 +1,6 @@
 /**
- * What a take-over makes of what segments tell it: random ones of a PG's segments answer, some of which have
- * lost what they acknowledged, while members may be changing. Whatever the verdict, nothing is cut that four
- * of each member set had.
+ * Tests how a takeover evaluates inventories. Random segments of a PG respond, some have lost acknowledged
+ * records, and the membership may be changing. No verdict may cut a record that four of each member set had.
  */
 import { Calls, type OutgoingCall } from '../../../../compute-node/log/take-over/calls.ts';
 import { computeDurable } from '../../../../compute-node/log/take-over/compute.ts';
@@ -17,25 +16,25 @@ import type { Arena } from './arena.ts';
 const TRIES = 500;
 const MAX_RECORDS = 8;
 const WRITE_QUORUM = 4;
-/** Two of the four that had a record are left. */
+/** At least two of the four segments that had a record keep it. */
 const MAX_HURT = 2;
 const SPARES = ['az1-c', 'az2-c'] as NodeId[];
 
 type Responses = 'not' | 'its promise' | 'all';
-/** Those that have the newest are slower to tell: then it matters most whose word counts. */
+/** Segments with the newest records respond more slowly, which is when it matters most which ones count. */
 const SLOW: readonly Responses[] = ['not', 'its promise', 'its promise', 'all'];
 const QUICK: readonly Responses[] = ['not', 'all', 'all', 'all', 'all'];
 
 interface Segment {
-  /** Holds all up to here, and acknowledged it. */
+  /** The segment acknowledged everything up to this LSN. */
   acknowledged: number;
   scl: number;
-  /** Beyond a gap. */
+  /** A record beyond a gap. */
   readonly stray: number | null;
-  /** A newcomer that does not have the past yet. */
+  /** True for a newcomer that is not hydrated yet. */
   readonly isBlank: boolean;
   readonly answers: Responses;
-  /** The VDL that it was told. */
+  /** The VDL that was reported to the segment. */
   vdl: number;
 }
 
@@ -56,7 +55,7 @@ class Try {
   readonly #manifest: ManifestValue;
   readonly #sets: readonly (readonly NodeId[])[];
   readonly #segments = new Map<NodeId, Segment>();
-  /** What a writer acknowledged to its clients. */
+  /** The LSN that a writer acknowledged to its clients. */
   readonly #durable: number;
   #hurt = 0;
 
@@ -97,7 +96,9 @@ class Try {
     const isWhole = [...this.#segments.values()].every(
       ({ answers, isBlank }) => answers === 'all' && !isBlank,
     );
-    return isWhole && this.#hurt === 0 ? `no verdict with everybody there: ${JSON.stringify(verdict)}` : null;
+    return isWhole && this.#hurt === 0
+      ? `no verdict although all segments responded: ${JSON.stringify(verdict)}`
+      : null;
   }
 
   #segmentOf(node: NodeId): Segment {
@@ -109,7 +110,10 @@ class Try {
     return { acknowledged: scl, scl, stray, isBlank, answers, vdl: 0 };
   }
 
-  /** By the old set alone before a change began, which a filled newcomer then holds; by both from then on. */
+  /**
+   * Before a change, the old set alone acknowledges, and hydrated newcomers have those records. After that,
+   * both sets must acknowledge.
+   */
   #acknowledgeSome(): number {
     const reached = this.#sets.map((set) => {
       const scls = set.map((node) => (this.#segments.get(node) as Segment).scl);
@@ -145,7 +149,7 @@ class Try {
 
   #promise(segment: Segment): FenceReply {
     const { acknowledged, scl, vdl, isBlank } = segment;
-    // A newcomer that nobody has told yet takes itself for one that was there from the beginning.
+    // A newcomer that has no manifest yet believes that it was a member from the start.
     const hasHeard = !isBlank || this.#random.chance(0.5);
     return {
       promised: true,

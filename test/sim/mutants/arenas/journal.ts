@@ -1,5 +1,5 @@
 /**
- * The journal beside its store, over disks that are cut off, torn and damaged. See
+ * Tests the journal and its store under power cuts, torn writes and damage. See
  * test/sim/disk/journal-scenario.ts.
  */
 import { JournalScenario } from '../../disk/journal-scenario.ts';

@@ -1,5 +1,5 @@
 /**
- * Read leases while writers take a volume from each other and storage nodes restart. See
+ * Tests read leases while writers depose each other and storage nodes restart. See
  * test/support/lease-scenario.ts.
  */
 import { LeaseScenario } from '../../../support/lease-scenario.ts';
@@ -11,7 +11,7 @@ export const leases: Arena = {
   async runSeed(seed) {
     const scenario = new LeaseScenario(seed);
     for (let i = 0; i < STEPS && scenario.faults.length === 0; i += 1) scenario.step();
-    if (scenario.opened < 2 || scenario.held === 0) throw new Error(`seed ${seed} puts no lease to the test`);
+    if (scenario.opened < 2 || scenario.held === 0) throw new Error(`seed ${seed} exercises no lease`);
     return scenario.faults;
   },
 };

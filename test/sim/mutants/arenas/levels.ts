@@ -1,4 +1,4 @@
-/** A cluster that goes from release to release. See test/support/level-scenario.ts. */
+/** Upgrades a cluster from release to release. See test/support/level-scenario.ts. */
 import { LevelScenario } from '../../../support/level-scenario.ts';
 import type { Arena } from './arena.ts';
 
@@ -9,7 +9,7 @@ export const levels: Arena = {
     const scenario = new LevelScenario(seed);
     for (let i = 0; i < STEPS && scenario.faults.length === 0; i += 1) scenario.step();
     if (scenario.faults.length === 0 && (scenario.raised === 0 || scenario.arrived === 0))
-      throw new Error(`seed ${seed} puts no level to the test`);
+      throw new Error(`seed ${seed} exercises no level change`);
     return scenario.faults;
   },
 };

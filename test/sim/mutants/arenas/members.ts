@@ -1,5 +1,5 @@
 /**
- * Storage cores while a PG's members change: newcomers, nodes that leave, lost disks. See
+ * Tests storage cores during membership changes: newcomers, nodes that leave, and lost disks. See
  * test/support/member-scenario.ts.
  */
 import { MemberScenario } from '../../../support/member-scenario.ts';

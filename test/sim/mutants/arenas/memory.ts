@@ -1,6 +1,6 @@
 /**
- * Storage nodes whose disks are put back to old images, one and two at a time, between crashes and
- * take-overs. See test/support/forgetful-scenario.ts.
+ * Rolls back the disks of one or two storage nodes at a time, between crashes and takeovers. See
+ * test/support/forgetful-scenario.ts.
  */
 import { ForgetfulScenario } from '../../../support/forgetful-scenario.ts';
 import type { Arena } from './arena.ts';

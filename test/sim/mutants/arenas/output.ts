@@ -1,7 +1,7 @@
 /**
- * What a program says, and when it is given out: random pieces go through Output and BatchRun over a volume
- * whose VDL and confirmations come late. Nothing may be given out before VDL covers it, nor (what no later
- * MTR of the program covers) before a confirmation that began after it was said.
+ * Tests when a batch's output is released. Random events pass through Output and BatchRun on a volume whose
+ * VDL and confirmations are delayed. No output may be sent before VDL covers it. Output that no later MTR of
+ * the batch covers must also wait for a confirmation that began after it was posted.
  */
 import type { FromWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import type { BatchEvent } from '../../../../compute-node/engine/api.ts';
@@ -16,9 +16,9 @@ const ACTIONS = 80;
 const MEMORY_PAGE = 4096;
 
 interface Said {
-  /** What it depends on. */
+  /** The LSN that the output depends on. */
   lsn: Lsn;
-  /** An MTR that the program made afterwards stands for it. */
+  /** True if a later MTR of the same batch covers it. */
   isCovered: boolean;
   /** Confirmations begun before it was posted do not count. */
   confirmationsBefore: number;
@@ -38,7 +38,7 @@ class Play {
   private readonly volume = new MemoryVolume();
   private readonly said = new Map<number, Said>();
   private readonly open: { readonly number: number; readonly resolve: () => void }[] = [];
-  /** Numbers of the confirmations that have come. */
+  /** The numbers of the confirmations that have arrived. */
   private readonly confirmed = new Set<number>();
   private confirmations = 0;
   private nextMark = 1;
@@ -86,7 +86,7 @@ class Play {
         if (output !== undefined) this.said.set(mark, { ...output, isCovered: true });
       }
     } else if (dice < 0.6) {
-      // Somebody else's commit, which the program sees.
+      // The batch sees another connection's commit.
       this.sawLsn = this.commit();
     } else if (dice < 0.75) {
       this.post(out, false);
@@ -148,11 +148,11 @@ class Play {
     const output = this.said.get(event.step);
     if (output === undefined) return;
     if (output.lsn > this.volume.vdl) {
-      this.violations.push(`given out at VDL ${this.volume.vdl}, although it depends on ${output.lsn}`);
+      this.violations.push(`sent at VDL ${this.volume.vdl}, although it depends on ${output.lsn}`);
     }
     if (!isStrong || output.isCovered) return;
     const isConfirmed = [...this.confirmed].some((number) => number > output.confirmationsBefore);
-    if (!isConfirmed) this.violations.push('a read was given out unconfirmed');
+    if (!isConfirmed) this.violations.push('a read was sent unconfirmed');
   }
 }
 

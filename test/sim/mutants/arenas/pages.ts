@@ -1,6 +1,6 @@
 /**
- * Storage cores under random timelines: writes that some nodes miss, backtracks, pins, collection, crashes.
- * See test/support/page-scenario.ts.
+ * Tests storage cores on random timelines: writes that some nodes miss, backtracks, pins, garbage collection
+ * and crashes. See test/support/page-scenario.ts.
  */
 import { PageScenario } from '../../../support/page-scenario.ts';
 import type { Arena } from './arena.ts';

@@ -1,4 +1,4 @@
-/** A writer's quorums while a PG's members change. See test/support/quorum-scenario.ts. */
+/** Tests a writer's quorums during membership changes. See test/support/quorum-scenario.ts. */
 import fc from 'fast-check';
 import { SCENARIOS, QuorumScenario } from '../../../support/quorum-scenario.ts';
 import type { Arena } from './arena.ts';

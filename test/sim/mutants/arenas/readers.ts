@@ -1,4 +1,4 @@
-/** Reads that a volume's other thread runs, while others commit. See test/support/reader-scenario.ts. */
+/** Tests reads on a reader thread while other connections commit. See test/support/reader-scenario.ts. */
 import { ReaderScenario } from '../../../support/reader-scenario.ts';
 import type { Arena } from './arena.ts';
 

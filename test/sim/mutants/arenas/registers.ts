@@ -1,4 +1,4 @@
-/** A volume's registers, which move while messages are lost. See test/support/register-scenario.ts. */
+/** Moves a volume's registers while messages are lost. See test/support/register-scenario.ts. */
 import { RegisterScenario } from '../../../support/register-scenario.ts';
 import type { Arena } from './arena.ts';
 

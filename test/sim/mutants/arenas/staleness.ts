@@ -1,6 +1,6 @@
 /**
- * Reads with a maximum staleness at a follower, whose holder commits once a millisecond and whose answers are
- * slow: each read must be given all that was committed so long before it came.
+ * Tests bounded-staleness reads on a read replica whose primary commits every millisecond and responds
+ * slowly. Each read must see every commit that was older than its bound when the read arrived.
  */
 import type { ReplicaLog } from '../../../../compute-node/log/replica/io/replica-log.ts';
 import type { ReplicaFeed } from '../../../../compute-node/peers/link.ts';

@@ -1,7 +1,7 @@
 /**
- * Take-overs over a bad network, against writers that live on. See test/support/takeover-scenario.ts. `installs`
- * looks at one rule more, which mutants of `take-over` break to reach what stands behind it; `losses` has more
- * nodes that lose what they acknowledged.
+ * Tests takeovers over a lossy network while old writers keep running. See test/support/takeover-scenario.ts.
+ * `installs` checks one more rule, which some `take-over` mutants must break to reach the rule behind it.
+ * `losses` has more nodes that lose acknowledged data.
  */
 import { TakeOverScenario } from '../../../support/takeover-scenario.ts';
 import type { Arena } from './arena.ts';

@@ -1,4 +1,4 @@
-/** Backups: what is uploaded, what counts as restorable, what may be deleted. */
+/** Mutants of backups: what is uploaded, what counts as restorable, and what may be deleted. */
 import type { BackupShape } from '../../checks/backups.ts';
 import type { Mutant, SeedBias } from '../mutant.ts';
 
@@ -7,7 +7,7 @@ const ARCHIVE = 'compute-node/backup/archive';
 const NO_OPERATORS = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 };
 const OPERATORS = { operators: 2, pauseMs: 200, kills: 0, maxVolumes: 4, backMs: 1_000 };
 
-/** The cluster is well, so that all that goes wrong is the backup's. */
+/** The cluster itself has no faults, so every violation comes from the backup. */
 function bias(backups: Partial<BackupShape>, scenario: SeedBias['scenario'] = {}): SeedBias {
   return {
     faultCount: 0,
@@ -52,13 +52,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'backup-over-a-hole',
-    'A moment is restorable only when pieces lead to it from a base without a hole.',
+    'A point in time is restorable only if an unbroken chain of pieces leads to it from a base copy.',
     bias({ spells: ['away'], backlogBytes: 0 }, { timelines: OPERATORS }),
     ['src/backup/catalogue.ts', 'open = open.filter(({ to }) => to.lsn >= piece.from.lsn);', ''],
   ),
   mutant(
     'backup-not-read-back',
-    'An upload counts once the store has given it back.',
+    'An upload counts only after it has been read back from the store.',
     bias({ spells: ['lying'] }),
     [
       `${ARCHIVE}/put-checked.ts`,
@@ -68,7 +68,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'backup-trusts-a-listing',
-    'A piece that is only listed counts once it was read, as its uploader may not have taken a bad one away; here none does.',
+    'A listed piece counts only after it was read, because its uploader may not have deleted a bad one. The mutant removes that deletion too.',
     bias({ spells: ['lying'] }),
     [`${ARCHIVE}/volume-archive.ts`, 'for await (const _ of readAhead(pieces, check));', ''],
     [`${ARCHIVE}/volume-archive.ts`, 'await this.#store.delete(key);', '{}'],
@@ -81,13 +81,13 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'backup-misses-a-backtrack',
-    'What a backtrack leaves behind is taken out of the pages that later moments stand on.',
+    'Changes that a backtrack undid are removed from the pages that later points in time build on.',
     bias({}, { timelines: OPERATORS }),
     [`${UPLOAD}/repair.ts`, 'next.parent?.lsn !== from.lsn', 'false'],
   ),
   mutant(
     'backup-differs-by-new-records-alone',
-    'Two states differ in all that was written since their paths parted.',
+    'Two states differ in every page that was written since they diverged.',
     bias({}, { timelines: OPERATORS }),
     [`${UPLOAD}/page-copies.ts`, 'this.#changed(partedLsn, point)', 'this.#changed(from.lsn, point)'],
   ),
@@ -108,31 +108,31 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'backup-hides-a-gap',
-    'Moments between two copies of pages are not restorable.',
+    'Points in time between two copies of pages are not restorable.',
     bias({ spells: ['away'], isStorageForgetful: true }, { timelines: { ...OPERATORS, maxVolumes: 1 } }),
     [`${UPLOAD}/repair.ts`, "differing('jump'", "differing('rewind'"],
   ),
   mutant(
     'base-ends-with-the-database',
-    'A base has the pages beyond the end of the database, too.',
+    'A base copy includes the pages beyond the end of the database.',
     bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 8 } }),
     [`${UPLOAD}/page-copies.ts`, 'await this.#changed(NO_LSN, point, lastPage)', ''],
   ),
   mutant(
     'base-without-parents',
-    "A clone's base has those that its parents wrote.",
+    "A clone's base copy includes the pages that its ancestors wrote.",
     bias({}, { bulkLoads: { bulkLoads: 3, maxPages: 14 }, timelines: { ...OPERATORS, maxVolumes: 7 } }),
     [`${UPLOAD}/page-copies.ts`, 'for (const page of inherited) pages.add(page);', ''],
   ),
   mutant(
     'backup-expires-by-age',
-    'Bases and log are deleted by what is reached through them, not by their age.',
+    'Base copies and logs are deleted when no retained state needs them, not by age.',
     bias({ keepMs: 2_000 }),
     ['src/backup/maintenance.ts', '!kept.has(piece)', 'piece.to.micros < horizonMicros'],
   ),
   mutant(
     'backup-deletes-before-merging',
-    'Logs are deleted once the one that they were merged into was read back.',
+    'Logs are deleted only after the merged log was read back.',
     bias({ spells: ['failing', 'slow'] }),
     [
       `${UPLOAD}/maintenance.ts`,
@@ -142,7 +142,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'dropped-before-uploaded',
-    'A drop first uploads up to VDL, and so does a term that ends: here neither.',
+    'A drop first uploads up to VDL, and so does an epoch that ends. The mutant removes both.',
     bias(
       {},
       {
@@ -160,7 +160,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'backup-goes-with-its-volume',
-    'A backup outlives its volume by as long as moments are kept.',
+    'A backup outlives its volume by the retention period.',
     bias({}, { timelines: OPERATORS }),
     ['compute-node/backup/dropped.ts', 'if (lastMicros > horizonMicros) return;', ''],
   ),

@@ -1,21 +1,21 @@
 /**
- * Scenarios that put a family of rules to the test often: the same clusters and the same faults as
- * everywhere, drawn more often. Few of them, as each needs a control over its seeds.
+ * Scenarios that exercise a family of rules often. They use the usual clusters and faults with different
+ * weights. There are few of them, because each needs its own control run.
  */
 import type { SeedBias } from '../mutant.ts';
 
 const BUSY = { clients: 6, pauseMs: 20, writes: 0.7 } as const;
-/** Two compute nodes that take one volume from each other, with something on its way at every moment. */
+/** Two compute nodes compete for one volume, with writes always in flight. */
 const CONTESTED = { computeNodes: 2, volumes: 1, pgPages: 3 } as const;
 
-/** Writers taken over while they are at work. */
+/** Writers are deposed while they are busy. */
 export const FAILOVERS: SeedBias = {
   faultCount: 14,
   weights: { failover: 1_000, 'double-failover': 100 },
   scenario: { ...CONTESTED, workload: { clients: 8, pauseMs: 5, writes: 0.9 } },
 };
 
-/** Writers that sleep, or hear nothing, while another takes over, and clients of both. */
+/** Writers are paused or cannot receive while another takes over, and both have clients. */
 export const ZOMBIES: SeedBias = {
   faultCount: 14,
   weights: {
@@ -29,7 +29,7 @@ export const ZOMBIES: SeedBias = {
   scenario: { ...CONTESTED, pgPages: 5, workload: { clients: 8, pauseMs: 8, writes: 0.4 } },
 };
 
-/** Nodes that go down and come back, with what they kept, while writers change. */
+/** Nodes crash and restart with their disks while writers change. */
 export const RESTARTS: SeedBias = {
   faultCount: 16,
   weights: {
@@ -48,7 +48,7 @@ export const RESTARTS: SeedBias = {
   scenario: { workload: BUSY, pgPages: 3, lal: 1_000 },
 };
 
-/** Volumes that grow while nodes and disks are slow. */
+/** Volumes grow while nodes and disks are slow. */
 export const GROWTH: SeedBias = {
   faultCount: 14,
   weights: {
@@ -68,7 +68,7 @@ export const GROWTH: SeedBias = {
   scenario: { workload: { clients: 8, pauseMs: 10, writes: 0.9 }, pgPages: 1, lal: 5_000 },
 };
 
-/** Clones, drops and looks back without a pause, in a short window. */
+/** Clones, drops and reads of the past run constantly, with a short history window. */
 export const TIMELINES: SeedBias = {
   faultCount: 4,
   scenario: {
@@ -80,7 +80,7 @@ export const TIMELINES: SeedBias = {
   },
 };
 
-/** One volume that goes back and forward again under load, and no clones of it. */
+/** One volume, without clones, is backtracked and restored again under load. */
 export const BACKTRACKS: SeedBias = {
   faultCount: 4,
   scenario: {
@@ -101,13 +101,13 @@ const MANY_NODES = {
   timelines: { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 },
 } as const;
 
-/** Three compute nodes read one volume that one of them writes to; nothing goes wrong, and history is short. */
+/** Three compute nodes read a volume that one of them writes. There are no faults, and history is short. */
 export const REPLICAS_IN_PEACE: SeedBias = {
   faultCount: 0,
   scenario: { ...MANY_NODES, windowMs: 400, workload: { clients: 10, pauseMs: 6, writes: 0.4 } },
 };
 
-/** The same while holders die, sleep, and are cut off from some of the others. */
+/** The same, while primaries are killed, paused and cut off from some other nodes. */
 export const REPLICAS: SeedBias = {
   faultCount: 10,
   weights: {
@@ -123,10 +123,10 @@ export const REPLICAS: SeedBias = {
   scenario: { ...MANY_NODES, windowMs: 2_000, workload: { clients: 10, pauseMs: 12, writes: 0.5 } },
 };
 
-/** … and are deposed while they live. */
+/** The same, while live primaries are deposed. */
 export const RIVALS: SeedBias = { ...REPLICAS, weights: { failover: 10_000 } };
 
-/** … and compute nodes come back that know nobody. */
+/** The same, while compute nodes restart and so know no other node. */
 export const NEWCOMERS: SeedBias = {
   faultCount: 4,
   weights: { 'compute-killed': 10_000 },

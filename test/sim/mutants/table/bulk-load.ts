@@ -1,9 +1,9 @@
-/** Volumes that are filled with pages: when they may appear, and who counts from the beginning. */
+/** Mutants of bulk loads: when a volume may appear, and which segments count from the start. */
 import type { Mutant, SeedBias } from '../mutant.ts';
 
 const QUIET = { operators: 0, pauseMs: 100, kills: 0, maxVolumes: 1, backMs: 200 } as const;
 
-/** Several at once, while nodes go down and come back with what they kept. */
+/** Several bulk loads run at once, while nodes crash and restart with their disks. */
 const UNDER_FAULTS: SeedBias = {
   faultCount: 12,
   weights: {
@@ -23,7 +23,7 @@ const UNDER_FAULTS: SeedBias = {
   },
 };
 
-/** Somebody looks for what others have left all the time, and fillings last longer than orphans are spared. */
+/** Sweeps for orphans run constantly, and bulk loads last longer than the orphan age. */
 const AMONG_SWEEPS: SeedBias = {
   faultCount: 0,
   scenario: {
@@ -38,7 +38,7 @@ const AMONG_SWEEPS: SeedBias = {
 export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   {
     name: 'bulk-loaded-to-three',
-    rule: 'A volume that is filled appears only when four of six copies of every PG have all its pages.',
+    rule: 'A bulk-loaded volume appears only when four of six copies of every PG have all their pages.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
     edits: [
@@ -51,7 +51,7 @@ export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-loaded-pages-not-flushed',
-    rule: 'The pages are on the disks before their segment is called whole: no log has them.',
+    rule: 'Bulk-loaded pages are on disk before their segment is reported complete, because no log has them.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
     edits: [
@@ -64,7 +64,7 @@ export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-loaded-volume-of-the-first-configuration',
-    rule: 'The PGs of a filled volume are of a later configuration than their first: who missed the filling copies it.',
+    rule: 'The PGs of a bulk-loaded volume start after the first configuration, so a node that missed the load must hydrate.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
     edits: [
@@ -77,7 +77,7 @@ export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-loaded-and-not-installed',
-    rule: 'The name is given once four segments of every PG are whole by the install of the first manifest.',
+    rule: 'The volume gets its name only after four complete segments of every PG have installed the first manifest.',
     arena: 'cluster',
     hint: UNDER_FAULTS,
     edits: [
@@ -90,7 +90,7 @@ export const BULK_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-load-taken-for-an-orphan',
-    rule: 'A volume without a name is left alone as long as somebody shows to be at work on it.',
+    rule: 'A volume without a name is not swept while its bulk load keeps sending keepalives.',
     arena: 'cluster',
     hint: AMONG_SWEEPS,
     edits: [

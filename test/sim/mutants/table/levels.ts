@@ -1,4 +1,4 @@
-/** What processes of two releases may write and send (docs/internals/protocol.md). */
+/** Mutants of what processes of different releases may write and send (docs/internals/protocol.md). */
 import type { Mutant } from '../mutant.ts';
 
 const PROCESS = 'src/level/process-level.ts';
@@ -8,19 +8,19 @@ const REPORT = 'compute-node/cluster/level-report.ts';
 export const LEVELS: readonly Mutant[] = [
   {
     name: 'level-raised-past-an-older-process',
-    rule: 'The level is raised only to what every process has said to know.',
+    rule: 'The level rises only to one that every process has reported that it supports.',
     arena: 'levels',
     edits: [{ file: REPORT, find: 'possible = Math.min(possible, known);', replace: '' }],
   },
   {
     name: 'level-raised-past-a-silent-node',
-    rule: 'The level is not raised while a storage node does not answer: it may be of any release.',
+    rule: 'The level is not raised while a storage node does not respond, because it may run any release.',
     arena: 'levels',
     edits: [{ file: REPORT, find: 'possible = FIRST_LEVEL;', replace: '' }],
   },
   {
     name: 'older-process-spoken-to',
-    rule: 'No stream is kept up with a process that does not know the level in force.',
+    rule: 'No stream stays open to a process that does not support the current level.',
     arena: 'levels',
     edits: [
       {
@@ -32,7 +32,7 @@ export const LEVELS: readonly Mutant[] = [
   },
   {
     name: 'level-in-force-before-it-is-kept',
-    rule: 'A storage node acts at a level only once older builds refuse its directory.',
+    rule: 'A storage node uses a level only after older builds would refuse its directory.',
     arena: 'levels',
     edits: [
       {
@@ -44,13 +44,13 @@ export const LEVELS: readonly Mutant[] = [
   },
   {
     name: 'bytes-ahead-of-their-level',
-    rule: 'What was sent at a level is handed on only once the receiver acts at it.',
+    rule: 'A message sent at a level is delivered only after the receiver uses that level.',
     arena: 'levels',
     edits: [{ file: STREAM, find: 'if (level > this.#level.inForce) {', replace: 'if (level < 0) {' }],
   },
   {
     name: 'level-not-reported',
-    rule: 'Whoever acts at a level says so with the first message that it sends since.',
+    rule: 'A process reports a new level in the first message that it sends at that level.',
     arena: 'levels',
     edits: [{ file: STREAM, find: 'return { ...message, level: inForce };', replace: 'return message;' }],
   },

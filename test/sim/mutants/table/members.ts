@@ -1,4 +1,4 @@
-/** Who holds a PG, and from when on a newcomer is believed. */
+/** Mutants of PG membership, and of when a newcomer starts to count. */
 import type { Mutant } from '../mutant.ts';
 
 const MEMBERSHIP = 'storage-node/core/members/membership.ts';
@@ -9,7 +9,7 @@ const TRUST = 'storage-node/core/segment/trust.ts';
 export const MEMBERS: readonly Mutant[] = [
   {
     name: 'newcomer-votes-before-hydration',
-    rule: 'Who comes to a PG under a later configuration than its first vouches for nothing before it is hydrated.',
+    rule: 'A node that joins a PG after its first configuration counts in no quorum until it is hydrated.',
     arena: 'members',
     edits: [
       {
@@ -21,7 +21,7 @@ export const MEMBERS: readonly Mutant[] = [
   },
   {
     name: 'requested-back-and-believed',
-    rule: 'Who is to follow again, and has missed that it left, is as new as any other.',
+    rule: 'A node that is proposed again, and missed that it had left, is treated like any other newcomer.',
     arena: 'members',
     edits: [
       {
@@ -33,7 +33,7 @@ export const MEMBERS: readonly Mutant[] = [
   },
   {
     name: 'hydrated-when-copied',
-    rule: 'A copy of pages is not the end of the log: a newcomer counts when it holds all that three whole members held.',
+    rule: 'Copying pages does not finish hydration: a newcomer counts only when it has everything that three intact members had.',
     arena: 'members',
     edits: [
       {
@@ -45,7 +45,7 @@ export const MEMBERS: readonly Mutant[] = [
   },
   {
     name: 'hydrated-by-old-records',
-    rule: 'What the log has from before a copy began ends no hydration, least of all at a start.',
+    rule: 'Log records from before a copy began do not finish hydration, especially not at startup.',
     arena: 'members',
     edits: [
       {
@@ -57,19 +57,19 @@ export const MEMBERS: readonly Mutant[] = [
   },
   {
     name: 'hydrated-by-one-peer',
-    rule: 'One peer may itself lack what is durable: three of six meet every write quorum.',
+    rule: 'Hydration needs three peers: one may lack durable records, but three of six overlap every write quorum.',
     arena: 'members',
     edits: [{ file: TRUST, find: 'const CLEARING_PEERS = 3;', replace: 'const CLEARING_PEERS = 1;' }],
   },
   {
     name: 'cut-admitted-in-hydration',
-    rule: 'A page entry at an LSN that is in no run is not taken over in a copy.',
+    rule: 'A copy does not accept a page entry whose LSN is in no run.',
     arena: 'members',
     edits: [{ file: PAGE_BATCH, find: '|| runOf(this.#manifest.runs, lsn) === null', replace: '' }],
   },
   {
     name: 'no-tombstone',
-    rule: 'A node that has left a PG answers no message of a configuration in which it was a member.',
+    rule: 'A node that has left a PG serves no message of a configuration in which it was a member.',
     arena: 'members',
     edits: [
       {
@@ -81,7 +81,7 @@ export const MEMBERS: readonly Mutant[] = [
   },
   {
     name: 'copy-goes-on-in-the-middle',
-    rule: 'What a bundle has beyond the cursor is part of the rest: sources differ in where bundles begin.',
+    rule: 'A copy continues with the part of a bundle beyond the cursor, because sources have different bundle boundaries.',
     arena: 'copies',
     edits: [{ file: COPIES, find: 'if (!(yield* this.#rest(cursor))) return this.#end();', replace: '' }],
   },

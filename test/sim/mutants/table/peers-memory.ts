@@ -1,4 +1,4 @@
-/** What storage nodes remember of each other: nodes put back to old images of their disks. */
+/** Mutants of peer memory, which detects nodes that were rolled back to old disk images. */
 import type { Mutant } from '../mutant.ts';
 
 const ROLLBACK_DETECTION = 'storage-node/core/recovery/rollback-detection.ts';
@@ -13,7 +13,7 @@ const RECOVERY = 'storage-node/core/recovery/recovery.ts';
 export const PEERS_MEMORY: readonly Mutant[] = [
   {
     name: 'peers-not-queried-after-restart',
-    rule: 'A node that starts votes and acknowledges only when its peers have answered what it may have forgotten.',
+    rule: 'A starting node votes and acknowledges only after its peers have reported what it may have forgotten.',
     arena: 'memory',
     edits: [
       {
@@ -25,7 +25,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'votes-while-peers-are-queried',
-    rule: 'While a node asks its peers it neither promises nor acknowledges.',
+    rule: 'While a node queries its peers, it neither promises nor acknowledges.',
     arena: 'memory',
     edits: [
       {
@@ -37,7 +37,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'old-image-believed',
-    rule: 'What the peers remember and the node does not know puts the node in doubt of itself.',
+    rule: 'A node becomes suspect if its peers remember something about it that it does not know.',
     arena: 'memory',
     edits: [
       {
@@ -61,7 +61,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'register-acceptor-rolled-back',
-    rule: 'An acceptor put back to an old image votes only when three others have told it what they hold.',
+    rule: 'A rolled-back acceptor votes only after three others have reported their state to it.',
     arena: 'memory',
     edits: [
       { file: SUSPECT_NODE, find: 'this.#registers.isTrusted = false;', replace: '' },
@@ -74,13 +74,13 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'lost-value-denied',
-    rule: 'An acceptor that lost what it had accepted tells nobody that it holds less.',
+    rule: 'An acceptor that lost an accepted value never reports an older state.',
     arena: 'memory',
     edits: [{ file: REGISTERS, find: 'if (registers.lostOf(body.key) !== null) {', replace: 'if (false) {' }],
   },
   {
     name: 'rolled-back-segment-takes-appends',
-    rule: 'A segment put back to an old image is in quarantine until it holds what it had acknowledged.',
+    rule: 'A rolled-back segment stays in quarantine until it has everything that it had acknowledged.',
     arena: 'memory',
     edits: [
       {
@@ -92,7 +92,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'suspect-state-lost-at-restart',
-    rule: 'A node that forgot something remembers that it did until it is made good, over restarts.',
+    rule: 'A node stays suspect across restarts until it is repaired.',
     arena: 'memory',
     edits: [
       {
@@ -104,7 +104,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'memory-of-peers-not-durable',
-    rule: 'What is remembered of the others outlives the one who remembers.',
+    rule: 'Peer memory survives a restart of the node that keeps it.',
     arena: 'memory',
     edits: [
       {
@@ -116,7 +116,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'old-image-overwrites-memory',
-    rule: 'What is remembered of a node never shrinks by what an old image of it tells.',
+    rule: 'Reports from a rolled-back node never reduce what its peers remember of it.',
     arena: 'memory',
     edits: [
       {
@@ -133,13 +133,13 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'reported-before-durable',
-    rule: 'What a node tells of itself is durable: a crash must not make it look forgetful.',
+    rule: 'A node reports only durable state about itself, so a crash cannot look like a rollback.',
     arena: 'memory',
     edits: [{ file: EXCHANGE, find: '{ isBehindDisk: isSettled },', replace: '{ isBehindDisk: false },' }],
   },
   {
     name: 'cut-taken-for-forgotten',
-    rule: 'What a committed manifest has cut was not forgotten.',
+    rule: 'Records that a committed manifest cut do not count as lost.',
     arena: 'memory',
     edits: [
       {
@@ -163,7 +163,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
   },
   {
     name: 'promise-from-the-store-only',
-    rule: 'A promise is kept in the guard: a restart before its install does not forget it.',
+    rule: 'A promise is kept in the hard state, so it survives a restart before the install.',
     arena: 'memory',
     edits: [
       {
@@ -171,7 +171,7 @@ export const PEERS_MEMORY: readonly Mutant[] = [
         find: 'const promise = read(hardStates.promise, decodeEpoch) ?? NO_EPOCH;',
         replace: 'const promise = NO_EPOCH;',
       },
-      // What the peers remember would make up for it.
+      // Peer memory would otherwise compensate for the lost promise.
       {
         file: ROLLBACK_DETECTION,
         find: 'if (lapses.length > 0 || isOldImage) {',

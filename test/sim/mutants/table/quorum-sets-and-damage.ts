@@ -1,4 +1,4 @@
-/** Quorum sets while members change, and stores that are damaged. */
+/** Mutants of quorum sets during membership changes, and of damaged stores. */
 import type { Mutant } from '../mutant.ts';
 
 const QUORUM_SET = 'src/quorum/quorum-set.ts';
@@ -50,7 +50,7 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
   },
   {
     name: 'inventories-of-either-set',
-    rule: 'Three intact inventories of each member set are needed: a record may be called never-durable only if three of one set deny it.',
+    rule: 'Each member set needs three intact inventories: a record counts as never durable only if three of one set lack it.',
     arena: 'inventories',
     edits: [
       {
@@ -62,7 +62,7 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
   },
   {
     name: 'moved-register-begins-empty',
-    rule: 'A register that moved goes on from the value that its tombstone carries.',
+    rule: 'A register that moved continues from the value in its tombstone.',
     arena: 'registers',
     edits: [
       {
@@ -79,7 +79,7 @@ export const QUORUM_SETS_AND_DAMAGE: readonly Mutant[] = [
   },
   {
     name: 'damaged-pages-trusted',
-    rule: 'Pages whose newest value the store may have lost are copied from peers before they are shown.',
+    rule: 'Pages whose newest version the store may have lost are copied from peers before they are served.',
     arena: 'pages',
     edits: [{ file: PAGE_READ, find: 'if (!segment.doubts.covers(page)) return;', replace: 'return;' }],
   },

@@ -1,4 +1,4 @@
-/** Any compute node answers for any volume: followers, forwarded programs, and who takes a volume over. */
+/** Mutants of serving any volume from any compute node: read replicas, forwarded batches and takeovers. */
 import type { Mutant } from '../mutant.ts';
 import { REPLICAS, REPLICAS_IN_PEACE, NEWCOMERS, RIVALS } from './biases.ts';
 
@@ -15,7 +15,7 @@ const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: 'replica-requests-before-the-read-arrives',
-    rule: 'For a strong read at a follower the holder is asked after the read has arrived: it shares no question that is under way.',
+    rule: 'A strong read on a read replica queries the primary after the read arrived, and never shares a request already in flight.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,
     edits: [
@@ -29,7 +29,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'primary-responds-to-replicas-unconfirmed',
-    rule: 'Before it tells a follower how far the volume is durable, a holder confirms that no newer writer can have served.',
+    rule: 'Before a primary reports VDL to a read replica, it confirms that no newer writer can have served.',
     arena: 'cluster',
     hint: REPLICAS,
     edits: [
@@ -42,7 +42,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vdl-covers-a-change-before-it-is-reported',
-    rule: 'What a follower keeps of a page ends before the VDL that it shows covers the change.',
+    rule: 'A read replica invalidates a cached page before its VDL covers the change.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,
     edits: [
@@ -61,28 +61,28 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fetch-under-way-outlives-a-change',
-    rule: 'A change also ends the validity of what is being fetched when it is told: that page is the old one.',
+    rule: 'A reported change also invalidates a fetch in flight, which returns the old page.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,
     edits: [{ file: SHARED_PAGES, find: '    this.#written[bucket] = lsn;\n', replace: '' }],
   },
   {
     name: 'feed-begins-above-vdl',
-    rule: 'A feed begins once all is durable that was handed over before: nobody is told of that.',
+    rule: 'A feed starts only when all earlier submissions are durable, because it never reports their changes.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,
     edits: [{ file: FEED, find: 'return vdl >= this.#startLsn;', replace: 'return true;' }],
   },
   {
     name: 'replica-outlives-its-primary',
-    rule: 'A follower ends when its holder says no more: it could not tell how old it is.',
+    rule: 'A read replica closes when its feed ends, because it can no longer know how stale it is.',
     arena: 'cluster',
     hint: REPLICAS,
     edits: [{ file: LINK, find: 'for (const { onEnd } of feeds) onEnd(reason);', replace: 'void feeds;' }],
   },
   {
     name: 'write-retried-when-its-link-broke',
-    rule: 'A program is begun anew only when nothing of it can have lasted: what was sent may have been committed. Who forwards it says so, and who repeats it looks whether it only reads: both are taken out.',
+    rule: 'A batch is retried only if it cannot have committed. The forwarder reports an unknown outcome, and the retry checks that the batch only reads. The mutant removes both.',
     arena: 'cluster',
     hint: REPLICAS,
     edits: [
@@ -100,7 +100,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'broken-link-taken-for-a-refusal',
-    rule: 'What a program has done when its link breaks nobody knows: its client is told that the outcome is unknown.',
+    rule: 'If the link breaks during a batch that may commit, the client gets an unknown outcome.',
     arena: 'cluster',
     hint: REPLICAS,
     edits: [
@@ -113,7 +113,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replica-does-not-hold-the-gc-horizon',
-    rule: 'The history that a follower reads at is kept as long as it says so.',
+    rule: 'History is retained for as long as a read replica reports that it reads there.',
     arena: 'cluster',
     hint: REPLICAS_IN_PEACE,
     edits: [
@@ -123,7 +123,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'live-primary-deposed-without-a-request',
-    rule: 'A take-over that nobody has ordered yields to a holder that lives.',
+    rule: 'A takeover that was not requested yields to a live primary.',
     arena: 'cluster',
     hint: NEWCOMERS,
     edits: [
@@ -136,7 +136,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deposed-primary-takes-it-back-at-once',
-    rule: 'Who was deposed gives its successor time to be heard, unless it is told to take the volume back.',
+    rule: 'A deposed primary gives its successor time to become known, unless it is ordered to take the volume back.',
     arena: 'cluster',
     hint: RIVALS,
     edits: [
@@ -149,7 +149,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'staleness-counted-from-the-response',
-    rule: 'What a holder has told a follower is as old as the question: the answer may have been long on its way.',
+    rule: 'Staleness counts from when the read replica sent its request, because the response may have been delayed.',
     arena: 'staleness',
     edits: [
       {

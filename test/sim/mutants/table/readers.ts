@@ -1,4 +1,4 @@
-/** What reads in a thread of their own rely on. */
+/** Mutants of the rules that reads on reader threads rely on. */
 import type { Mutant } from '../mutant.ts';
 
 const BATCH = 'compute-node/engine/worker/batch-execution.ts';
@@ -7,7 +7,7 @@ const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 export const READERS: readonly Mutant[] = [
   {
     name: 'offloaded-read-point-let-go',
-    rule: 'The read point of a read that another thread runs is held until that has ended: the volume keeps its history.',
+    rule: 'An offloaded read holds its read point until it ends, so that the volume retains that history.',
     arena: 'readers',
     edits: [
       { file: 'compute-node/engine/worker/offloading.ts', find: '  inFlight.add(away);\n', replace: '' },
@@ -15,7 +15,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'offloaded-read-not-seen',
-    rule: 'A client has seen what another thread has read for it: the LSN that it is told is no older.',
+    rule: 'An offloaded read counts as seen by its client: the reported LSN is no older than the read point.',
     arena: 'readers',
     edits: [
       {
@@ -27,7 +27,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'offloaded-read-of-its-own-time',
-    rule: 'Another thread reads at the read point of the transaction that the read belongs to.',
+    rule: 'An offloaded read uses the read point of its transaction.',
     arena: 'readers',
     edits: [
       {
@@ -39,7 +39,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'changed-page-not-superseded',
-    rule: 'Once the writer has changed a page, what other threads have of it is valid no further.',
+    rule: 'When the writer changes a page, the version that other threads share stops being valid.',
     arena: 'readers',
     edits: [
       {
@@ -51,7 +51,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'late-page-taken-for-the-newest',
-    rule: 'A page that was asked for before another version of it was written is valid only where it was asked for.',
+    rule: 'A page that was requested before a newer version was written is valid only at the requested read point.',
     arena: 'readers',
     edits: [
       {
@@ -63,7 +63,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'sqlite-cache-kept-across-read-points',
-    rule: 'When a SQLite connection moves to another read point, it forgets the pages that it has.',
+    rule: 'When a SQLite connection moves to another read point, it discards its cached pages.',
     arena: 'readers',
     edits: [
       {
@@ -75,7 +75,7 @@ export const READERS: readonly Mutant[] = [
   },
   {
     name: 'moved-after-its-first-rows',
-    rule: 'A read goes to another thread only while nothing of it was given out.',
+    rule: 'A read moves to another thread only if none of its output has been sent.',
     arena: 'readers',
     edits: [
       {

@@ -1,4 +1,4 @@
-/** Page reads, floor and collection, timelines, and the engine's side of them. */
+/** Mutants of page reads, the GC horizon, garbage collection, timelines, and the engine's part in them. */
 import type { Mutant } from '../mutant.ts';
 
 const READ_REQUESTS = 'storage-node/core/pages/read-requests.ts';
@@ -15,13 +15,13 @@ const OUTPUT = 'compute-node/engine/worker/output.ts';
 export const READS_AND_HISTORY: readonly Mutant[] = [
   {
     name: 'read-from-lagging-segment',
-    rule: 'A segment serves a read point only when its SCL has reached the tail there; else it says BEHIND.',
+    rule: 'A segment serves a read point only when its SCL has reached the tail there. Otherwise it responds BEHIND.',
     arena: 'pages',
     edits: [{ file: READ_REQUESTS, find: 'if (segment.scl < requiredScl) {', replace: 'if (false) {' }],
   },
   {
     name: 'scl-compared-with-the-lsn',
-    rule: 'A segment can serve L when its SCL has reached tail(PG, L), not L itself: a quiet PG serves for ever. Who asks knows the tail, and so does a segment that was told it: both are taken out.',
+    rule: 'A segment can serve L when its SCL has reached tail(PG, L), not L itself, so an idle PG can always serve. Both the reader and the segment apply this, and the mutant removes both.',
     arena: 'take-over',
     edits: [
       {
@@ -38,7 +38,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'read-below-the-floor',
-    rule: 'A read below the floor is refused (GONE) unless it is pinned.',
+    rule: 'A read below the GC horizon is refused (GONE) unless it is pinned.',
     arena: 'pages',
     edits: [
       {
@@ -50,7 +50,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'invisible-records-shown',
-    rule: 'A read point sees its own run’s records and its parent’s up to the branch, nothing of a rewound stretch.',
+    rule: 'A read point sees the records of its own run and of its parent up to the branch point, and none that were rewound.',
     arena: 'pages',
     edits: [
       {
@@ -62,7 +62,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'page-history-unchecked',
-    rule: 'Every record of a page names the one before it: what is missing is damage, never an older page in silence.',
+    rule: 'Every record of a page names its predecessor, so a missing record is reported as damage instead of yielding an older page.',
     arena: 'pages',
     edits: [
       {
@@ -74,7 +74,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'head-of-page-not-remembered',
-    rule: 'A head read that ends on an older record than the newest one remembered is damage, not an answer.',
+    rule: 'A head read that ends at a record older than the newest known one is reported as damage.',
     arena: 'pages',
     edits: [
       {
@@ -86,7 +86,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'collection-above-a-reader',
-    rule: 'The floor is never raised above a live read point.',
+    rule: 'The GC horizon never rises above a live read point.',
     arena: 'floor',
     edits: [
       {
@@ -98,7 +98,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'collection-above-the-window',
-    rule: 'The floor is never raised above the window’s start.',
+    rule: 'The GC horizon never rises above the start of the history window.',
     arena: 'floor',
     edits: [
       {
@@ -111,7 +111,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'collection-above-a-pin',
-    rule: 'What a pin needs is kept.',
+    rule: 'Garbage collection keeps what a pin needs.',
     arena: 'pages',
     edits: [
       {
@@ -123,7 +123,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'newest-below-the-floor-is-enough',
-    rule: 'After a backtrack the head may descend from an older point: each retained run keeps what its own lowest read point starts from.',
+    rule: 'After a backtrack the head may descend from an older point, so each retained run keeps the base of its own lowest read point.',
     arena: 'pages',
     edits: [
       {
@@ -136,7 +136,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'floor-raised-around-a-pin',
-    rule: 'Raising the floor is a compare-and-set of the retention register, ordered with pins.',
+    rule: 'The GC horizon is raised by a compare-and-set of the retention register, which orders it with pins.',
     arena: 'floor',
     edits: [
       {
@@ -148,7 +148,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'destructive-act-on-an-uncommitted-floor',
-    rule: 'History is collected to a committed floor only.',
+    rule: 'History is collected only up to a committed GC horizon.',
     arena: 'floor',
     edits: [
       {
@@ -161,7 +161,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'eviction-above-vdl',
-    rule: 'No page whose newest change is above VDL is evicted: storage could not give it back.',
+    rule: 'No page whose newest change is above VDL is evicted, because storage could not serve it.',
     arena: 'engine',
     edits: [
       {
@@ -195,7 +195,7 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'newest-page-seen-forgotten',
-    rule: 'An answer waits for the newest page that its SQLite connection was ever given, whoever had it then.',
+    rule: 'A response waits for the newest page that its SQLite connection ever read, for any client.',
     arena: 'engine',
     edits: [
       {
@@ -207,13 +207,13 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'own-commit-not-counted',
-    rule: 'An answer waits for what its SQLite connection has committed, also where that changed no page.',
+    rule: 'A response waits for the commits of its SQLite connection, even those that changed no page.',
     arena: 'engine',
     edits: [{ file: VOLUME_FILE, find: '    this.noteVersion(this.#readPoint);\n', replace: '' }],
   },
   {
     name: 'non-durable-result-released',
-    rule: 'A result is given out only when VDL covers what it saw or wrote.',
+    rule: 'A result is sent only when VDL covers what it read or wrote.',
     arena: 'output',
     edits: [
       {
@@ -225,13 +225,13 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
   },
   {
     name: 'strong-result-released-unconfirmed',
-    rule: 'A strong result with no MTR of its own behind it is confirmed after it was computed.',
+    rule: 'A strong result that no MTR of its own covers is confirmed after it was computed.',
     arena: 'output',
     edits: [{ file: BATCH_RUN, find: 'if (confirmation !== null) await confirmation;', replace: '' }],
   },
   {
     name: 'rows-before-a-commit-unconfirmed',
-    rule: 'What a program says after its last MTR is a read, and is confirmed.',
+    rule: 'The output of a batch after its last MTR counts as a read, and is confirmed.',
     arena: 'output',
     edits: [
       { file: OUTPUT, find: 'needsConfirmation: this.#isUncovered,', replace: 'needsConfirmation: false,' },

@@ -1,4 +1,4 @@
-/** Replicated registers, read leases and confirmation. */
+/** Mutants of replicated registers, read leases and confirmation. */
 import type { Mutant } from '../mutant.ts';
 import { FAILOVERS, RESTARTS, ZOMBIES } from './biases.ts';
 
@@ -41,7 +41,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'learned-value-dropped',
-    rule: 'A value is proposed on the highest one that four promises report.',
+    rule: 'A proposal builds on the highest value that four promises report.',
     arena: 'cluster',
     hint: FAILOVERS,
     edits: [
@@ -72,7 +72,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'two-promises-in-one-epoch',
-    rule: 'One (ballot, version) has one value; one epoch is promised to one writer: a lower one, of the same number too, is refused.',
+    rule: 'One (ballot, version) has one value, and one epoch has one writer: a lower epoch is refused even if it has the same number.',
     arena: 'cluster',
     hint: FAILOVERS,
     edits: [
@@ -85,7 +85,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'lease-counted-from-receipt',
-    rule: 'A lease counts from the moment its heartbeat was sent.',
+    rule: 'A lease counts from the time when its heartbeat was sent.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
@@ -98,7 +98,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'lease-forgotten-over-restart',
-    rule: 'After its start a node holds acknowledgements of new epochs for a lease term: it may have forgotten a promise.',
+    rule: 'After a restart, a node delays acknowledgements of new epochs for one lease term, because it may have forgotten a promise.',
     arena: 'leases',
     edits: [
       {
@@ -123,7 +123,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'lease-delays-fence',
-    rule: 'Leases never delay fencing: a cut-off writer that still heartbeats is deposed all the same.',
+    rule: 'Leases never delay fencing: a cut-off writer that still sends heartbeats is deposed anyway.',
     arena: 'take-over',
     edits: [
       {
@@ -136,7 +136,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'lease-of-one',
-    rule: 'A lease is three promises: 3 + 4 > 6.',
+    rule: 'A lease needs three promises, because 3 + 4 > 6.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
@@ -149,7 +149,7 @@ export const REGISTERS_AND_LEASES: readonly Mutant[] = [
   },
   {
     name: 'lease-outlives-its-term',
-    rule: 'A lease ends with its term, shortened by the clocks’ error.',
+    rule: 'A lease expires after its term minus the allowed clock error.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [

@@ -1,4 +1,6 @@
-/** When old runs may be sealed, which of them become one, and what is left of those who missed it. */
+/**
+ * Mutants of sealing: when old runs may be sealed, which ones merge, and how segments that missed it recover.
+ */
 import type { Mutant } from '../mutant.ts';
 
 const SEALED_RUNS = 'src/timeline/sealed-runs.ts';
@@ -6,7 +8,7 @@ const SEALED_RUNS = 'src/timeline/sealed-runs.ts';
 export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
   {
     name: 'sealed-by-one',
-    rule: 'A run is sealed only when a write quorum of every PG has it in page form: those that lack it copy it from there.',
+    rule: 'A run is sealed only when a write quorum of every PG has it in page form, so that the other segments can copy it.',
     arena: 'pages',
     edits: [
       {
@@ -18,7 +20,7 @@ export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slept-through-sealing',
-    rule: 'A segment that lacks what is sealed is hydrated: its peers give it no records of that any more.',
+    rule: 'A segment that lacks sealed records is hydrated, because its peers no longer send those records.',
     arena: 'pages',
     edits: [
       {
@@ -30,13 +32,13 @@ export const SEALED_RUN_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-run-over-a-backtrack',
-    rule: 'Runs become one only where the second goes on from the very end of the first, or nobody sees either.',
+    rule: 'Runs merge only if the second continues from the exact end of the first, or if no read point sees either.',
     arena: 'pages',
     edits: [{ file: SEALED_RUNS, find: 'if (!before.next.includes(id)) return null;', replace: '' }],
   },
   {
     name: 'old-names-of-runs-forgotten',
-    rule: 'Pins, clones and open readers go on naming runs that have become one with others.',
+    rule: 'Pins, clones and open readers can still refer to runs that were merged.',
     arena: 'pages',
     edits: [
       {

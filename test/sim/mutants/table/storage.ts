@@ -1,4 +1,7 @@
-/** What a storage node keeps over crashes and damage: journal, guard, quarantine, checksums. */
+/**
+ * Mutants of what a storage node keeps through crashes and damage: journal, hard state, quarantine and
+ * checksums.
+ */
 import type { Mutant } from '../mutant.ts';
 import { RESTARTS } from './biases.ts';
 
@@ -29,7 +32,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'promise-kept-in-leveldb-only',
-    rule: 'Promises are in the journal’s guard: LevelDB alone cannot be trusted with what was acknowledged.',
+    rule: 'Promises are kept in the hard state, because LevelDB alone may lose acknowledged data.',
     arena: 'cluster',
     hint: RESTARTS,
     edits: [
@@ -48,7 +51,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'quarantine-off',
-    rule: 'A segment that holds less than it acknowledged says so: its absences prove nothing.',
+    rule: 'A segment that has less than it acknowledged reports this, so the absence of a record there proves nothing.',
     arena: 'members',
     edits: [
       { file: SEGMENT, find: 'return this.quarantine !== null;', replace: 'return false;' },
@@ -61,7 +64,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'watermark-off',
-    rule: 'What was acknowledged is remembered beside the log, and by the peers: less held than that is found at the start.',
+    rule: 'The watermark is kept apart from the log and by peers, so a node detects lost records at startup.',
     arena: 'losses',
     edits: [
       {
@@ -78,7 +81,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'quarantined-inventory-counts',
-    rule: 'A quarantined segment’s absences deny nothing to recovery.',
+    rule: 'Recovery does not treat a record that a quarantined segment lacks as absent.',
     arena: 'inventories',
     edits: [
       {
@@ -90,7 +93,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'journal-not-replayed',
-    rule: 'Batches that LevelDB lost are replayed from the journal at a start.',
+    rule: 'Write batches that LevelDB lost are replayed from the journal at startup.',
     arena: 'pages',
     edits: [
       {
@@ -102,7 +105,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'torn-tail-taken-for-damage',
-    rule: 'An entry that was never known synced and is torn is no damage.',
+    rule: 'A torn entry that was never known to be synced is not damage.',
     arena: 'journal',
     edits: [{ file: JOURNAL_RECOVERY, find: '    lastFound - 1,\n', replace: '    lastFound + 1,\n' }],
   },
@@ -120,13 +123,13 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'journal-checksum-unchecked',
-    rule: 'A journal entry counts only with its checksum.',
+    rule: 'A journal entry counts only if its checksum is valid.',
     arena: 'journal',
     edits: [{ file: JOURNAL_ENTRY, find: 'if (checksum !== header.checksum) return false;', replace: '' }],
   },
   {
     name: 'unsynced-entry-believed',
-    rule: 'The newest entry, which may be in the kernel’s memory only, is written again before anybody relies on it.',
+    rule: 'The newest entry may be only in the page cache, so it is rewritten before the node relies on it.',
     arena: 'journal',
     edits: [
       {
@@ -138,7 +141,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'ring-reused-before-flush',
-    rule: 'Ring space is reused only when its home ops are in LevelDB’s tables and its guard ops in both copies.',
+    rule: 'Ring space is reused only when its home ops are in LevelDB’s tables and its hard-state ops are in both copies.',
     arena: 'journal',
     edits: [
       {
@@ -175,13 +178,13 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'store-divided-before-its-copy-lasts',
-    rule: 'What is moved to another part of the store is in its tables before it goes where it was.',
+    rule: 'Data that moves to another part of the store is flushed there before the original is deleted.',
     arena: 'journal',
     edits: [{ file: DIVIDED_STORE, find: '    await log.flush();\n', replace: '' }],
   },
   {
     name: 'log-collected-before-its-rounds-last',
-    rule: 'The log goes only once no crash can take the rounds that need it no more.',
+    rule: 'Log records are deleted only when no crash can lose the rounds that replace them.',
     arena: 'pages',
     edits: [
       {
@@ -193,19 +196,19 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'pages-made-ahead-of-the-journal',
-    rule: 'Only what the journal has is brought into page form: the log may be lost behind the pages.',
+    rule: 'Only journaled records are coalesced, because the log store may lose what the page store keeps.',
     arena: 'pages',
     edits: [{ file: 'storage-node/core/pages/coalesce.ts', find: '  yield* journaled();\n', replace: '' }],
   },
   {
     name: 'log-left-behind-the-pages',
-    rule: 'What the log’s part of the store lost of records in page form, a start takes from the journal.',
+    rule: 'At startup, coalesced records that the log store lost are restored from the journal.',
     arena: 'pages',
     edits: [{ file: RECOVERY, find: 'yield* restoreLog(ctx, segment, journaled);', replace: '' }],
   },
   {
     name: 'lost-round-not-noticed',
-    rule: 'Coalescing rounds form a chain: one that LevelDB lost in its middle is coalesced again.',
+    rule: 'Coalescing rounds form a chain, and a round that LevelDB lost from the middle is coalesced again.',
     arena: 'pages',
     edits: [
       {
@@ -229,7 +232,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'record-checksum-unchecked',
-    rule: 'A record’s own checksum is checked wherever bytes come in.',
+    rule: 'A record’s own checksum is verified wherever the record is received.',
     arena: 'codec',
     edits: [
       {
@@ -282,7 +285,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'envelope-checksum-unchecked',
-    rule: 'Every value of ours that is stored or sent is under a checksum, which is checked.',
+    rule: 'Every stored or transmitted value has a checksum, which is verified.',
     arena: 'codec',
     edits: [
       {
@@ -294,7 +297,7 @@ export const STORAGE: readonly Mutant[] = [
   },
   {
     name: 'envelope-kinds-not-distinguished',
-    rule: 'Intact bytes of one kind of value are never taken for another.',
+    rule: 'A valid value of one kind is never decoded as another kind.',
     arena: 'codec',
     edits: [
       {

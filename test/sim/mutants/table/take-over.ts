@@ -1,4 +1,4 @@
-/** Taking over: fence, compute, re-replicate, commit, install. */
+/** Mutants of the takeover: fence, compute, re-replicate, commit, install. */
 import type { Mutant } from '../mutant.ts';
 import { FAILOVERS, GROWTH, RESTARTS, ZOMBIES } from './biases.ts';
 
@@ -19,7 +19,7 @@ const SEGMENT = 'storage-node/core/segment/segment.ts';
 const TRACKER = 'src/quorum/volume-tracker.ts';
 const VISIBILITY = 'src/timeline/visibility.ts';
 
-/** A sender of an older epoch is answered as if nothing newer had been promised. */
+/** These edits respond to a sender of an older epoch as if nothing newer had been promised. */
 const OLD_EPOCH_REPORTED_IN_HEARTBEATS = [
   { file: HEARTBEATS, find: 'if (newer !== undefined) return refused(stale(newer));', replace: '' },
   {
@@ -29,7 +29,7 @@ const OLD_EPOCH_REPORTED_IN_HEARTBEATS = [
   },
 ] as const;
 
-/** `lax` lets records of no run through; who calls with it is said by a further edit. */
+/** These edits add a `lax` flag that admits records of no run. Each mutant adds the edit that sets it. */
 const LAX_ADMISSION = [
   {
     file: ADMISSION,
@@ -136,7 +136,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-epoch-served',
-    rule: 'A node that has promised a newer epoch serves no older one: no lease, no SCL.',
+    rule: 'A node that has promised a newer epoch gives an older one neither a lease nor an SCL.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
@@ -150,7 +150,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'scl-reported-to-older-writer',
-    rule: 'Having promised a newer epoch, a segment reports no SCL to older writers; nor does a writer believe an SCL beyond what it sent; a refusal ends its term.',
+    rule: 'A segment that has promised a newer epoch reports no SCL to older writers. A writer also ignores an SCL beyond what it sent, and a refusal ends its epoch. The mutant removes all three.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
@@ -175,7 +175,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gossip-admitted-before-install',
-    rule: 'Between promise and install nothing is admitted by gossip, and nothing told to the older writer, whose term is over.',
+    rule: 'Between promise and install, a segment admits nothing by gossip and reports nothing to the deposed writer.',
     arena: 'take-over',
     edits: [
       ...OLD_EPOCH_REPORTED_IN_HEARTBEATS,
@@ -217,7 +217,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'journal-replayed-without-admission',
-    rule: 'What the journal or the store still hold at a start goes through the same admission.',
+    rule: 'Records that the journal or the store has at startup pass the same admission check.',
     arena: 'pages',
     edits: [
       ...LAX_ADMISSION,
@@ -230,7 +230,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cut-not-made',
-    rule: 'Installing a manifest cuts what it denies.',
+    rule: 'Installing a manifest cuts the records that are in none of its runs.',
     arena: 'pages',
     edits: [
       {
@@ -264,7 +264,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'birth-epoch-unchecked',
-    rule: 'A record whose birth epoch is not its run’s is a ghost, although its LSN lies in a run (here the LSNs that a run may use overlap by one).',
+    rule: 'A record whose birth epoch differs from its run’s is a ghost, even if its LSN is in the run. The mutant also lets the LSNs of runs overlap.',
     arena: 'take-over',
     edits: [
       {
@@ -299,7 +299,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-lsn-used-twice',
-    rule: 'No LSN is ever given out twice: a run in which nothing was found is closed, not opened again at its first LSN.',
+    rule: 'No LSN is allocated twice: a run in which nothing was found is closed, not reopened at its first LSN.',
     arena: 'take-over',
     edits: [
       {
@@ -312,7 +312,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stale-manifest-accepted',
-    rule: 'A manifest older than the installed one is never put in force.',
+    rule: 'A manifest older than the installed one never takes effect.',
     arena: 'cluster',
     hint: GROWTH,
     edits: [
@@ -348,7 +348,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fenced-before-the-register-is-won',
-    rule: 'Only the winner at the manifest register fences, by the manifest that it learned there.',
+    rule: 'Only the winner of the manifest register fences, and it uses the manifest that it learned there.',
     arena: 'cluster',
     hint: FAILOVERS,
     edits: [
@@ -374,7 +374,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'installed-newer-manifest-ignored',
-    rule: 'A candidate told of a newer installed manifest than the register showed adopts it.',
+    rule: 'A candidate adopts an installed manifest that is newer than the one in the register.',
     arena: 'take-over',
     edits: [
       {
@@ -428,7 +428,7 @@ export const TAKE_OVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rewritten-history-accepted',
-    rule: 'A segment refuses a manifest that rewrites history: where a run was closed, there it stays closed.',
+    rule: 'A segment refuses a manifest that rewrites history: a closed run keeps its end.',
     arena: 'pages',
     edits: [
       {

@@ -1,4 +1,4 @@
-/** The way of a write: acknowledgement, durability, completeness. */
+/** Mutants of the write path: acknowledgement, durability and completeness. */
 import type { Mutant } from '../mutant.ts';
 import { FAILOVERS, GROWTH, ZOMBIES } from './biases.ts';
 
@@ -18,7 +18,7 @@ export const WRITE_PATH: readonly Mutant[] = [
   },
   {
     name: 'ack-before-sync',
-    rule: 'A storage node answers only when the journal entry is synced.',
+    rule: 'A storage node responds only after the journal entry is synced.',
     arena: 'cluster',
     edits: [
       {
@@ -54,7 +54,7 @@ export const WRITE_PATH: readonly Mutant[] = [
   },
   {
     name: 'write-quorum-of-three',
-    rule: 'Writes need four of six, so that any three inventories meet them.',
+    rule: 'Writes need four of six segments, so that any three inventories overlap them.',
     arena: 'cluster',
     edits: [
       {
@@ -96,7 +96,7 @@ export const WRITE_PATH: readonly Mutant[] = [
   },
   {
     name: 'resend-duplicates',
-    rule: 'A record that comes again is known, not new.',
+    rule: 'A resent record is recognised as known, not treated as new.',
     arena: 'pages',
     edits: [
       {
@@ -134,7 +134,7 @@ export const WRITE_PATH: readonly Mutant[] = [
   },
   {
     name: 'deposed-writer-goes-on',
-    rule: 'Proof of a higher epoch ends the term for good.',
+    rule: 'Proof of a higher epoch permanently ends the writer’s own epoch.',
     arena: 'cluster',
     hint: ZOMBIES,
     edits: [
@@ -164,7 +164,7 @@ export const WRITE_PATH: readonly Mutant[] = [
   },
   {
     name: 'commit-time-goes-back',
-    rule: 'Commits are stamped max(previous + 1, now), over failovers too.',
+    rule: 'Commits are stamped max(previous + 1, now), even across failovers.',
     arena: 'cluster',
     hint: FAILOVERS,
     edits: [
