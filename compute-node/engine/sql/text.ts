@@ -1,5 +1,6 @@
 /** Classifies statements by their first words. */
-import { firstWords } from './words.ts';
+import { tokensOf } from './tokens.ts';
+import { firstWords, skipBlank } from './words.ts';
 
 /** Returns true if `sql` looks like a read. A WITH may still end in a write, which SQLite detects later. */
 export function looksLikeRead(sql: string): boolean {
@@ -46,7 +47,7 @@ export function kindOf(sql: string): StatementKind {
     case 'END':
       return 'commit';
     case 'ROLLBACK':
-      return second === 'TO' || (second === 'TRANSACTION' && third === 'TO') ? 'other' : 'rollback';
+      return second === 'TO' || (second === 'TRANSACTION' && hasWordTo(sql)) ? 'other' : 'rollback';
     case 'INSERT':
     case 'REPLACE':
     case 'UPDATE':
@@ -66,4 +67,10 @@ export function kindOf(sql: string): StatementKind {
     default:
       return 'other';
   }
+}
+
+/** In ROLLBACK TRANSACTION [name] TO savepoint, the transaction's name may precede TO. */
+function hasWordTo(sql: string): boolean {
+  const tokens = tokensOf(sql.slice(skipBlank(sql)), true);
+  return tokens.some(({ kind, text }) => kind === 'word' && text.toUpperCase() === 'TO');
 }

@@ -21,7 +21,12 @@ export function firstWords(sql: string, count: number): readonly string[] {
 
 /** Returns true if `sql` has only whitespace, comments and semicolons. */
 export function isBlank(sql: string): boolean {
+  return skipBlank(sql) === sql.length;
+}
+
+/** Returns the length of the whitespace, comments and semicolons that `sql` starts with. */
+export function skipBlank(sql: string): number {
   SPACE_OR_COMMENT.lastIndex = 0;
   SPACE_OR_COMMENT.exec(sql);
-  return SPACE_OR_COMMENT.lastIndex === sql.length;
+  return SPACE_OR_COMMENT.lastIndex;
 }

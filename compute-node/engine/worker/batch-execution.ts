@@ -1,60 +1,44 @@
 /**
- * Runs one client request ("program": a batch of steps, a script or a describe) on a connection. Everything
+ * Runs one client request (a batch of steps, a script or a describe) on a connection. Everything
  * that must not happen inside SQLite happens here, between its steps: waiting for the writer lock, a writable
  * volume or a slow client, and yielding to other connections.
  *
- * 1. A statement that may write holds the writer lock before SQLite takes SHARED, so it sees the newest MTR.
- *    It never waits in xLock.
- * 2. A transaction whose snapshot is older than the newest commit cannot write (SQLITE_BUSY_SNAPSHOT), as in
- *    SQLite's WAL mode.
- * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
- * 4. A read that takes too long here restarts in a reader thread at the same read point, and none of its
+ * 1. A read that takes too long here restarts in a reader thread at the same read point, and none of its
  *    output is posted here. The batch waits for it and keeps its connection, transaction and position.
- * 5. In the middle of another batch's statement, only small, bounded work may run: beginning or ending a
+ * 2. In the middle of another batch's statement, only small, bounded work may run: beginning or ending a
  *    transaction, and offloading a read. Everything else waits.
- * 6. When a failure rolls back the whole transaction, statements are refused until the client ends it. The
- *    exception is a rollback that the SQL asked for, unless a client library manages the transaction.
+ * 3. When a failure rolls back the whole transaction, later statements are refused (lost-transactions.ts).
+ * 4. No statement of a concurrent transaction runs unrecorded, unless the transaction takes the lock first.
  */
 import { assertNever } from '../../../src/base/assert.ts';
-import { MIB } from '../../../src/base/limits.ts';
-import type {
-  ChangesetOutcome,
-  ConflictPolicy,
-  EngineLimits,
-  SqlFailure,
-  Statement,
-  StatementDescription,
-  Step,
+import {
+  type ChangesetOutcome,
+  type ConflictPolicy,
+  type EngineLimits,
+  NOTHING_DONE,
+  type SqlFailure,
+  type Statement,
+  type StatementDescription,
+  type Step,
 } from '../api.ts';
 import type { OffloadedRead, BatchSource, ReadOutcome } from '../worker-messages.ts';
+import { needsLockForScript } from './concurrent/lock-rules.ts';
 import { holds, type StepOutcome } from './conditions.ts';
-import { type Connection, OUTLASTED, type ReadSource } from './connection.ts';
+import type { Connection, ReadSource } from './connection.ts';
 import { beginsForLibrary, endsLater, isLoneBegin } from './library-transactions.ts';
+import { isAnsweredAsLost, isRequested, loseTransaction, lossBy } from './lost-transactions.ts';
 import { type OffloadEnvironment, type Offloading, offload } from './offloading.ts';
 import { Output } from './output.ts';
 import { ReadClock } from './read-clock.ts';
 import type { Wait, Wake, Work } from './scheduler.ts';
-import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
+import { asSqlFailure, failure, OUTLASTED } from './sqlite/sql-errors.ts';
 import type { SqlHandle } from './handle/sql-handle.ts';
-import {
-  changesExistingRows,
-  isTransactionKeyword,
-  kindOf,
-  looksLikeRead,
-  type StatementKind,
-} from '../sql/text.ts';
+import { isTransactionKeyword, kindOf, looksLikeRead } from '../sql/text.ts';
 import type { PreparedStatement } from './sqlite/statement.ts';
+import { StatementExecution } from './statement-execution.ts';
 import { TimeSlice, type TimeSliceEnvironment } from './time-slice.ts';
 import { UseMeter } from './vfs/use-meter.ts';
-import { WritePermission, type WriteEnvironment } from './write-permission.ts';
-
-/** The number of rows between checks of the clock. */
-const ROWS_PER_LOOK = 32;
-/** The result limit for a writing autocommit statement, whose rows are buffered until it commits. */
-const MAX_RETURNED_BYTES = 32 * MIB;
-/** A read that can still be offloaded buffers its output, and is offloaded when it exceeds this size. */
-const MAX_HELD_BACK_BYTES = MIB;
-const NO_ARGUMENTS: Pick<Statement, 'args' | 'namedArgs'> = { args: [], namedArgs: [] };
+import type { WriteEnvironment } from './write-permission.ts';
 
 export interface BatchEnvironment extends TimeSliceEnvironment, WriteEnvironment, OffloadEnvironment {
   readonly limits: EngineLimits;
@@ -71,10 +55,7 @@ export class BatchExecution {
   readonly #connection: Connection;
   readonly #source: BatchSource | ReadSource;
   readonly #timeSlice: TimeSlice;
-  /** True if the current statement has made an MTR. */
-  #commits = false;
-  /** Measures the current statement or script. It is null until SQLite has prepared the statement. */
-  #meter: UseMeter | null = null;
+  readonly #statements: StatementExecution;
 
   constructor(env: BatchEnvironment, connection: Connection, run: number, source: BatchSource | ReadSource) {
     this.#env = env;
@@ -83,6 +64,8 @@ export class BatchExecution {
     this.#source = source;
     this.output = new Output(env.post, connection.id, run);
     this.#timeSlice = new TimeSlice(env, connection);
+    const isEnded = (step: number): boolean => source.kind === 'steps' && endsLater(source.steps, step);
+    this.#statements = new StatementExecution(env, connection, this.#timeSlice, this.output, isEnded);
   }
 
   *work(): Work {
@@ -117,10 +100,12 @@ export class BatchExecution {
     } catch (thrown) {
       error = asSqlFailure(thrown);
       this.output.touch();
+      this.#noteSchemaSeen();
       // Preparing a statement reads the schema, and a failed read can roll back the transaction.
-      this.#connection.lost ??= this.#rollbackBy('other', error);
+      this.#connection.lost ??= lossBy(this.#connection, 'other', error);
       this.#afterStatement();
     }
+    this.#connection.startIdleTimer();
     const { shownLsn, seenLsn } = this.#connection;
     const done = {
       isAutocommit: this.#connection.isAutocommit,
@@ -128,7 +113,9 @@ export class BatchExecution {
       hasState: this.#connection.hasState,
       ...(this.#connection.lost === null ? null : { isLost: true }),
       error: error?.error ?? null,
-      ...(source.kind === 'script' && this.#meter !== null ? { use: this.#meter.use } : null),
+      ...(source.kind === 'script' && this.#statements.meter !== null
+        ? { use: this.#statements.meter.use }
+        : null),
       description,
       changeset,
     };
@@ -162,8 +149,9 @@ export class BatchExecution {
       } catch (thrown) {
         this.#serializeError(i, thrown);
         outcomes.push('error');
+        if (this.#statements.meter === null) this.#noteSchemaSeen();
         const failed = asSqlFailure(thrown);
-        const lost = this.#rollbackBy(kindOf(statement.sql), failed);
+        const lost = lossBy(connection, kindOf(statement.sql), failed);
         if (!hasBegun || !isRequested(failed)) connection.lost ??= lost;
         else if (lost !== null && !endsLater(steps, i)) lostAfterBatch = lost;
       } finally {
@@ -187,7 +175,7 @@ export class BatchExecution {
       kind: 'step-error',
       step,
       error,
-      ...(this.#meter === null ? null : { use: this.#meter.use }),
+      ...(this.#statements.meter === null ? null : { use: this.#statements.meter.use }),
     });
   }
 
@@ -203,12 +191,18 @@ export class BatchExecution {
   /** Runs one step. Returns false if it failed in a reader thread, which has sent the error already. */
   *#step(index: number, statement: Statement): Generator<Wait, boolean, Wake> {
     const { sql } = statement;
-    this.#meter = null;
+    this.#statements.meter = null;
     this.#env.countStatement();
     this.#refuseStopped(sql);
-    if (this.#isReportedAsLost(sql)) {
+    if (isAnsweredAsLost(this.#connection, sql)) {
       this.output.event({ kind: 'step-begin', step: index, columns: [] });
-      this.output.event({ ...NOTHING_DONE, step: index, durationMs: 0 });
+      this.output.event({ ...NOTHING_DONE, step: index });
+      return true;
+    }
+    const { transcript } = this.#connection;
+    if (transcript?.isConcurrent === true) {
+      yield* this.#timeSlice.untilFree();
+      yield* this.#statements.runConcurrently(index, statement, this.#handle(), transcript);
       return true;
     }
     const { offloading } = this.#env;
@@ -216,7 +210,7 @@ export class BatchExecution {
     if (isOthersTurn && !looksLikeRead(sql) && !isTransactionKeyword(sql)) yield* this.#timeSlice.untilFree();
     const handle = this.#handle();
     if (offloading === null) {
-      yield* this.#runHere(index, statement, handle, false);
+      yield* this.#statements.run(index, statement, handle, false);
       return true;
     }
     const isLong = offloading.longReads.has(sql, this.#env.nowMs());
@@ -231,7 +225,7 @@ export class BatchExecution {
     }
     this.output.mark();
     try {
-      yield* this.#runHere(index, statement, handle, true);
+      yield* this.#statements.run(index, statement, handle, true);
       return true;
     } catch (thrown) {
       if (thrown !== OUTLASTED) throw thrown;
@@ -248,12 +242,14 @@ export class BatchExecution {
     offloading: Offloading,
     isLong: boolean,
   ): Generator<Wait, ReadOutcome, Wake> {
+    // A deferred transaction cannot record the rows that another thread sends.
+    this.#connection.endTranscript();
     if (!this.output.isEmpty) this.output.post(handle.shownLsn, null);
     const read = { run: this.run, step, statement, isLong };
     const outcome = yield* offload(this.#env, offloading, this.#connection, handle, this.#timeSlice, read);
     if (outcome === 'refused') {
       yield* this.#timeSlice.untilFree();
-      yield* this.#runHere(step, statement, handle, false);
+      yield* this.#statements.run(step, statement, handle, false);
       return 'ok';
     }
     // Continuing after the error also reveals state, so the output needs confirmation.
@@ -268,7 +264,7 @@ export class BatchExecution {
     try {
       this.#refuseStopped(statement.sql);
       const handle = this.#handle();
-      if (handle.isPlainQuery(statement.sql)) yield* this.#runHere(step, statement, handle, false);
+      if (handle.isPlainQuery(statement.sql)) yield* this.#statements.run(step, statement, handle, false);
       else outcome = 'refused';
     } catch (thrown) {
       outcome = 'error';
@@ -279,47 +275,15 @@ export class BatchExecution {
     this.#env.post({ kind: 'read-ended', connection, run, outcome, tookMs: clock.ms });
   }
 
-  /** Runs a statement in this thread. With `mayLeave`, a long read may throw OUTLASTED instead. */
-  *#runHere(
-    index: number,
-    { sql, args, namedArgs, wantRows, hasExactText = false }: Statement,
-    handle: SqlHandle,
-    mayLeave: boolean,
-  ): Work {
-    const startMs = this.#env.nowMs();
-    const meter = new UseMeter(handle.file.taken);
-    const statement = handle.prepare(sql);
-    this.#meter = meter;
-    try {
-      const before = handle.totalChanges;
-      const commitBefore = handle.lastCommit;
-      statement.bind({ args, namedArgs, hasExactText });
-      const begin = (): void =>
-        this.output.event({ kind: 'step-begin', step: index, columns: statement.columns() });
-      const rows = yield* this.#execute(handle, statement, { wantRows, mayLeave, begin });
-      const isDml = statement.kind === 'dml' && !statement.isReadonly && !statement.isExplain;
-      this.output.event({
-        kind: 'step-end',
-        step: index,
-        affectedRows: isDml ? handle.changes : 0,
-        lastInsertRowid: handle.lastInsertRowid,
-        rowsRead: statement.rowsRead(rows, isDml && changesExistingRows(sql) ? handle.changes : 0),
-        rowsWritten: Number(handle.totalChanges - before),
-        durationMs: this.#env.nowMs() - startMs,
-        ...(handle.lastCommit === commitBefore ? null : { commitLsn: handle.lastCommit }),
-        ...(meter.isNothing ? null : { use: meter.use }),
-      });
-    } finally {
-      handle.finish(statement);
-    }
-  }
-
   *#script(sql: string): Work {
+    const connection = this.#connection;
+    const statements = this.#statements;
+    let isAnswered = isAnsweredAsLost(connection, sql);
     const handle = this.#handle();
-    this.#meter = new UseMeter(handle.file.taken);
+    statements.meter ??= new UseMeter(handle.file.taken);
     const self = this;
-    let isAnswered = this.#isReportedAsLost(sql);
-    yield* handle.script(sql, function* (statement: PreparedStatement): Work {
+    if (handle.file.isPrivate && needsLockForScript(sql, handle)) yield* statements.takeLock(handle);
+    yield* handle.script(sql, function* (statement: PreparedStatement, isLast: () => boolean): Work {
       self.#env.countStatement();
       if (isAnswered) {
         isAnswered = false;
@@ -327,26 +291,35 @@ export class BatchExecution {
       }
       try {
         // The transaction's time may have run out after the previous statement.
-        if (self.#connection.lost !== null) throw self.#connection.lost;
+        if (connection.lost !== null) throw connection.lost;
         self.#refuseStopped('');
-        statement.bind(NO_ARGUMENTS);
-        yield* self.#execute(handle, statement, { wantRows: false, mayLeave: false, begin: () => {} });
+        yield* statements.runInScript(handle, statement, isLast);
       } catch (thrown) {
-        self.#connection.lost ??= self.#rollbackBy(statement.kind, asSqlFailure(thrown));
+        connection.lost ??= lossBy(connection, statement.kind, asSqlFailure(thrown));
         throw thrown;
       } finally {
         self.output.touch();
         // Reset before `#afterStatement` checks the locks, because an active statement still holds its own.
         statement.reset();
         self.#afterStatement();
-        self.#setReadMode(handle, false);
+        statements.setReadMode(handle, false);
       }
       if (self.#timeSlice.isSliceOver) yield* self.#timeSlice.yieldTurn();
     });
   }
 
+  /** Records that the client has received a description, or the error of a statement that never ran. */
+  #noteSchemaSeen(): void {
+    const { transcript } = this.#connection;
+    if (transcript !== null) transcript.dependsOnSchema = true;
+  }
+
   #describe(sql: string): StatementDescription {
     const handle = this.#handle();
+    const { transcript } = this.#connection;
+    this.#noteSchemaSeen();
+    // Some PRAGMAs take effect when they are prepared.
+    if (transcript !== null && kindOf(sql) === 'pragma') transcript.isRepeatable = false;
     const statement = handle.prepareAgain(sql);
     try {
       return {
@@ -387,143 +360,19 @@ export class BatchExecution {
 
   /** Returns the connection's handle, with the read mode of a plain read. */
   #handle(): SqlHandle {
+    const { isSuspended } = this.#connection;
     const handle = this.#connection.handle();
-    this.#setReadMode(handle, false);
+    if (isSuspended) this.#statements.resume(handle);
+    this.#statements.setReadMode(handle, false);
     return handle;
-  }
-
-  #setReadMode(handle: SqlHandle, writes: boolean): void {
-    const inTransaction = !handle.isAutocommit && !this.#connection.isReadonlyTransaction;
-    handle.setReadMode(writes || inTransaction ? 'head' : 'durable');
-  }
-
-  /** Steps a statement to completion and returns its row count. */
-  *#execute(
-    handle: SqlHandle,
-    statement: PreparedStatement,
-    how: { readonly wantRows: boolean; readonly mayLeave: boolean; readonly begin: () => void },
-  ): Generator<Wait, number, Wake> {
-    const { wantRows, mayLeave, begin } = how;
-    const { isReadonly, isExplain, kind } = statement;
-    const mayWrite = !isExplain && (!isReadonly || kind === 'schema');
-    const isAutocommit = handle.isAutocommit;
-    if (mayWrite) {
-      const permission = new WritePermission(this.#env, this.#connection, this.#timeSlice, this.#meter);
-      yield* permission.obtain(handle, statement);
-    }
-    this.#setReadMode(handle, mayWrite);
-    const isPatient = mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
-    this.#timeSlice.startClock(isPatient);
-    const heldBack = this.output.bytes;
-    const commitBefore = handle.lastCommit;
-    let rows = 0;
-    let isBetweenRows = false;
-    if (kind === 'vacuum') handle.setVacuuming(true);
-    try {
-      let hasRow = handle.step(statement);
-      begin();
-      while (hasRow) {
-        isBetweenRows = true;
-        rows += 1;
-        if (wantRows) this.output.row(statement.row());
-        if (isPatient) {
-          if (this.output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;
-        } else if (mayWrite && isAutocommit) this.#refuseLargeReturn();
-        else if (this.output.isPieceFull) yield* this.#postPiece(handle);
-        if (rows % ROWS_PER_LOOK === 0 && this.#timeSlice.isSliceOver) yield* this.#timeSlice.yieldTurn();
-        isBetweenRows = false;
-        hasRow = handle.step(statement);
-      }
-    } catch (thrown) {
-      // The statement wrote before its first row, and a mere reset would keep those writes.
-      if (mayWrite && isBetweenRows) handle.abort(statement);
-      throw thrown;
-    } finally {
-      if (kind === 'vacuum') handle.setVacuuming(false);
-      this.#timeSlice.stopClock();
-    }
-    if (kind === 'begin-readonly') this.#connection.isReadonlyTransaction = true;
-    if (handle.lastCommit !== commitBefore) this.#commits = true;
-    return rows;
-  }
-
-  /**
-   * Applies invariant 6 to a statement that has just failed. Returns the error for the statements that
-   * follow, or null if they may run. Call it before `#afterStatement`, which forgets the transaction.
-   */
-  #rollbackBy(kind: StatementKind, failed: SqlFailure): SqlFailure | null {
-    const { transactionSinceMs, isAutocommit, openedBy } = this.#connection;
-    if (transactionSinceMs === null || !isAutocommit || kind === 'commit') return null;
-    if (isRequested(failed) && openedBy !== 'library') return null;
-    const { code, message } = failed.error;
-    return failure(
-      code === 'TRANSACTION_TIMEOUT' ? code : 'TRANSACTION_LOST',
-      `the transaction was rolled back because a statement failed (${message}); none of its changes were saved: send ROLLBACK, then retry the transaction`,
-    );
-  }
-
-  #refuseLargeReturn(): void {
-    if (this.output.bytes <= MAX_RETURNED_BYTES) return;
-    throw failure(
-      'SQLITE_TOOBIG',
-      `the statement returns more than ${MAX_RETURNED_BYTES} bytes, which must be buffered until it commits; nothing was changed. Run it in a transaction, or without RETURNING`,
-    );
-  }
-
-  *#postPiece(handle: SqlHandle): Work {
-    this.output.post(handle.shownLsn, null);
-    while (this.output.mustWait) yield* this.#timeSlice.wait(null);
   }
 
   #afterStatement(): void {
     const connection = this.#connection;
-    if (this.#commits) this.output.cover();
-    this.#commits = false;
+    if (this.#statements.hasCommitted) this.output.cover();
+    this.#statements.hasCommitted = false;
     connection.settle(this.#env.limits.transactionTimeoutMs);
     const deadlineMs = connection.transactionDeadlineMs;
     if (deadlineMs !== null && this.#env.nowMs() >= deadlineMs) loseTransaction(connection, this.#env.limits);
   }
-
-  /**
-   * Refuses statements after the engine has rolled back the client's transaction, because they were meant for
-   * it. This lasts until the client ends or begins a transaction. Returns true for a ROLLBACK, which has
-   * nothing left to do.
-   */
-  #isReportedAsLost(sql: string): boolean {
-    const { lost } = this.#connection;
-    if (lost === null) return false;
-    const kind = kindOf(sql);
-    if (kind === 'rollback' || kind === 'begin' || kind === 'begin-readonly') {
-      this.#connection.lost = null;
-      return kind === 'rollback';
-    }
-    if (kind === 'commit') this.#connection.lost = null;
-    throw lost;
-  }
-}
-
-/**
- * Returns true if the SQL requested a rollback. A constraint rolls back the transaction only by
- * `RAISE(ROLLBACK)`, `OR ROLLBACK` or `ON CONFLICT ROLLBACK`.
- */
-function isRequested({ error }: SqlFailure): boolean {
-  return error.code === 'SQLITE_CONSTRAINT';
-}
-
-const NOTHING_DONE = {
-  kind: 'step-end',
-  affectedRows: 0,
-  lastInsertRowid: 0n,
-  rowsRead: 0,
-  rowsWritten: 0,
-} as const;
-
-/** Rolls back a transaction that has timed out, and records the error for the client's next statement. */
-export function loseTransaction(connection: Connection, limits: EngineLimits): void {
-  connection.openHandle?.rollback();
-  connection.lost = failure(
-    'TRANSACTION_TIMEOUT',
-    `the transaction was open for more than ${limits.transactionTimeoutMs} ms and was rolled back; none of its changes were saved: send ROLLBACK, then retry the transaction`,
-  );
-  connection.settle(limits.transactionTimeoutMs);
 }

@@ -7,9 +7,11 @@ import type { SqlFailure, SqlRole } from '../api.ts';
 import type { ClientMemory } from '../client-memory.ts';
 import type { OffloadedRead, BatchSource, ReadEnded } from '../worker-messages.ts';
 import type { Output } from './output.ts';
+import { CONCURRENT_IDLE_MS, type Concurrency } from './concurrent/concurrency.ts';
+import type { TransactionOwner, Transcript } from './concurrent/transcript.ts';
 import type { ReadClock } from './read-clock.ts';
 import type { Task } from './scheduler.ts';
-import { failure } from './sqlite/sql-errors.ts';
+import { failure, OUTLASTED } from './sqlite/sql-errors.ts';
 import type { HandleUser, SqlHandle } from './handle/sql-handle.ts';
 import type { WriterLock } from './writer-lock.ts';
 
@@ -42,12 +44,10 @@ export interface Offload {
 /** How long a read may run here before it moves to a reader thread. This is enough for index lookups. */
 const TIMEOUT_MS = 10;
 
-/** An internal signal that the read must restart in a reader thread. Clients never see it. */
-export const OUTLASTED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
-
 export interface ConnectionEnvironment {
   readonly writerLock: WriterLock<Connection>;
   readonly openTransactions: Set<Connection>;
+  readonly concurrency: Concurrency;
   nowMs(): number;
   isInterrupted(slot: number, run: number): boolean;
   leaseHandle(connection: Connection): SqlHandle;
@@ -57,7 +57,7 @@ export interface ConnectionEnvironment {
   duringStep(): void;
 }
 
-export class Connection implements HandleUser {
+export class Connection implements HandleUser, TransactionOwner {
   readonly id: number;
   readonly slot: number;
   readonly readonly: boolean;
@@ -75,7 +75,13 @@ export class Connection implements HandleUser {
   transactionSinceMs: number | null = null;
   /** The time at which the transaction is rolled back, even in the middle of a statement. */
   transactionDeadlineMs: number | null = null;
+  /** The time at which a concurrent transaction is rolled back, unless another batch has started. */
+  idleDeadlineMs: number | null = null;
   isReadonlyTransaction = false;
+  /** True if the open transaction has run a statement that may change the schema. */
+  hasChangedSchema = false;
+  /** The record of a concurrent transaction, or of a deferred one that has only read. */
+  transcript: Transcript | null = null;
   /** How the transaction was opened; see library-transactions.ts. */
   openedBy: 'sql' | 'lone-begin' | 'library' = 'sql';
   /** The reason why the transaction was rolled back without the client's request. */
@@ -116,8 +122,26 @@ export class Connection implements HandleUser {
     return this.#handle;
   }
 
+  /** True if the open transaction can continue on another handle, by a replay. */
+  get canBeSuspended(): boolean {
+    const { transcript } = this;
+    return (
+      transcript?.isConcurrent === true && transcript.isRepeatable && this.#handle?.leavesTrace === false
+    );
+  }
+
+  /** True if a concurrent transaction is open, but has only its transcript and no handle. */
+  get isSuspended(): boolean {
+    return this.#handle === null && this.transcript !== null;
+  }
+
+  /** Removes the handle, and suspends the transaction if there is a transcript. */
   takeHandle(): SqlHandle | null {
     const handle = this.#handle;
+    if (this.transcript !== null && handle !== null) {
+      this.transcript.suspendedAt = handle.schemaVersion;
+      this.transcript.detach();
+    }
     this.#memory = handle?.memory ?? this.#memory;
     this.#hadState = handle?.hasState ?? this.#hadState;
     this.#handle = null;
@@ -153,7 +177,7 @@ export class Connection implements HandleUser {
   }
 
   get isAutocommit(): boolean {
-    return this.#handle?.isAutocommit ?? true;
+    return this.#handle?.isAutocommit ?? !this.isSuspended;
   }
 
   holdsWriterLock(): boolean {
@@ -176,31 +200,50 @@ export class Connection implements HandleUser {
     if (this.statementDeadlineMs !== null && nowMs >= this.statementDeadlineMs) {
       return failure('SQLITE_INTERRUPT', 'interrupted: the statement ran longer than its time limit');
     }
+    if (this.transcript?.mustStop === true) return OUTLASTED;
     return this.readClock !== null && this.readClock.ms >= TIMEOUT_MS ? OUTLASTED : null;
   }
 
   duringStep(): void {
+    this.transcript?.countProgress();
     this.#env.duringStep();
+  }
+
+  /** Stops recording the transaction, and returns its transcript if it had one. */
+  endTranscript(): Transcript | null {
+    const { transcript } = this;
+    this.transcript = null;
+    if (transcript !== null) this.#env.concurrency.end(transcript);
+    return transcript;
+  }
+
+  /** Call it at the end of each batch. */
+  startIdleTimer(): void {
+    this.idleDeadlineMs = this.transcript?.isConcurrent ? this.#env.nowMs() + CONCURRENT_IDLE_MS : null;
   }
 
   /**
    * Must be called after every statement and rollback. It ensures that the writer lock is held exactly as
-   * long as SQLite's RESERVED lock, and that the transaction timer runs exactly while a transaction is open.
+   * long as SQLite's RESERVED lock, except in a concurrent transaction, and that the transaction timer runs
+   * exactly while a transaction is open.
    */
   settle(transactionTimeoutMs: number): void {
     const handle = this.#handle;
     const nowMs = this.#env.nowMs();
-    if (handle === null || handle.isAutocommit) {
+    if (this.isAutocommit) {
       this.transactionSinceMs = null;
       this.transactionDeadlineMs = null;
       this.isReadonlyTransaction = false;
+      this.hasChangedSchema = false;
       this.openedBy = 'sql';
+      this.endTranscript();
       this.#env.openTransactions.delete(this);
     } else if (this.transactionSinceMs === null) {
       this.transactionSinceMs = nowMs;
       this.transactionDeadlineMs = nowMs + transactionTimeoutMs;
       this.#env.openTransactions.add(this);
     }
-    if (handle === null || !handle.isWriting) this.#env.writerLock.release(this, nowMs);
+    if (handle === null || !handle.isWriting || handle.file.isPrivate)
+      this.#env.writerLock.release(this, nowMs);
   }
 }

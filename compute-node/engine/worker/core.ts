@@ -19,13 +19,15 @@ import type { SharedPages } from '../shared-pages.ts';
 import type { FromWorker, OffloadedRead, ThreadRole, ToWorker } from '../worker-messages.ts';
 import { ChangesetApplier } from './handle/apply-changeset.ts';
 import { ChangeCounts } from './handle/change-counts.ts';
+import { CONCURRENT_IDLE_MS, Concurrency } from './concurrent/concurrency.ts';
 import { Connection, type ConnectionEnvironment } from './connection.ts';
 import { erasePages } from './erase-pages.ts';
 import { HandlePool } from './handle-pool.ts';
 import type { Host } from './vfs/host.ts';
 import { beginImport } from './import-lock.ts';
 import type { LongReads } from './long-reads.ts';
-import { loseTransaction, BatchExecution, type BatchEnvironment } from './batch-execution.ts';
+import { loseTransaction } from './lost-transactions.ts';
+import { BatchExecution, type BatchEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
 import { installVfs } from './vfs/vfs.ts';
@@ -83,6 +85,7 @@ export class EngineCore {
   readonly #writerLock: WriterLock<Connection>;
   readonly #connections = new Map<number, Connection>();
   readonly #openTransactions = new Set<Connection>();
+  readonly #concurrency: Concurrency;
   #lib: SqliteLibrary;
   #handles: HandlePool;
   readonly #batchEnvironment: BatchEnvironment;
@@ -117,9 +120,11 @@ export class EngineCore {
       if (connection.task !== null) this.#scheduler.wake(connection.task);
     });
     this.#lib = lib;
+    this.#concurrency = new Concurrency(lib, this.#volume);
     this.#handles = this.#newPool(lib);
     this.#batchEnvironment = {
       limits,
+      concurrency: this.#concurrency,
       writerLock: this.#writerLock,
       nowMs: () => host.nowMs(),
       pageWaitsMs: () => this.#volume.source.waitedMs,
@@ -138,6 +143,7 @@ export class EngineCore {
     this.#connectionEnvironment = {
       writerLock: this.#writerLock,
       openTransactions: this.#openTransactions,
+      concurrency: this.#concurrency,
       nowMs: () => host.nowMs(),
       isInterrupted: (slot, run) => host.isInterrupted(slot, run),
       leaseHandle: (connection) => this.#handles.lease(connection),
@@ -180,6 +186,7 @@ export class EngineCore {
   replaceLibrary(lib: SqliteLibrary): boolean {
     if (this.#hasFailed || !this.#handles.closeAll()) return false;
     this.#lib = lib;
+    this.#concurrency.replaceLibrary(lib);
     this.#handles = this.#newPool(lib);
     return true;
   }
@@ -195,8 +202,9 @@ export class EngineCore {
   /** The time at which `turn` must be called even if no message has arrived. */
   get nextDeadlineMs(): number | null {
     let next = this.#scheduler.nextDeadlineMs;
-    for (const { transactionDeadlineMs: at } of this.#openTransactions) {
+    for (const { transactionDeadlineMs: at, idleDeadlineMs: idleAt } of this.#openTransactions) {
       if (at !== null && (next === null || at < next)) next = at;
+      if (idleAt !== null && (next === null || idleAt < next)) next = idleAt;
     }
     return next;
   }
@@ -333,6 +341,7 @@ export class EngineCore {
     if (next === undefined) return;
     const batch = new BatchExecution(this.#batchEnvironment, connection, next.run, next.source);
     connection.execution = batch;
+    connection.idleDeadlineMs = null;
     this.#handles.noteBusy(connection);
     const onEnd = (): void => {
       connection.execution = null;
@@ -409,6 +418,7 @@ export class EngineCore {
 
   /** Rolls back any open transaction, and releases the handle and the writer lock. */
   #giveHandleBack(connection: Connection): void {
+    connection.endTranscript();
     this.#handles.giveBack(connection);
     connection.settle(this.#options.limits.transactionTimeoutMs);
   }
@@ -416,9 +426,14 @@ export class EngineCore {
   /** Rolls back idle transactions that have timed out, and wakes tasks whose deadline has passed. */
   #expire(nowMs: number): void {
     for (const connection of [...this.#openTransactions]) {
-      const deadlineMs = connection.transactionDeadlineMs;
-      if (connection.execution !== null || deadlineMs === null || deadlineMs > nowMs) continue;
-      loseTransaction(connection, this.#options.limits);
+      const { transactionDeadlineMs: deadlineMs, idleDeadlineMs } = connection;
+      const isIdle = idleDeadlineMs !== null && idleDeadlineMs <= nowMs;
+      if (connection.execution !== null || (!isIdle && (deadlineMs === null || deadlineMs > nowMs))) continue;
+      loseTransaction(
+        connection,
+        this.#options.limits,
+        isIdle ? `was idle for ${CONCURRENT_IDLE_MS} ms` : undefined,
+      );
       this.#post({ kind: 'transaction-lost', connection: connection.id });
     }
     this.#scheduler.wakeLate(nowMs);

@@ -1,6 +1,7 @@
 /**
  * Pools one thread's SQLite handles and lends them to its connections. There may be fewer handles than
  * connections: one that is idle outside a transaction can lose its handle, and gets another when needed.
+ * If there is no such connection, an idle concurrent transaction is suspended, and replayed when it continues.
  */
 import type { Connection } from './connection.ts';
 import { asSqlFailure } from './sqlite/sql-errors.ts';
@@ -18,6 +19,8 @@ export class HandlePool {
   readonly #idle = new Map<string, SqlHandle[]>();
   /** The connections whose handle could be taken away, longest idle first. */
   readonly #idleConnections = new Set<Connection>();
+  /** The connections whose concurrent transaction could be suspended, longest idle first. */
+  readonly #idleTransactions = new Set<Connection>();
   #lastHandle = 0;
 
   constructor(env: HandleEnvironment) {
@@ -38,13 +41,17 @@ export class HandlePool {
   lease(kind: HandleKind): SqlHandle {
     const idle = this.#idleOf(kind).pop();
     if (idle !== undefined) return idle;
-    const isFull = this.#handles.size >= MAX_HANDLES;
-    return (isFull ? this.#takeFromIdleConnection(kind) : null) ?? this.#open(kind);
+    if (this.#handles.size < MAX_HANDLES) return this.#open(kind);
+    return (
+      this.#takeFrom(this.#idleConnections, kind) ??
+      this.#takeFrom(this.#idleTransactions, kind) ??
+      this.#open(kind)
+    );
   }
 
   /** Takes back the connection's handle and rolls back any open transaction. */
   giveBack(connection: Connection): void {
-    this.#idleConnections.delete(connection);
+    this.noteBusy(connection);
     const handle = connection.takeHandle();
     if (handle === null) return;
     const idle = this.#idleOf(handle);
@@ -55,10 +62,12 @@ export class HandlePool {
   /** Makes the connection's handle available to others until `noteBusy`, if it is clean. */
   noteIdle(connection: Connection): void {
     if (connection.openHandle?.isClean) this.#idleConnections.add(connection);
+    else if (connection.canBeSuspended) this.#idleTransactions.add(connection);
   }
 
   noteBusy(connection: Connection): void {
     this.#idleConnections.delete(connection);
+    this.#idleTransactions.delete(connection);
   }
 
   closeIdle(): void {
@@ -75,10 +84,10 @@ export class HandlePool {
   }
 
   /** Takes the handle of the longest-idle connection of this kind, or returns null if there is none. */
-  #takeFromIdleConnection(kind: HandleKind): SqlHandle | null {
-    for (const connection of this.#idleConnections) {
+  #takeFrom(connections: Set<Connection>, kind: HandleKind): SqlHandle | null {
+    for (const connection of connections) {
       if (keyOf(connection) !== keyOf(kind)) continue;
-      this.#idleConnections.delete(connection);
+      connections.delete(connection);
       const handle = connection.takeHandle();
       if (handle === null) continue;
       if (handle.reset()) return handle;

@@ -7,7 +7,7 @@ import type { Step } from '../api.ts';
 import { kindOf } from '../sql/text.ts';
 
 /** The statements that libSQL's clients send alone when a transaction starts with `executeMultiple`. */
-const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED']);
+const LONE_BEGINS: ReadonlySet<string> = new Set(['BEGIN IMMEDIATE', 'BEGIN DEFERRED', 'BEGIN CONCURRENT']);
 
 /** Returns true if the step is a BEGIN and the next step is conditional. */
 export function beginsForLibrary(steps: readonly Step[], index: number): boolean {

@@ -5,6 +5,8 @@
 import { PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
 import { obstacleError, type WriteObstacle } from '../../log/write-obstacle.ts';
 import type { EngineLimits } from '../api.ts';
+import type { Concurrency } from './concurrent/concurrency.ts';
+import { canReplayDeferred, replayDeferred } from './concurrent/replay.ts';
 import type { Connection } from './connection.ts';
 import type { Work } from './scheduler.ts';
 import { asSqlFailure, failure } from './sqlite/sql-errors.ts';
@@ -18,6 +20,7 @@ import type { WriterLock } from './writer-lock.ts';
 export interface WriteEnvironment {
   readonly limits: EngineLimits;
   readonly writerLock: WriterLock<Connection>;
+  readonly concurrency: Concurrency;
   nowMs(): number;
   /** Returns whether writes may start. If not, the caller's task is woken when that may have changed. */
   isWritable(): boolean;
@@ -28,13 +31,13 @@ export interface WriteEnvironment {
 export class WritePermission {
   readonly #env: WriteEnvironment;
   readonly #connection: Connection;
-  readonly #turns: TimeSlice;
+  readonly #timeSlice: TimeSlice;
   readonly #meter: UseMeter | null;
 
-  constructor(env: WriteEnvironment, connection: Connection, turns: TimeSlice, meter: UseMeter | null) {
+  constructor(env: WriteEnvironment, connection: Connection, timeSlice: TimeSlice, meter: UseMeter | null) {
     this.#env = env;
     this.#connection = connection;
-    this.#turns = turns;
+    this.#timeSlice = timeSlice;
     this.#meter = meter;
   }
 
@@ -47,13 +50,39 @@ export class WritePermission {
     // SQLite refuses the write itself, without taking a lock.
     if (connection.readonly) return;
     this.#refuseLargeVacuum(handle, statement);
-    if (connection.holdsWriterLock()) return;
-    refuseStale(handle);
+    if (connection.holdsWriterLock() || handle.file.isPrivate) return;
+    const { concurrency } = this.#env;
+    if (!canReplayDeferred(concurrency, connection, handle)) this.#refuseStale(handle);
+    yield* this.awaitLock(handle);
+    if (isStale(handle) && canReplayDeferred(concurrency, connection, handle)) {
+      this.#timeSlice.startClock(false);
+      try {
+        replayDeferred(concurrency, connection, handle);
+      } finally {
+        this.#timeSlice.stopClock();
+      }
+    }
+    connection.endTranscript();
+    this.#refuseStale(handle);
+  }
+
+  /** Waits for a writable volume and the writer lock, whatever the connection's snapshot is. */
+  *awaitLock(handle: SqlHandle): Work {
     yield* this.#awaitWritable();
     yield* this.#awaitWriterLock(handle);
     // The volume may have become unwritable during the wait for the lock. The whole lock queue then waits.
     yield* this.#awaitWritable();
-    refuseStale(handle);
+  }
+
+  /** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
+  #refuseStale(handle: SqlHandle): void {
+    if (!isStale(handle)) return;
+    this.#env.concurrency.conflicts += 1;
+    throw failure(
+      'SQLITE_BUSY',
+      'database is locked: another connection has written since this transaction began to read',
+      { extendedCode: 'SQLITE_BUSY_SNAPSHOT' },
+    );
   }
 
   /** Refuses an oversized VACUUM early. It rewrites everything in one transaction and would fail late. */
@@ -75,7 +104,7 @@ export class WritePermission {
     while (!this.#env.isWritable()) {
       const before = this.#env.obstacle();
       if (before?.isLasting) throw asSqlFailure(obstacleError(before));
-      const wake = yield* this.#turns.wait(deadlineMs);
+      const wake = yield* this.#timeSlice.wait(deadlineMs);
       if (this.#meter !== null) this.#meter.unwritableMs = this.#env.nowMs() - startMs;
       if (wake !== 'late' || this.#env.isWritable()) continue;
       const obstacle = this.#env.obstacle();
@@ -95,7 +124,7 @@ export class WritePermission {
     const { busyTimeoutMs } = handle.settings;
     while (!writerLock.acquire(connection, this.#env.nowMs())) {
       const holder = writerLock.owner;
-      const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#turns.wait(startMs + busyTimeoutMs);
+      const wake = busyTimeoutMs === 0 ? 'late' : yield* this.#timeSlice.wait(startMs + busyTimeoutMs);
       if (this.#meter !== null) this.#meter.lockMs = this.#env.nowMs() - startMs;
       if (wake !== 'late' || writerLock.owner === connection) continue;
       const nowMs = this.#env.nowMs();
@@ -110,12 +139,6 @@ export class WritePermission {
   }
 }
 
-/** Refuses a write from a stale snapshot. xLock would too, but only after the wait for the writer lock. */
-function refuseStale({ file }: SqlHandle): void {
-  if (file.lock < LOCK.shared || file.isNewest) return;
-  throw failure(
-    'SQLITE_BUSY',
-    'database is locked: another connection has written since this transaction began to read',
-    { extendedCode: 'SQLITE_BUSY_SNAPSHOT' },
-  );
+function isStale({ file }: SqlHandle): boolean {
+  return file.lock >= LOCK.shared && !file.isNewest;
 }

@@ -14,6 +14,7 @@ import { isBlank } from '../../sql/words.ts';
 import type { ChangesetOutcome, ConflictPolicy, SqlFailure, SqlRole, SqlValue } from '../../api.ts';
 import type { ClientMemory } from '../../client-memory.ts';
 import type { ChangesetApplier } from './apply-changeset.ts';
+import { replaceConcurrentKeyword } from './begin-concurrent.ts';
 import { alterColumn } from './alter-column.ts';
 import { type ColumnChange, parseColumnChange } from './column-change.ts';
 import { DumpedTables } from './dumped-tables.ts';
@@ -48,6 +49,8 @@ const ROW = 100;
 const DONE = 101;
 const CODE_INTERRUPT = 9;
 const CODE_TOO_BIG = 18;
+/** A statement counts as a script's last if at most this many bytes of blanks and comments follow it. */
+const MAX_TRAILING_BYTES = 1_024;
 const DATA_VERSION = /^[\s;]*PRAGMA\s+(?:\w+\s*\.\s*)?data_version[\s;]*$/i;
 
 export interface HandleEnvironment extends ConnectionFrame {
@@ -163,7 +166,6 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    * previous handle, or null for a new user.
    */
   lendTo(user: HandleUser, memory: ClientMemory | null): void {
-    const { lib, changeCounts } = this.#env;
     this.#user = user;
     this.#seenLsn = memory?.seenLsn ?? NO_LSN;
     this.#writtenRecords = memory?.writtenRecords ?? 0;
@@ -171,8 +173,13 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     this.settings.busyTimeoutMs = memory?.busyTimeoutMs ?? this.settings.maxBusyTimeoutMs;
     this.#foreignKeys.lend(memory?.foreignKeys ?? null);
     this.#statements.changeClient();
-    lib.c.sqlite3_set_last_insert_rowid(this.#db, memory?.lastInsertRowid ?? 0n);
-    changeCounts.set(this.#db, memory?.changes ?? NO_CHANGES);
+    this.restoreCounts(memory);
+  }
+
+  /** Sets what last_insert_rowid(), changes() and total_changes() return. */
+  restoreCounts(memory: ClientMemory | null): void {
+    this.#env.lib.c.sqlite3_set_last_insert_rowid(this.#db, memory?.lastInsertRowid ?? 0n);
+    this.#env.changeCounts.set(this.#db, memory?.changes ?? NO_CHANGES);
   }
 
   /** Applies the volume's settings, which may have changed. Call it before each batch. */
@@ -183,6 +190,11 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   /** True if the handle has no client state other than `memory`, so another client can use it. */
   get isClean(): boolean {
     return this.isAutocommit && !this.#leavesTrace && this.file.lock === LOCK.none;
+  }
+
+  /** True if the handle has client state that `memory` does not include. */
+  get leavesTrace(): boolean {
+    return this.#leavesTrace;
   }
 
   /** True if the client has temporary objects or settings that a new connection would lack. */
@@ -228,6 +240,11 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (!this.isAutocommit && this.file.lock === LOCK.none) this.queryNumber('PRAGMA schema_version');
     const readPoint = this.file.lock === LOCK.none ? this.nextReadPoint() : this.file.readPoint;
     return { readPoint, schema: this.#schema.here };
+  }
+
+  /** The schema version at the most recent read point. */
+  get schemaVersion(): SchemaVersion {
+    return this.#schema.here;
   }
 
   /** The highest CPL that this client has written or seen. */
@@ -328,7 +345,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    */
   *script<Wait, Wake>(
     sql: string,
-    each: (statement: PreparedStatement) => Generator<Wait, void, Wake>,
+    each: (statement: PreparedStatement, isLast: () => boolean) => Generator<Wait, void, Wake>,
   ): Generator<Wait, void, Wake> {
     const { lib } = this.#env;
     const start = lib.ownedString(sql);
@@ -342,7 +359,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
         if (statement === null) continue;
         this.#statements.use(statement);
         try {
-          yield* each(statement);
+          yield* each(
+            statement,
+            () => end - tail <= MAX_TRAILING_BYTES && isBlank(lib.text(tail, end - tail)),
+          );
         } finally {
           this.finish(statement);
         }
@@ -444,9 +464,18 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
 
   /** Resets running statements and rolls back. It cannot fail, since SQLite's rollback always completes. */
   rollback(): void {
+    this.#rollBack(true);
+  }
+
+  /** Rolls back, but leaves the bindings of statements that are prepared and not running. */
+  rollbackTransaction(): void {
+    this.#rollBack(false);
+  }
+
+  #rollBack(resetsStatements: boolean): void {
     this.#isRollingBack = true;
     try {
-      this.#statements.resetUsed();
+      if (resetsStatements) this.#statements.resetUsed();
       if (!this.isAutocommit) this.execute('ROLLBACK');
     } finally {
       this.#isRollingBack = false;
@@ -572,7 +601,9 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     const prepare = (): number =>
       lib.c.sqlite3_prepare_v3(this.#db, at, length + 1, PREPARE_PERSISTENT, lib.out, lib.out + 4);
     let isEntry = false;
-    const code = prepare();
+    let code = prepare();
+    const isConcurrentBegin = code !== 0 && replaceConcurrentKeyword(lib, this.#db, at);
+    if (isConcurrentBegin) code = prepare();
     if (code !== 0) {
       const refusal =
         code === CODE_TOO_BIG
@@ -599,6 +630,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     if (pointer === 0) return { statement: null, tail: Math.max(tail, at + 1) };
     const text = sql ?? lib.text(at, tail - at);
     const statement = new PreparedStatement(lib, pointer, kindOf(text));
+    statement.isConcurrentBegin = isConcurrentBegin;
     if (isEntry) this.#dumpedEntry = statement;
     if (this.#showsStatements) this.#statements.forgetOthers();
     if (this.#isForeignKeysSet) {

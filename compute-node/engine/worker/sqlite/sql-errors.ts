@@ -33,6 +33,12 @@ export function failure(
   return new SqlFailure(error);
 }
 
+/**
+ * An internal signal that the statement must restart: a read in a reader thread, or a statement of a
+ * concurrent transaction under the writer lock. Clients never see it.
+ */
+export const OUTLASTED = failure('SQLITE_INTERRUPT', 'the read exceeded its time slice');
+
 export const CODE_NO_MEMORY = 7;
 
 /** Returns a SQLITE_NOMEM error that names the limit that was reached. */

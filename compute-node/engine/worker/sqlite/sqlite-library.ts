@@ -48,6 +48,9 @@ export interface SqliteExports {
   sqlite3_column_text(stmt: Pointer, index: number): Pointer;
   sqlite3_column_blob(stmt: Pointer, index: number): Pointer;
   sqlite3_column_bytes(stmt: Pointer, index: number): number;
+  sqlite3_sql(stmt: Pointer): Pointer;
+  sqlite3_randomness(length: number, out: Pointer): void;
+  sqlite3_result_int64(context: Pointer, value: bigint): void;
   sqlite3_stmt_readonly(stmt: Pointer): number;
   sqlite3_stmt_isexplain(stmt: Pointer): number;
   sqlite3_stmt_status(stmt: Pointer, op: number, reset: number): number;

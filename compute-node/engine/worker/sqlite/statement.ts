@@ -41,6 +41,8 @@ export class PreparedStatement {
   readonly isQuery: boolean;
   /** True while the statement is in its handle's cache, so it must not be finalized after use. */
   isKept = false;
+  /** True for BEGIN CONCURRENT, which SQLite has prepared as BEGIN IMMEDIATE. */
+  isConcurrentBegin = false;
   readonly #lib: SqliteLibrary;
   #columns: readonly Column[] | null = null;
   #columnsPreparedAt = 0;
@@ -60,6 +62,19 @@ export class PreparedStatement {
     this.parameters = Array.from({ length: count }, (_, i) =>
       lib.string(lib.c.sqlite3_bind_parameter_name(pointer, i + 1)),
     );
+  }
+
+  get sql(): string {
+    return this.#lib.string(this.#lib.c.sqlite3_sql(this.pointer)) ?? '';
+  }
+
+  get mayWrite(): boolean {
+    return !this.isExplain && (!this.isReadonly || this.kind === 'schema');
+  }
+
+  /** True for INSERT, UPDATE and DELETE, which report the number of affected rows. */
+  get changesRows(): boolean {
+    return this.kind === 'dml' && this.mayWrite;
   }
 
   /** Returns the current result columns, which can change when SQLite re-prepares after a schema change. */
@@ -213,7 +228,8 @@ export class PreparedStatement {
   }
 }
 
-function argumentFor(
+/** Returns the argument for the parameter `name` at `position` (from 0), or undefined if there is none. */
+export function argumentFor(
   name: string | null,
   position: number,
   args: readonly SqlValue[],

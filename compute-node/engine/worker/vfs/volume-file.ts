@@ -5,14 +5,14 @@
  * SQLite's pager (journal_mode=MEMORY) drives it through the VFS:
  *
  *     xLock(SHARED)    takes the read point: VDL, or the newest submitted MTR
- *     xLock(RESERVED)  requires the volume's writer lock and the newest read point
+ *     xLock(RESERVED)  requires the volume's writer lock and the newest read point, unless `isPrivate`
  *     xWrite           puts the page into the overlay; nothing leaves the connection
  *     FCNTL 22         (COMMIT_PHASETWO) turns the overlay into one MTR; nothing else publishes writes
  *     xUnlock          below RESERVED, discards what is left of the overlay (a rollback, without a diff)
  *
  * Invariants
  * 1. From xLock(SHARED) to xUnlock(NONE), a connection reads one read point's state plus its own writes.
- * 2. Only the owner of the writer lock writes, from the newest state, so each MTR builds on the previous one.
+ * 2. Only the owner of the writer lock commits, from the newest state, so each MTR builds on the previous one.
  * 3. Commit cannot fail: every limit is checked in xWrite, and pages whose base is not cached become images.
  * 4. Page 1 (bytes 28–31) gives the database's size at a read point. Reads beyond it are short reads.
  * 5. Changes to page 1's change counter are not logged as data; see change-counter.ts.
@@ -83,6 +83,8 @@ export class VolumeFile implements Reader {
   #ownSizePages: number | null = null;
   /** True after a write was refused. The transaction can then only be rolled back. */
   #isDoomed = false;
+  /** True in a concurrent transaction, which writes to the overlay without the lock and never commits it. */
+  isPrivate = false;
   knownSizePages = 0;
   readonly taken = { pages: 0, fetched: 0, waitedMs: 0 };
   /**
@@ -118,6 +120,10 @@ export class VolumeFile implements Reader {
     return this.#readPoint === this.#view.head();
   }
 
+  get overlayPages(): number {
+    return this.#overlay.size;
+  }
+
   get newestVersion(): number {
     return this.#newestVersion;
   }
@@ -136,7 +142,7 @@ export class VolumeFile implements Reader {
       this.#lock = LOCK.shared;
       this.#view.readPointTaken(this);
     }
-    if (level >= LOCK.reserved && this.#lock < LOCK.reserved) {
+    if (level >= LOCK.reserved && this.#lock < LOCK.reserved && !this.isPrivate) {
       if (!this.#owner.holdsWriterLock()) return 'busy';
       if (!this.isNewest) return 'stale';
     }

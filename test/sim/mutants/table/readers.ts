@@ -1,7 +1,7 @@
 /** Mutants of the rules that reads on reader threads rely on. */
 import type { Mutant } from '../mutant.ts';
 
-const BATCH = 'compute-node/engine/worker/batch-execution.ts';
+const BATCH = 'compute-node/engine/worker/statement-execution.ts';
 const SHARED_PAGES = 'compute-node/engine/shared-pages.ts';
 
 export const READERS: readonly Mutant[] = [
@@ -80,8 +80,8 @@ export const READERS: readonly Mutant[] = [
     edits: [
       {
         file: BATCH,
-        find: 'if (this.output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;',
-        replace: 'if (this.output.isPieceFull) yield* this.#postPiece(handle);',
+        find: 'if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;',
+        replace: 'if (this.#output.isPieceFull) yield* this.#postPiece(handle);',
       },
     ],
   },

@@ -188,8 +188,8 @@ export const READS_AND_HISTORY: readonly Mutant[] = [
       },
       {
         file: 'compute-node/engine/worker/write-permission.ts',
-        find: 'if (file.lock < LOCK.shared || file.isNewest) return;',
-        replace: 'if (true) return;',
+        find: 'return file.lock >= LOCK.shared && !file.isNewest;',
+        replace: 'return false;',
       },
     ],
   },

@@ -1,0 +1,204 @@
+/**
+ * Moves a transaction from its snapshot to the newest state: rolls it back, runs its statements again under
+ * the writer lock, and compares each result with the one that the client received. If all are equal, the
+ * client cannot distinguish the transaction from one that held the lock from its start. What commits is
+ * therefore an ordinary, serial SQLite transaction.
+ *
+ * A replay never yields. The volume releases old page versions only between time slices, so the old snapshot
+ * is still readable when a replay fails.
+ */
+import type { Column, SqlError, SqlValue } from '../../api.ts';
+import type { SchemaVersion } from '../handle/schema-versions.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+import { asSqlFailure, failure } from '../sqlite/sql-errors.ts';
+import type { PreparedStatement } from '../sqlite/statement.ts';
+import type { Concurrency } from './concurrency.ts';
+import {
+  isRepeatableError,
+  type Outcome,
+  type RecordedStatement,
+  type TransactionOwner,
+  type Transcript,
+} from './transcript.ts';
+
+/**
+ * Turns a concurrent transaction, whose connection has just obtained the writer lock, into an ordinary write
+ * transaction. After a conflict, it throws and the transaction is gone.
+ */
+export function replayConcurrent(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+): void {
+  const transcript = connection.endTranscript();
+  if (transcript === null) return;
+  // The counters must see every AUTOINCREMENT rowid that commits.
+  const usesSequence = transcript.statements.some(({ reservation }) => reservation?.plan.key.isAutoincrement);
+  if (handle.isWriting && handle.file.isNewest && !usesSequence) return;
+
+  if (!canMatch(concurrency, transcript, handle.schemaVersion) || !replay(concurrency, handle, transcript))
+    loseToConflict(concurrency, connection, handle);
+}
+
+/**
+ * Continues a concurrent transaction that gave up its handle (handle-pool.ts) on another one, without the
+ * writer lock. The newest state becomes its snapshot. After a conflict, it throws and the transaction is gone.
+ */
+export function resumeConcurrent(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+): void {
+  const { transcript } = connection;
+  if (transcript === null) return;
+  transcript.attach(handle.file);
+  if (
+    !canMatch(concurrency, transcript, transcript.suspendedAt) ||
+    !replay(concurrency, handle, transcript, 'BEGIN')
+  )
+    loseToConflict(concurrency, connection, handle);
+}
+
+/** Returns false if the client, which ran on `schema`, has learned something that a replay cannot check. */
+function canMatch(concurrency: Concurrency, transcript: Transcript, schema: SchemaVersion | null): boolean {
+  return transcript.isRepeatable && (!transcript.dependsOnSchema || schema === concurrency.newestSchema);
+}
+
+/** Returns true if `replayDeferred` may succeed. Statements are already prepared for the old schema. */
+export function canReplayDeferred(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+): boolean {
+  return connection.transcript?.isRepeatable === true && handle.schemaVersion === concurrency.newestSchema;
+}
+
+/**
+ * Moves a deferred transaction that has only read to the newest state, if its reads are unchanged there.
+ * Otherwise the transaction stays open on its snapshot. The connection must hold the writer lock.
+ */
+export function replayDeferred(
+  concurrency: Concurrency,
+  connection: TransactionOwner,
+  handle: SqlHandle,
+): void {
+  const transcript = connection.endTranscript();
+  if (transcript === null) return;
+  const { readPoint } = handle.file;
+  if (replay(concurrency, handle, transcript)) return;
+  // Replaying on the old snapshot restores the savepoints.
+  connection.givenReadPoint = readPoint;
+  try {
+    if (!replay(concurrency, handle, transcript)) {
+      loseToConflict(concurrency, connection, handle);
+    }
+    handle.shareReadPoint();
+  } finally {
+    connection.givenReadPoint = null;
+  }
+}
+
+/** Begins the transaction again and returns true if all results match. If it throws, the transaction is gone. */
+function replay(
+  concurrency: Concurrency,
+  handle: SqlHandle,
+  transcript: Transcript,
+  opening = transcript.opening,
+): boolean {
+  concurrency.replays += 1;
+  try {
+    handle.rollbackTransaction();
+    if (transcript.start !== null) handle.restoreCounts(transcript.start);
+    handle.setReadMode('head');
+    handle.execute(opening);
+    return transcript.statements.every((recorded) => matches(concurrency, handle, recorded));
+  } catch (thrown) {
+    handle.rollback();
+    throw thrown;
+  }
+}
+
+function matches(concurrency: Concurrency, handle: SqlHandle, recorded: RecordedStatement): boolean {
+  const { request, reservation, inputs, rows, outcome } = recorded;
+  let statement: PreparedStatement | null = null;
+  let count = 0;
+  try {
+    statement = handle.prepare(request.sql);
+    if (reservation !== null) {
+      if (!concurrency.rowids.claim(handle, statement, request.sql, reservation)) return false;
+      const original = statement;
+      statement = handle.prepare(reservation.plan.sql);
+      handle.finish(original);
+    }
+    statement.bind(request);
+    inputs.seedings = 0;
+    while (concurrency.inputs.step(handle, statement, inputs)) {
+      if (!request.wantRows) continue;
+      if (!isSameRow(statement.row(), rows[count])) return false;
+      count += 1;
+    }
+    return count === rows.length && isSameSuccess(outcomeOf(handle, statement), outcome);
+  } catch (thrown) {
+    const { error } = asSqlFailure(thrown);
+    if (!isRepeatableError(error)) throw thrown;
+    // With ON CONFLICT ROLLBACK, the same error may have ended the transaction this time.
+    return count === rows.length && isSameError(error, outcome) && !handle.isAutocommit;
+  } finally {
+    if (statement !== null) handle.finish(statement);
+  }
+}
+
+/** Returns what the client learns, besides the rows, from a statement that has just succeeded. */
+export function outcomeOf(handle: SqlHandle, statement: PreparedStatement): Extract<Outcome, { kind: 'ok' }> {
+  return {
+    kind: 'ok',
+    columns: statement.columns(),
+    affectedRows: statement.changesRows ? handle.changes : 0,
+    lastInsertRowid: handle.lastInsertRowid,
+  };
+}
+
+function isSameSuccess(now: Extract<Outcome, { kind: 'ok' }>, before: Outcome): boolean {
+  return (
+    before.kind === 'ok' &&
+    now.affectedRows === before.affectedRows &&
+    now.lastInsertRowid === before.lastInsertRowid &&
+    isSameColumns(now.columns, before.columns)
+  );
+}
+
+function isSameError(now: SqlError, before: Outcome): boolean {
+  if (before.kind !== 'error') return false;
+  return now.message === before.error.message && now.extendedCode === before.error.extendedCode;
+}
+
+function isSameColumns(now: readonly Column[], before: readonly Column[]): boolean {
+  return (
+    now.length === before.length &&
+    now.every(
+      ({ name, declaredType }, i) => name === before[i]?.name && declaredType === before[i].declaredType,
+    )
+  );
+}
+
+function isSameRow(now: readonly SqlValue[], before: readonly SqlValue[] | undefined): boolean {
+  return now.length === before?.length && now.every((value, i) => isSameValue(value, before[i]));
+}
+
+function isSameValue(now: SqlValue, before: SqlValue | undefined): boolean {
+  if (now instanceof Uint8Array && before instanceof Uint8Array) return Buffer.compare(now, before) === 0;
+  return Object.is(now, before);
+}
+
+/** Rolls back and throws. The client may have queued statements for the transaction, so they are refused. */
+function loseToConflict(concurrency: Concurrency, connection: TransactionOwner, handle: SqlHandle): never {
+  handle.rollback();
+  concurrency.conflicts += 1;
+  // The message names the extended code, because libSQL's clients drop that field.
+  connection.lost = failure(
+    'SQLITE_BUSY',
+    'database is locked: another transaction has changed a result of this one (SQLITE_BUSY_SNAPSHOT), so this one was rolled back',
+    { extendedCode: 'SQLITE_BUSY_SNAPSHOT', nextStep: 'send ROLLBACK, then retry the transaction' },
+  );
+  throw connection.lost;
+}

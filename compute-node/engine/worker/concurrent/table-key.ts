@@ -1,0 +1,94 @@
+/** Reads from the schema how a table's rowid is named and assigned, and whether rowids can be reserved. */
+import { type Token, tokensOf } from '../../sql/tokens.ts';
+import type { SqlHandle } from '../handle/sql-handle.ts';
+
+const ROWID_NAMES = ['rowid', '_rowid_', 'oid'];
+
+export interface TableKey {
+  /** The table's name as it was declared. */
+  readonly table: string;
+  /** A column name that refers to the rowid. */
+  readonly name: string;
+  /** All names that refer to the rowid, in lower case. */
+  readonly names: readonly string[];
+  /** The columns that an INSERT without a column list supplies. */
+  readonly columns: readonly string[];
+  readonly isAutoincrement: boolean;
+}
+
+/**
+ * Returns null for views, virtual tables and WITHOUT ROWID tables, and if a trigger could take a rowid of the
+ * table in the middle of an INSERT.
+ */
+export function readTableKey(handle: SqlHandle, name: string): TableKey | null {
+  const [[table, sql] = []] = handle.queryRows(
+    "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table' AND rootpage > 0 AND name = ? COLLATE NOCASE",
+    [name],
+  );
+  if (typeof table !== 'string' || foldCase(table).startsWith('sqlite_')) return null;
+  // For the name of a table, this PRAGMA lists the key of a WITHOUT ROWID table and nothing otherwise.
+  if (handle.queryNumber("SELECT count(*) FROM pragma_index_info(?, 'main')", [table]) > 0) return null;
+
+  const columns = handle
+    .queryRows("SELECT name, pk, hidden FROM pragma_table_xinfo(?, 'main') ORDER BY cid", [table])
+    .map(([column, pk, hidden]) => ({ name: String(column), isKey: pk !== 0n, isGenerated: hidden !== 0n }));
+  // A primary key is an alias of the rowid exactly if it has no index of its own.
+  const hasKeyIndex =
+    handle.queryNumber("SELECT count(*) FROM pragma_index_list(?, 'main') WHERE origin = 'pk'", [table]) > 0;
+  const aliases = hasKeyIndex ? [] : columns.filter(({ isKey }) => isKey).map((column) => column.name);
+  const unshadowed = ROWID_NAMES.filter((rowid) =>
+    columns.every((column) => foldCase(column.name) !== rowid),
+  );
+  const [keyName] = [...aliases, ...unshadowed];
+  if (keyName === undefined) return null;
+
+  const key: TableKey = {
+    table,
+    name: keyName,
+    names: [...aliases.map(foldCase), ...unshadowed],
+    columns: columns.filter(({ isGenerated }) => !isGenerated).map((column) => column.name),
+    isAutoincrement: tokensOf(String(sql)).some((token) => isKeyword(token, 'autoincrement')),
+  };
+  return canTriggerTakeRowid(handle, key) ? null : key;
+}
+
+/** Follows the table's triggers, and those of the tables that they name. */
+function canTriggerTakeRowid(handle: SqlHandle, key: TableKey): boolean {
+  const own = foldCase(key.table);
+  const triggers = handle.queryRows("SELECT tbl_name, sql FROM main.sqlite_schema WHERE type = 'trigger'");
+  const reached = new Set([own]);
+  for (const table of reached) {
+    for (const [owner, sql] of triggers) {
+      if (foldCase(String(owner)) !== table) continue;
+      const tokens = tokensOf(String(sql));
+      const names = tokens.map(({ text }) => foldCase(text));
+      for (const [i, name] of names.entries()) {
+        reached.add(name);
+        if (name !== own) continue;
+        if (isKeyword(tokens[i - 1], 'into')) return true;
+        if (isKeyword(tokens[i + 1], 'set') && assignsTo(tokens.slice(i), key.names)) return true;
+      }
+    }
+  }
+  return false;
+}
+
+/** Returns true if the tokens may contain a SET clause that assigns to one of `columns`. */
+export function assignsTo(tokens: readonly Token[], columns: readonly string[]): boolean {
+  const set = tokens.findIndex((token) => isKeyword(token, 'set'));
+  if (set < 0) return false;
+  return tokens.some((token, i) => {
+    if (i <= set || !columns.includes(foldCase(token.text))) return false;
+    return i === set + 1 || tokens[i - 1]?.text === ',' || tokens[i - 1]?.text === '(';
+  });
+}
+
+/** `keyword` is in lower case. */
+export function isKeyword(token: Token | undefined, keyword: string): boolean {
+  return token?.kind === 'word' && token.text.length === keyword.length && foldCase(token.text) === keyword;
+}
+
+/** SQLite ignores the case of ASCII letters only. */
+export function foldCase(name: string): string {
+  return name.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}

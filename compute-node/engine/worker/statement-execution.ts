@@ -1,0 +1,269 @@
+/**
+ * Runs the statements of one batch in this thread, one at a time.
+ *
+ * 1. A statement that may write holds the writer lock before SQLite takes SHARED, so it sees the newest MTR.
+ *    It never waits in xLock. The exception is a concurrent transaction, which takes the lock to commit.
+ * 2. A transaction whose snapshot is older than the newest commit cannot write (SQLITE_BUSY_SNAPSHOT), as in
+ *    SQLite's WAL mode, unless a replay moves it to the newest state (concurrent/replay.ts).
+ * 3. The rows that a writing autocommit statement returns are posted after its commit, not while it runs.
+ * 4. A statement that can throw OUTLASTED posts no output while it runs, because it may have to run again.
+ */
+import { MIB } from '../../../src/base/limits.ts';
+import type { Statement } from '../api.ts';
+import { changesExistingRows } from '../sql/text.ts';
+import { asksForConcurrent, needsLockFor } from './concurrent/lock-rules.ts';
+import { replayConcurrent, resumeConcurrent } from './concurrent/replay.ts';
+import { StatementRun } from './concurrent/statement-run.ts';
+import type { Transcript } from './concurrent/transcript.ts';
+import type { Connection } from './connection.ts';
+import type { SqlHandle } from './handle/sql-handle.ts';
+import type { Output } from './output.ts';
+import type { Wait, Wake, Work } from './scheduler.ts';
+import { failure, OUTLASTED } from './sqlite/sql-errors.ts';
+import type { PreparedStatement } from './sqlite/statement.ts';
+import type { TimeSlice } from './time-slice.ts';
+import { UseMeter } from './vfs/use-meter.ts';
+import { type WriteEnvironment, WritePermission } from './write-permission.ts';
+
+/** The number of rows between checks of the clock. */
+const ROWS_PER_LOOK = 32;
+/** The result limit for a writing autocommit statement, whose rows are buffered until it commits. */
+const MAX_RETURNED_BYTES = 32 * MIB;
+/** A read that can still be offloaded buffers its output, and is offloaded when it exceeds this size. */
+const MAX_HELD_BACK_BYTES = MIB;
+
+interface ExecuteOptions {
+  /** The client's statement, or null for a statement of a script. */
+  readonly request: Statement | null;
+  readonly mayLeave: boolean;
+  /** Called once the statement's columns are certain. */
+  readonly begin: (statement: PreparedStatement) => void;
+  /** Returns true if the client sends the rest of the transaction in later requests. */
+  readonly isInteractive: () => boolean;
+}
+
+export class StatementExecution {
+  /** Measures the current statement or script. It is null until SQLite has prepared the statement. */
+  meter: UseMeter | null = null;
+  /** True if the current statement has made an MTR. */
+  hasCommitted = false;
+  readonly #env: WriteEnvironment;
+  readonly #connection: Connection;
+  readonly #timeSlice: TimeSlice;
+  readonly #output: Output;
+  readonly #endsLater: (step: number) => boolean;
+
+  /** `endsLater` returns true if a later step of the batch ends the transaction. */
+  constructor(
+    env: WriteEnvironment,
+    connection: Connection,
+    timeSlice: TimeSlice,
+    output: Output,
+    endsLater: (step: number) => boolean,
+  ) {
+    this.#env = env;
+    this.#connection = connection;
+    this.#timeSlice = timeSlice;
+    this.#output = output;
+    this.#endsLater = endsLater;
+  }
+
+  /** Runs a step. With `mayLeave`, a long read may throw OUTLASTED instead. */
+  *run(
+    index: number,
+    request: Statement,
+    handle: SqlHandle,
+    mayLeave: boolean,
+    startMs = this.#env.nowMs(),
+  ): Work {
+    const meter = this.meter ?? new UseMeter(handle.file.taken);
+    this.meter = null;
+    const statement = handle.prepare(request.sql);
+    this.meter = meter;
+    try {
+      const before = handle.totalChanges;
+      const commitBefore = handle.lastCommit;
+      statement.bind(request);
+      const rows = yield* this.#execute(handle, statement, {
+        request,
+        mayLeave,
+        begin: (running) =>
+          this.#output.event({ kind: 'step-begin', step: index, columns: running.columns() }),
+        isInteractive: () => !this.#endsLater(index),
+      });
+      const affectedRows = statement.changesRows ? handle.changes : 0;
+      this.#output.event({
+        kind: 'step-end',
+        step: index,
+        affectedRows,
+        lastInsertRowid: handle.lastInsertRowid,
+        rowsRead: statement.rowsRead(
+          rows,
+          affectedRows > 0 && changesExistingRows(request.sql) ? affectedRows : 0,
+        ),
+        rowsWritten: Number(handle.totalChanges - before),
+        durationMs: this.#env.nowMs() - startMs,
+        ...(handle.lastCommit === commitBefore ? null : { commitLsn: handle.lastCommit }),
+        ...(meter.isNothing ? null : { use: meter.use }),
+      });
+    } finally {
+      handle.finish(statement);
+    }
+  }
+
+  /** Runs a step of a concurrent transaction, which first takes the writer lock if the step needs it. */
+  *runConcurrently(index: number, request: Statement, handle: SqlHandle, transcript: Transcript): Work {
+    const startMs = this.#env.nowMs();
+    if (!needsLockFor(request, transcript, handle)) {
+      this.#output.mark();
+      try {
+        yield* this.run(index, request, handle, false, startMs);
+        return;
+      } catch (thrown) {
+        if (thrown !== OUTLASTED) throw thrown;
+        this.#output.takeBack();
+      }
+    }
+    yield* this.takeLock(handle);
+    yield* this.run(index, request, handle, false, startMs);
+  }
+
+  /** Runs a prepared statement of a script. `isLast` returns true if no statement follows it. */
+  *runInScript(handle: SqlHandle, statement: PreparedStatement, isLast: () => boolean): Work {
+    statement.bind(NO_ARGUMENTS);
+    yield* this.#execute(handle, statement, {
+      request: null,
+      mayLeave: false,
+      begin: () => {},
+      isInteractive: isLast,
+    });
+  }
+
+  /** Makes the connection's concurrent transaction an ordinary one. Throws on a conflict or a timeout. */
+  *takeLock(handle: SqlHandle): Work {
+    this.meter ??= new UseMeter(handle.file.taken);
+    yield* this.#permission().awaitLock(handle);
+    this.#timeSlice.startClock(false);
+    try {
+      replayConcurrent(this.#env.concurrency, this.#connection, handle);
+    } finally {
+      this.#timeSlice.stopClock();
+    }
+  }
+
+  /** Continues the connection's suspended transaction on `handle`. Throws on a conflict. */
+  resume(handle: SqlHandle): void {
+    this.meter = new UseMeter(handle.file.taken);
+    resumeConcurrent(this.#env.concurrency, this.#connection, handle);
+  }
+
+  setReadMode(handle: SqlHandle, writes: boolean): void {
+    const inTransaction = !handle.isAutocommit && !this.#connection.isReadonlyTransaction;
+    handle.setReadMode(writes || inTransaction ? 'head' : 'durable');
+  }
+
+  /** Runs a bound statement to completion and returns its row count. */
+  *#execute(
+    handle: SqlHandle,
+    prepared: PreparedStatement,
+    options: ExecuteOptions,
+  ): Generator<Wait, number, Wake> {
+    const { concurrency } = this.#env;
+    const connection = this.#connection;
+    const { kind, mayWrite } = prepared;
+    const isAutocommit = handle.isAutocommit;
+    if (kind === 'begin' && this.#beginsConcurrently(prepared, options)) {
+      handle.execute('BEGIN');
+      connection.transcript = concurrency.beginConcurrent(handle, this.#env.writerLock.owner !== null);
+      options.begin(prepared);
+      return 0;
+    }
+    if (mayWrite) yield* this.#permission().obtain(handle, prepared);
+    // A deferred transaction cannot be replayed after a PRAGMA, which may have changed the connection.
+    if (kind === 'pragma') connection.endTranscript();
+    if (kind === 'schema') connection.hasChangedSchema = true;
+    this.setReadMode(handle, mayWrite);
+
+    const run = StatementRun.isNeeded(concurrency, connection, prepared)
+      ? new StatementRun(concurrency, connection, handle, prepared, options.request ?? requestOf(prepared))
+      : null;
+    const statement = run?.statement ?? prepared;
+    const wantRows = options.request?.wantRows === true;
+    const isPatient = options.mayLeave && !mayWrite && statement.isQuery && !handle.hasOwnView;
+    const isConcurrent = handle.file.isPrivate;
+    this.#timeSlice.startClock(isPatient);
+    const heldBack = this.#output.bytes;
+    const commitBefore = handle.lastCommit;
+    let rows = 0;
+    let isBetweenRows = false;
+    if (kind === 'vacuum') handle.setVacuuming(true);
+    try {
+      let hasRow = run === null ? handle.step(statement) : run.step();
+      options.begin(statement);
+      while (hasRow) {
+        isBetweenRows = true;
+        rows += 1;
+        if (wantRows) {
+          const row = statement.row();
+          this.#output.row(row);
+          run?.addRow(row);
+        }
+        if (isPatient) {
+          if (this.#output.bytes - heldBack > MAX_HELD_BACK_BYTES) throw OUTLASTED;
+        } else if (mayWrite && isAutocommit) this.#refuseLargeReturn();
+        else if (this.#output.isPieceFull && !isConcurrent) yield* this.#postPiece(handle);
+        if (rows % ROWS_PER_LOOK === 0 && this.#timeSlice.isSliceOver) yield* this.#timeSlice.yieldTurn();
+        isBetweenRows = false;
+        hasRow = run === null ? handle.step(statement) : run.step();
+      }
+      run?.succeed();
+    } catch (thrown) {
+      // The statement wrote before its first row, and a mere reset would keep those writes.
+      if (mayWrite && isBetweenRows) handle.abort(statement);
+      run?.fail(thrown);
+      throw thrown;
+    } finally {
+      run?.finish();
+      if (kind === 'vacuum') handle.setVacuuming(false);
+      this.#timeSlice.stopClock();
+    }
+    if (handle.lastCommit !== commitBefore) this.hasCommitted = true;
+    if (kind === 'begin-readonly') connection.isReadonlyTransaction = true;
+    else if (isAutocommit && !mayWrite && !prepared.isQuery && !connection.readonly && !handle.isAutocommit)
+      connection.transcript = concurrency.beginDeferred(handle, kind === 'begin' ? 'BEGIN' : prepared.sql);
+    return rows;
+  }
+
+  /**
+   * A transaction that ends in the batch that begins it has no round trips to overlap, so it takes the lock:
+   * SQLite has prepared BEGIN CONCURRENT as BEGIN IMMEDIATE.
+   */
+  #beginsConcurrently(prepared: PreparedStatement, { request, isInteractive }: ExecuteOptions): boolean {
+    if (!prepared.mayWrite || this.#connection.readonly) return false;
+    const { concurrency } = this.#env;
+    return asksForConcurrent(concurrency, prepared, request === null) && isInteractive();
+  }
+
+  #permission(): WritePermission {
+    return new WritePermission(this.#env, this.#connection, this.#timeSlice, this.meter);
+  }
+
+  #refuseLargeReturn(): void {
+    if (this.#output.bytes <= MAX_RETURNED_BYTES) return;
+    throw failure(
+      'SQLITE_TOOBIG',
+      `the statement returns more than ${MAX_RETURNED_BYTES} bytes, which must be buffered until it commits; nothing was changed. Run it in a transaction, or without RETURNING`,
+    );
+  }
+
+  *#postPiece(handle: SqlHandle): Work {
+    this.#output.post(handle.shownLsn, null);
+    while (this.#output.mustWait) yield* this.#timeSlice.wait(null);
+  }
+}
+
+const NO_ARGUMENTS: Pick<Statement, 'args' | 'namedArgs'> = { args: [], namedArgs: [] };
+
+function requestOf({ sql }: PreparedStatement): Statement {
+  return { ...NO_ARGUMENTS, sql, wantRows: false };
+}

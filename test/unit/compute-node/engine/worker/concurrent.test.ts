@@ -1,0 +1,173 @@
+/** Concurrent transactions and the replay of deferred ones, on the engine's core. */
+import { describe, expect, it } from 'vitest';
+import type { SqlValue, Statement } from '../../../../../compute-node/engine/api.ts';
+import { CONCURRENT_IDLE_MS } from '../../../../../compute-node/engine/worker/concurrent/concurrency.ts';
+import { MIB } from '../../../../../src/base/limits.ts';
+import { compareWithSerialRun } from '../../../../support/concurrent-scenario.ts';
+import { runSchedule, SCHEDULES } from '../../../../support/concurrent-schedules.ts';
+import { CoreHarness, resultsOf } from '../../../../support/core-harness.ts';
+import { scaledRuns } from '../../../../support/property-runs.ts';
+
+async function withTable(): Promise<{ h: CoreHarness; a: number; b: number }> {
+  const h = await CoreHarness.create({ limits: { transactionTimeoutMs: 10 * CONCURRENT_IDLE_MS } });
+  const [a, b] = [h.connect(), h.connect()];
+  h.ok(a, 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', 'INSERT INTO t VALUES (1, 1), (2, 1)');
+  return { h, a, b };
+}
+
+describe('schedules', () => {
+  it.each(Object.keys(SCHEDULES))('%s', (name) => runSchedule(SCHEDULES[name] ?? ''));
+});
+
+describe('random transactions', () => {
+  it('give the results of a serial run in commit order', async () => {
+    for (let seed = 1; seed <= scaledRuns(40); seed += 1) {
+      const { commits, conflicts } = await compareWithSerialRun(seed);
+      expect(commits).toBeGreaterThan(20);
+      expect(conflicts).toBeGreaterThan(0);
+    }
+  });
+});
+
+describe('a concurrent transaction', () => {
+  it('reserves rowids for keys that are NULL arguments', async () => {
+    const { h, a, b } = await withTable();
+    const insert = (client: number, sql: string, given: Partial<Statement>): SqlValue[] | undefined => {
+      const statement = { sql: `${sql} RETURNING id, v`, args: [], namedArgs: [], wantRows: true, ...given };
+      const run = h.start(client, { kind: 'steps', steps: [{ statement, condition: null }] });
+      h.finish(run);
+      return resultsOf(h.output(run), 1)[0]?.rows.flat();
+    };
+    h.ok(a, 'BEGIN CONCURRENT');
+    h.ok(b, 'BEGIN CONCURRENT');
+    const namedArgs = [
+      { name: 'id', value: null },
+      { name: '@v', value: 'named' },
+    ];
+    expect(insert(a, 'INSERT INTO t VALUES (?, ?), (?, ?)', { args: [null, 'x', null, 'y'] })).toEqual([
+      3n,
+      'x',
+      4n,
+      'y',
+    ]);
+    expect(insert(b, 'INSERT INTO t (v, id) VALUES (@v, :id)', { namedArgs })).toEqual([5n, 'named']);
+    expect(insert(a, 'INSERT INTO t VALUES (?2, ?1)', { args: ['z', null] })).toEqual([6n, 'z']);
+    expect(insert(b, 'INSERT INTO t VALUES (?2, ?1)', { args: [null, 50n] })).toEqual([50n, null]);
+    h.ok(b, 'COMMIT');
+    h.ok(a, 'COMMIT');
+  });
+
+  it('waits for the lock at COMMIT, and replays on what the holder has committed', async () => {
+    const { h, a, b } = await withTable();
+    h.ok(b, 'BEGIN IMMEDIATE', 'UPDATE t SET v = 10');
+    h.ok(a, 'BEGIN CONCURRENT', 'UPDATE t SET v = v + 1');
+    const commit = h.startSteps(a, 'COMMIT');
+    h.turn();
+    expect(h.isDone(commit)).toBe(false);
+    h.ok(b, 'COMMIT');
+    expect(resultsOf(h.output(commit), 1)[0]?.error).toBeNull();
+    expect(h.rows(b, 'SELECT v FROM t')).toEqual([[11n], [11n]]);
+  });
+
+  it('releases results and conflicts only once what they saw is durable', async () => {
+    const { h, a, b } = await withTable();
+    h.volume.hold();
+    h.ok(b, 'UPDATE t SET v = 2');
+    const read = h.startSteps(a, 'BEGIN CONCURRENT', 'UPDATE t SET v = v + 1 RETURNING v');
+    h.finish(read);
+    expect(h.output(read)).toMatchObject({ lsn: h.volume.headLsn, needsConfirmation: [true] });
+    h.ok(b, 'UPDATE t SET v = 5');
+    const commit = h.startSteps(a, 'COMMIT');
+    h.finish(commit);
+    expect(h.output(commit)).toMatchObject({ lsn: h.volume.headLsn, done: { isLost: true } });
+  });
+
+  it('sends the rows of a statement once, although it ran again under the lock', async () => {
+    const { h, a } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT');
+    const sql =
+      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 300) SELECT i, zeroblob(10000) FROM n';
+    expect(h.rows(a, sql).map(([i]) => Number(i))).toEqual(Array.from({ length: 300 }, (_, i) => i + 1));
+  });
+
+  it('is rolled back when it is idle', async () => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'DELETE FROM t');
+    h.nowMs += CONCURRENT_IDLE_MS - 1;
+    h.ok(a, 'SELECT 1');
+    expect(h.core.nextDeadlineMs).toBe(h.nowMs + CONCURRENT_IDLE_MS);
+    h.nowMs += CONCURRENT_IDLE_MS;
+    h.turn();
+    expect(h.messages).toContainEqual({ kind: 'transaction-lost', connection: a });
+    expect(h.errorOf(a, 'COMMIT')).toMatchObject({ code: 'TRANSACTION_TIMEOUT' });
+    expect(h.rows(b, 'SELECT count(*) FROM t')).toEqual([[2n]]);
+  });
+
+  it('leaves nothing behind when its client disconnects', async () => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (0)');
+    h.disconnect(a);
+    const next = h.connect();
+    h.ok(b, 'BEGIN IMMEDIATE');
+    expect(h.errorOf(next, 'DELETE FROM t')).toMatchObject({ code: 'SQLITE_BUSY' });
+    expect(h.rows(b, 'INSERT INTO t (v) VALUES (0) RETURNING id')).toEqual([[3n]]);
+  });
+
+  it('conflicts after a statement that was interrupted', async () => {
+    const { h, a, b } = await withTable();
+    h.ok(a, 'BEGIN CONCURRENT', 'UPDATE t SET v = 2 WHERE id = 1');
+    const read = h.startSteps(
+      a,
+      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n',
+    );
+    // The clock ticks until the statement yields, and the interrupt arrives then.
+    h.tickMs = 1;
+    h.core.turn(0);
+    h.interrupted.set(a, read);
+    h.finish(read);
+    h.tickMs = 0;
+    expect(resultsOf(h.output(read), 1)[0]?.error?.code).toBe('SQLITE_INTERRUPT');
+    h.ok(b, 'UPDATE t SET v = 2 WHERE id = 2');
+    expect(h.errorOf(a, 'COMMIT')).toMatchObject({ extendedCode: 'SQLITE_BUSY_SNAPSHOT' });
+  });
+
+  it('only reads for a read-only role', async () => {
+    const { h } = await withTable();
+    const reader = h.connect(true, 'read');
+    h.ok(reader, 'BEGIN CONCURRENT', 'SELECT * FROM t');
+    expect(h.errorOf(reader, 'INSERT INTO t (v) VALUES (0)')).toMatchObject({ code: 'SQLITE_AUTH' });
+    h.ok(reader, 'COMMIT');
+    const writer = h.connect(false, 'write');
+    h.ok(writer, 'BEGIN CONCURRENT', 'INSERT INTO t (v) VALUES (0)');
+    h.ok(writer, 'COMMIT');
+  });
+
+  it('needs little memory: 1,000 of them with 10 rows each fit into 128 MiB', async () => {
+    const h = await CoreHarness.create({ limits: { sqlMemoryBytes: 100 * MIB } });
+    h.ok(
+      h.connect(),
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, v, pad)',
+      'INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) SELECT i, 0, zeroblob(80) FROM n',
+    );
+    const clients = Array.from({ length: 1_000 }, () => h.connect());
+    for (const [i, client] of clients.entries()) {
+      const updates = Array.from(
+        { length: 10 },
+        (_, row) => ['UPDATE t SET v = v + 1 WHERE id = ?', BigInt(row * 1_000 + i + 1)] as const,
+      );
+      h.ok(client, 'BEGIN CONCURRENT', ...updates);
+    }
+    // The oldest transactions have given up their handles, and each way to continue must work.
+    const [reader = 0, conflicting = 0, leaving = 0, ...rest] = clients;
+    expect(h.rows(reader, 'SELECT v FROM t WHERE id IN (1, 2)')).toEqual([[1n], [0n]]);
+    expect(h.script(reader, 'COMMIT')).toBeNull();
+    h.ok(h.connect(), 'DELETE FROM t WHERE id = 2');
+    expect(h.errorOf(conflicting, 'SELECT 1')).toMatchObject({ extendedCode: 'SQLITE_BUSY_SNAPSHOT' });
+    expect(h.errorOf(conflicting, 'DELETE FROM t')).toMatchObject({ extendedCode: 'SQLITE_BUSY_SNAPSHOT' });
+    h.ok(leaving, 'ROLLBACK');
+    h.disconnect(rest.shift() ?? 0);
+    for (const client of rest) h.ok(client, 'COMMIT');
+    expect(h.rows(leaving, 'SELECT sum(v), max(v) FROM t')).toEqual([[9_970n, 1n]]);
+    expect(h.core.statistics.openTransactions).toBe(0);
+  });
+});
