@@ -77,7 +77,7 @@ function plainFields(fields: LogFields): Record<string, unknown> {
 function plain(value: unknown): unknown {
   if (value instanceof Error) return plainError(value, MAX_CAUSES);
   if (typeof value === 'bigint') return value.toString();
-  if (value instanceof Uint8Array) return `a register value of ${value.length} bytes exceeds the limit`;
+  if (value instanceof Uint8Array) return `${value.length} bytes`;
   return value;
 }
 
