@@ -10,9 +10,13 @@ const E2E = testsIn('e2e', 'console');
 const FAULTS = [...testsIn('fuzz'), 'test/integration/{chaos,bitrot}-*.test.ts'];
 const SIMULATOR = ['test/sim/sim.test.ts'];
 /** `npm test` runs a tenth of these files' random cases, and the deep tier runs all of them. */
-const PROPERTIES = readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
-  .map((path) => `test/${path}`)
-  .filter((path) => /^test.(unit|contract).*\.test\.ts$/.test(path))
+const PROPERTIES = ['test/unit', 'test/contract']
+  .flatMap((folder) =>
+    readdirSync(join(import.meta.dirname, folder), { recursive: true, encoding: 'utf8' }).map(
+      (path) => `${folder}/${path}`,
+    ),
+  )
+  .filter((path) => path.endsWith('.test.ts'))
   .filter((path) =>
     /fast-check|scaledRuns|fullRuns|-suite\.ts/.test(readFileSync(join(import.meta.dirname, path), 'utf8')),
   );
@@ -46,7 +50,7 @@ export default defineConfig({
       // This tier takes every file that no other names, so a new folder cannot be forgotten.
       tier('integration', {
         include: ['test/**/*.test.ts'],
-        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR],
+        exclude: [...QUICK, ...E2E, ...FAULTS, ...SIMULATOR, '**/node_modules/**'],
       }),
       tier('e2e', { include: E2E }),
       tier('properties', { include: PROPERTIES }),

@@ -171,6 +171,7 @@ export class ComputeNode {
       workerUrl: options.workerUrl,
       limits: options.engineLimits,
       settings: directory.settings,
+      level: directory.level,
     });
     const secret = (): Promise<string> => this.#clusterSecret();
     const { tls = null } = options;
@@ -313,7 +314,7 @@ export class ComputeNode {
    * Rejects with NOT_A_DATABASE, CORRUPT or UNSUPPORTED.
    */
   openImport(file: ImportFile): Promise<ImportSource> {
-    return openImport(file, this.#options.workerUrl);
+    return openImport({ ...file, level: this.level.inForce }, this.#options.workerUrl);
   }
 
   /** Closes the volume on this node. Its users receive `reason`. */

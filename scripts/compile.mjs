@@ -28,7 +28,7 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const DIST = join(ROOT, 'dist');
 const CONFIG = 'tsconfig.build.json';
 /** The other inputs of the build. The lockfile is one because it pins the compiler's version. */
-const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json', 'scripts/bundle.mjs'];
+const SETTINGS = [CONFIG, 'tsconfig.json', 'package-lock.json', 'scripts/bundle.mjs', 'scripts/kernel.mjs'];
 /** The file in `dist/` that holds the source digests: one line for the commands, one for the console. */
 const STAMP = '.sources';
 const PAGE = 'console';
@@ -61,8 +61,10 @@ export async function build({ ifChanged }) {
       process.exitCode = status ?? 1;
       return;
     }
-    // The import is lazy because the bundler, like the compiler, is a development dependency.
+    // The imports are lazy because the bundler and the assembler are development dependencies too.
     await (await import('./bundle.mjs')).bundle(made);
+    const { compileKernel, KERNEL } = await import('./kernel.mjs');
+    writeFileSync(join(made, `${KERNEL}.wasm`), await compileKernel());
     cpSync(join(ROOT, 'proto'), join(made, 'proto'), { recursive: true });
     await makePage(join(made, PAGE), { missing, isMade: ifChanged && stamped.split('\n')[1] === page });
     // The command must stay executable, because npm may have linked to it.

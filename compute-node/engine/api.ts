@@ -240,6 +240,8 @@ export interface ImportFile {
   readonly name: string;
   /** If true, virtual tables with unavailable modules are omitted. Otherwise such a file is refused. */
   readonly isPartial?: boolean;
+  /** The level of the cluster that gets the database. The highest if absent. */
+  readonly level?: number;
 }
 
 /** The pages of a database to import, already in Tidemark's page format. */

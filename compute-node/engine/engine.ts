@@ -11,6 +11,8 @@
 import type { Worker } from 'node:worker_threads';
 import type { Role } from '../../src/access/roles.ts';
 import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
+import type { ProcessLevel } from '../../src/level/process-level.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toLsn } from '../../src/log/lsn.ts';
 import type { OthersChanges, VolumeLog } from '../log/volume-log.ts';
@@ -56,6 +58,8 @@ export interface OpenEngineOptions {
   readonly others?: OthersChanges;
   /** The default for connections that have not set `PRAGMA foreign_keys`. True if absent. */
   readonly enforcesForeignKeys?: boolean;
+  /** The cluster's level, which decides what a schema may use. The highest if absent. */
+  readonly level?: Pick<ProcessLevel, 'inForce' | 'onRisen'>;
   /** Receives metrics for every statement. If absent, none are collected. */
   readonly meter?: StatementMeter;
   /**
@@ -352,6 +356,7 @@ class VolumeEngine implements Engine {
         readonlyReason: readonlyReason ?? null,
         isWrittenElsewhere: others !== undefined,
         enforcesForeignKeys: this.#enforcesForeignKeys,
+        level: this.#options.level?.inForce ?? HIGHEST_LEVEL,
       },
       onMessages,
       onBroken: (reason) => this.#end(reason),
@@ -361,7 +366,15 @@ class VolumeEngine implements Engine {
   #listen(): void {
     const timer = setInterval(() => this.#report(), REPORT_INTERVAL_MS);
     timer.unref();
-    const { others } = this.#options;
+    const { others, level } = this.#options;
+    if (level !== undefined) {
+      this.#leave.push(
+        level.onRisen(() => {
+          for (const thread of [this.#writer, ...this.#readers.threads])
+            thread.send({ kind: 'level', level: level.inForce });
+        }),
+      );
+    }
     if (others !== undefined) {
       this.#leave.push(
         others.onChanges(({ firstLsn, pages }) => {

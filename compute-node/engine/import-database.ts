@@ -188,7 +188,7 @@ export function adoptHeader(page1: Uint8Array, pages: number, present: PresentHe
 }
 
 async function check(
-  { path, scratch = null, name, isPartial = false }: ImportFile,
+  { path, scratch = null, name, isPartial = false, level }: ImportFile,
   shape: SqliteFileShape,
   convertTo: CheckSetup['convertTo'],
   workerUrl: URL,
@@ -200,6 +200,7 @@ async function check(
     convertTo,
     isReadWhole: shape.sizeBytes <= MAX_CHECKED_BYTES,
     isPartial,
+    ...(level === undefined ? {} : { level }),
   };
   avoidWasmInliningBug();
   const worker = processMemoryBudget.startWorker(workerUrl, setup);

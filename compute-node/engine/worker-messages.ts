@@ -66,6 +66,8 @@ export interface WorkerSetup {
   readonly isWrittenElsewhere: boolean;
   /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;
+  /** The cluster's level, which decides what a schema may use. */
+  readonly level: number;
 }
 
 /**
@@ -85,6 +87,8 @@ export interface CheckSetup {
   readonly isThorough?: boolean;
   /** If true, virtual tables with unavailable modules are omitted. */
   readonly isPartial: boolean;
+  /** The level of the cluster that gets the database. The highest if absent. */
+  readonly level?: number;
 }
 
 /** The check worker's only response. */
@@ -183,6 +187,8 @@ export type ToWorker =
   | { readonly kind: 'news' }
   /** The volume's settings have changed. */
   | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
+  /** The cluster's level has risen. */
+  | { readonly kind: 'level'; readonly level: number }
   /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */
   | { readonly kind: 'obstacle'; readonly obstacle: WriteObstacle | null }
   /** Takes the writer lock for an import and checks that the database is empty. */

@@ -30,6 +30,7 @@ export interface SqlEnginesOptions {
   readonly workerUrl: URL;
   readonly limits: EngineLimits;
   readonly settings: VolumeDirectory['settings'];
+  readonly level: VolumeDirectory['level'];
   /** Returns the statement meter of a volume or point in time. If absent, statements are not measured. */
   readonly meterOf?: (volume: string) => StatementMeter;
 }
@@ -108,6 +109,7 @@ export class SqlEngines implements Engines {
       ...options,
       ...(meterOf === undefined ? {} : { meter: meterOf(options.volume.name) }),
       workerUrl: this.#options.workerUrl,
+      level: this.#options.level,
       takeReader: (isFirst) => this.#workers.takeReader(isFirst),
       onWorkerFree: (free) => this.#workers.retire(free),
     });

@@ -14,6 +14,8 @@ export const LEVELS = {
   filling: 4,
   /** Storage nodes store a page of zeros without its bytes (storage-node/core/api/values.ts). */
   zeroPages: 5,
+  /** Schemas can use vector functions and indexes (compute-node/engine/worker/vectors). */
+  vectors: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

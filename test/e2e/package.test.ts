@@ -19,7 +19,12 @@ it('packs the command, the module, its types, the console and the messages of th
     path.replace('./', ''),
   );
   expect(paths).toEqual(
-    expect.arrayContaining([...named, 'dist/proto/tidemark.proto', 'dist/console/index.html.gz']),
+    expect.arrayContaining([
+      ...named,
+      'dist/proto/tidemark.proto',
+      'dist/console/index.html.gz',
+      'dist/compute-node/engine/worker/vectors/kernel.wasm',
+    ]),
   );
   expect(paths.filter((path) => /^dist\/\.|\.ts$/.test(path) && !path.endsWith('.d.ts'))).toEqual([]);
 });

@@ -28,6 +28,7 @@ import type {
 } from '../../compute-node/engine/worker-messages.ts';
 import { assert } from '../../src/base/assert.ts';
 import { KIB, MIB } from '../../src/base/limits.ts';
+import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import { MemoryVolume } from './memory-volume.ts';
 
@@ -95,6 +96,7 @@ export class CoreHarness {
     volume: MemoryVolume,
     limits: EngineLimits,
     longReads: LongReads | undefined,
+    level: number,
   ) {
     this.volume = volume;
     this.pages = SharedPages.create(limits.pageCacheBytes);
@@ -125,6 +127,7 @@ export class CoreHarness {
       databaseName: 'test',
       readonlyReason: null,
       enforcesForeignKeys: true,
+      level,
       pages: this.pages,
       ...(longReads === undefined ? {} : { longReads }),
     });
@@ -136,6 +139,7 @@ export class CoreHarness {
       readonly volume?: MemoryVolume;
       /** Absent: there is no other thread for them. */
       readonly longReads?: LongReads;
+      readonly level?: number;
     } = {},
   ): Promise<CoreHarness> {
     avoidWasmInliningBug();
@@ -143,7 +147,13 @@ export class CoreHarness {
     const budget = new MemoryBudget();
     budget.setLimit(limits.sqlMemoryBytes);
     const lib = await SqliteLibrary.load(null, new MemoryShare(budget.takeSlot()));
-    return new CoreHarness(lib, options.volume ?? new MemoryVolume(), limits, options.longReads);
+    return new CoreHarness(
+      lib,
+      options.volume ?? new MemoryVolume(),
+      limits,
+      options.longReads,
+      options.level ?? HIGHEST_LEVEL,
+    );
   }
 
   connect(readonly = false, role: SqlRole = 'schema'): number {

@@ -1,6 +1,6 @@
 /**
  * Database files as other programs write them, made and read with libSQL's own SQLite: it has FTS4, UTF-16
- * and vector indexes, which Tidemark has not.
+ * and vector indexes of its own kind, which Tidemark does not write.
  */
 import { copyFileSync, existsSync } from 'node:fs';
 import Database from 'libsql';

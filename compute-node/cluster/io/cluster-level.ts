@@ -47,6 +47,11 @@ export class ClusterLevel {
     return this.#options.level.inForce;
   }
 
+  /** Calls `listener` whenever the level rises. Returns an unsubscribe function. */
+  onRisen(listener: () => void): () => void {
+    return this.#options.level.onRisen(listener);
+  }
+
   /**
    * Adopts the committed level. If `isRaised` is set, also raises it whenever possible. Rejects with
    * WRONG_FORMAT if this build is too old.

@@ -10,6 +10,7 @@
 import { assert } from '../../../src/base/assert.ts';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { MIB, PAGE_SIZE_BYTES } from '../../../src/base/limits.ts';
+import { HIGHEST_LEVEL } from '../../../src/level/levels.ts';
 import type { Lsn } from '../../../src/log/lsn.ts';
 import type { PageChange } from '../../../src/log/record.ts';
 import type { WriteObstacle } from '../../log/write-obstacle.ts';
@@ -30,6 +31,7 @@ import { loseTransaction } from './lost-transactions.ts';
 import { BatchExecution, type BatchEnvironment } from './batch-execution.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SqliteLibrary } from './sqlite/sqlite-library.ts';
+import { enableVectors } from './vectors/extension.ts';
 import { installVfs } from './vfs/vfs.ts';
 import { VolumeState } from './volume-state.ts';
 import { WriterLock } from './writer-lock.ts';
@@ -54,6 +56,8 @@ export interface CoreOptions {
   readonly readonlyReason: string | null;
   /** The default for connections that have not set `PRAGMA foreign_keys`. */
   readonly enforcesForeignKeys: boolean;
+  /** The cluster's level. The highest if absent. */
+  readonly level?: number;
   /** True if another compute node writes to the volume. False if absent. */
   readonly isWrittenElsewhere?: boolean;
   /** The shared page cache. Absent if this is the volume's only thread. */
@@ -91,6 +95,7 @@ export class EngineCore {
   readonly #batchEnvironment: BatchEnvironment;
   readonly #connectionEnvironment: ConnectionEnvironment;
   #enforcesForeignKeys: boolean;
+  #level: number;
   #obstacle: WriteObstacle | null = null;
   #mtrBytes = 0;
   #statements = 0;
@@ -108,6 +113,7 @@ export class EngineCore {
     this.#host = host;
     this.#options = options;
     this.#enforcesForeignKeys = options.enforcesForeignKeys;
+    this.#level = options.level ?? HIGHEST_LEVEL;
     this.#volume = new VolumeState(host, {
       headLsn: options.headLsn,
       pageCacheBytes: limits.pageCacheBytes,
@@ -155,6 +161,7 @@ export class EngineCore {
   #newPool(lib: SqliteLibrary): HandlePool {
     const options = this.#options;
     const { limits } = options;
+    enableVectors(lib, this.#level);
     const vfs = installVfs(lib, (error) => this.#fail(error));
     return new HandlePool({
       lib,
@@ -279,6 +286,10 @@ export class EngineCore {
         return;
       case 'settings':
         this.#enforcesForeignKeys = message.enforcesForeignKeys;
+        return;
+      case 'level':
+        this.#level = message.level;
+        enableVectors(this.#lib, message.level);
         return;
       case 'obstacle':
         this.#obstacle = message.obstacle;

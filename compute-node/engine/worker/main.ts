@@ -148,6 +148,7 @@ function runEngine(
     readonlyReason: setup.readonlyReason,
     isWrittenElsewhere: setup.isWrittenElsewhere,
     enforcesForeignKeys: setup.enforcesForeignKeys,
+    level: setup.level,
     pages: new SharedPages(setup.pages),
     role: setup.role,
     ...(setup.role === 'writer' ? { longReads: new LongReads() } : {}),

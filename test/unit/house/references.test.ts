@@ -1,16 +1,20 @@
 /** Files and pages that comments and docs name are there: a reader who follows a name arrives. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 
 const root = resolve(import.meta.dirname, '../../..');
 const places = ['docs', 'src', 'storage-node', 'compute-node', 'client', 'cli', 'bench', 'test'];
 
-const files = places.flatMap((place) =>
-  readdirSync(join(root, place), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile())
-    .map((entry) => relative(root, join(entry.parentPath, entry.name))),
-);
+function filesIn(folder: string): string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true })
+    .filter(({ name }) => name !== 'node_modules')
+    .flatMap((entry) =>
+      entry.isDirectory() ? filesIn(join(folder, entry.name)) : [join(folder, entry.name)],
+    );
+}
+
+const files = places.flatMap(filesIn);
 const pages = [...files.filter((file) => file.endsWith('.md')), 'README.md', 'CHANGELOG.md'];
 const read = (file: string): string => readFileSync(join(root, file), 'utf8');
 

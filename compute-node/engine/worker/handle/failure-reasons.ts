@@ -8,6 +8,7 @@ import type { SqlFailure, SqlRole } from '../../api.ts';
 import { type Denial, roleFailure } from './policy.ts';
 import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { missingVectorsAdvice } from '../vectors/extension.ts';
 
 const CODE_READONLY = 8;
 const CODE_INTERRUPT = 9;
@@ -65,7 +66,9 @@ export class FailureReasons {
     if (base === CODE_READONLY && this.#role === 'read') return roleFailure('write', this.#role);
     const offset = c.sqlite3_error_offset(database);
     const message = this.#lib.string(c.sqlite3_errmsg(database)) ?? code;
+    const advice = missingVectorsAdvice(this.#lib, message);
     return failure(code, message, {
+      ...(advice === null ? {} : { nextStep: advice }),
       ...extendedCode,
       ...(offset >= 0 ? { offset } : {}),
       ...(SCHEMA_BY_HAND.test(message) ? { nextStep: INSTEAD_OF_BY_HAND } : {}),

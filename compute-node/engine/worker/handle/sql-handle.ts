@@ -37,10 +37,12 @@ import {
 } from '../sqlite/pragmas.ts';
 import { PreparedStatements } from './prepared-statements.ts';
 import { CachedSchema, type SchemaHistory, type SchemaVersion } from './schema-versions.ts';
-import { CODE_NO_MEMORY, failure } from '../sqlite/sql-errors.ts';
+import { CODE_NO_MEMORY, failure, noMemory } from '../sqlite/sql-errors.ts';
 import { kindOf, type StatementKind } from '../../sql/text.ts';
 import type { Pointer } from '../sqlite/sqlite-library.ts';
 import { PreparedStatement } from '../sqlite/statement.ts';
+import { mayCreateVectorIndex } from '../vectors/index-definition.ts';
+import { completeVectorIndex } from '../vectors/index-schema.ts';
 import type { VfsClient } from '../vfs/vfs.ts';
 import { LOCK, VolumeFile, type VolumeFileOwner, type VolumeView } from '../vfs/volume-file.ts';
 
@@ -106,7 +108,10 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
   #dumpedEntry: PreparedStatement | null = null;
   /** Maps each placeholder statement to its ALTER COLUMN, which SQLite cannot parse. */
   readonly #columnChanges = new WeakMap<PreparedStatement, ColumnChange>();
+  /** The text of each statement that may create a vector index. */
+  readonly #vectorIndexes = new WeakMap<PreparedStatement, string>();
   #db: Pointer = 0;
+  #hasExtension = false;
   #user: HandleUser | null = null;
   #readMode: 'durable' | 'head' = 'durable';
   #seenLsn: Lsn = NO_LSN;
@@ -380,6 +385,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       this.#alterColumn(columnChange);
       return false;
     }
+    if (statement.kind === 'schema' && this.#createVectorIndex(statement)) return false;
     this.#isStepping = true;
     const rc = this.#env.lib.c.sqlite3_step(statement.pointer);
     this.#isStepping = false;
@@ -450,6 +456,18 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
       // In SQLite, a schema change does not affect the change counts.
       changeCounts.set(this.#db, changes);
     }
+  }
+
+  /**
+   * Runs a CREATE INDEX with the options that a vector index needs, or returns false if it needs none. The
+   * column is inspected only now, when no other writer can change it any more.
+   */
+  #createVectorIndex(statement: PreparedStatement): boolean {
+    const sql = this.#vectorIndexes.get(statement);
+    if (sql === undefined) return false;
+    const complete = completeVectorIndex(sql, (query, args) => this.queryRows(query, args));
+    if (complete !== null) this.queryRows(complete);
+    return complete !== null;
   }
 
   #asOurs(work: () => void): void {
@@ -632,6 +650,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     const statement = new PreparedStatement(lib, pointer, kindOf(text));
     statement.isConcurrentBegin = isConcurrentBegin;
     if (isEntry) this.#dumpedEntry = statement;
+    if (statement.kind === 'schema' && mayCreateVectorIndex(text)) this.#vectorIndexes.set(statement, text);
     if (this.#showsStatements) this.#statements.forgetOthers();
     if (this.#isForeignKeysSet) {
       this.#isForeignKeysSet = false;
@@ -681,6 +700,7 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
    * statement's read point (schema-versions.ts).
    */
   #followSchema(): void {
+    if (!this.#hasExtension) this.#addExtension();
     const isReading = this.file.lock !== LOCK.none;
     const isStale = this.#schema.isStale(isReading, () => this.nextReadPoint());
     if (!this.#dumpedTables.takeUpdates() && !isStale) return;
@@ -688,6 +708,14 @@ export class SqlHandle implements VfsClient, VolumeFileOwner {
     // This takes no lock, even in a transaction, so it does not fix the transaction's read point.
     this.#asOurs(() => this.execute('PRAGMA writable_schema=RESET'));
     this.#schema.forgotten(isReading);
+  }
+
+  /** The extension can appear while the handle is open, when the cluster's level rises. */
+  #addExtension(): void {
+    const { lib } = this.#env;
+    if (lib.extension === null) return;
+    if (!lib.extension.addTo(this.#db)) throw noMemory(lib);
+    this.#hasExtension = true;
   }
 
   #error(): SqlFailure {

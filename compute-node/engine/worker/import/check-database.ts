@@ -5,6 +5,7 @@
  */
 import { isTidemarkError } from '../../../../src/base/errors.ts';
 import { PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { HIGHEST_LEVEL } from '../../../../src/level/levels.ts';
 import { SqlFailure, type SqlValue } from '../../api.ts';
 import type { MemoryShare } from '../../wasm/memory-budget.ts';
 import type { Patches } from '../../database-file/patches.ts';
@@ -24,6 +25,8 @@ import { PlainDatabase } from '../sqlite/plain-database.ts';
 import { openRecovered } from './recovered-file.ts';
 import { SqliteLibrary } from '../sqlite/sqlite-library.ts';
 import { takeForUtf8, type Utf16, Utf16Rebuild } from './utf16-database.ts';
+import { rebuildVectorIndexes } from './vector-indexes.ts';
+import { enableVectors } from '../vectors/extension.ts';
 import type { PlainFile } from '../vfs/plain-file.ts';
 import { installVfs, type Vfs, VFS_NAME } from '../vfs/vfs.ts';
 
@@ -54,6 +57,7 @@ export async function checkDatabase(
   share: MemoryShare | null = null,
 ): Promise<CheckResult> {
   const lib = await SqliteLibrary.load(null, share);
+  enableVectors(lib, setup.level ?? HIGHEST_LEVEL);
   const bugs: unknown[] = [];
   const vfs = installVfs(lib, (error) => bugs.push(error));
   try {
@@ -90,7 +94,12 @@ class Check {
       const db = this.#open(rebuilt ?? file);
       try {
         this.#refuseUnread(db);
-        const notes = [...reported, ...this.#leaveOutModules(db), ...reportMissingExtensions(db)];
+        const notes = [
+          ...reported,
+          ...this.#leaveOutModules(db),
+          ...this.#rebuildVectors(db),
+          ...reportMissingExtensions(db),
+        ];
         const unsearched = missingTokenizers(db);
         for (const { table, because } of unsearched)
           notes.push(`table ${table} can be read, but not searched or written to: ${because}`);
@@ -167,6 +176,15 @@ class Check {
         `has '${name}' in its schema, which SQLite ${libVersion} cannot parse: ${why}`,
         'Drop it from a copy, using the program that created the file, and import the copy.',
       );
+    }
+  }
+
+  #rebuildVectors(db: PlainDatabase): readonly string[] {
+    try {
+      return this.#lib.extension === null ? [] : rebuildVectorIndexes(db);
+    } catch (error) {
+      if (!isAboutFile(error)) throw error;
+      throw new Refused('CORRUPT', `has a vector index that cannot be rebuilt: ${error.message}`, RECOVER);
     }
   }
 

@@ -9,6 +9,8 @@ import { SqlFailure } from '../../api.ts';
 import { quoted } from '../../sql/names.ts';
 import type { PlainDatabase } from '../sqlite/plain-database.ts';
 import type { Pointer, SqliteLibrary } from '../sqlite/sqlite-library.ts';
+import { INDEX_FUNCTION } from '../vectors/index-definition.ts';
+import { dropVectorShadowTables } from './vector-indexes.ts';
 
 const ABSENT =
   /^(?:(?:no such|unknown) (function|collation sequence|module)|no such (tokenizer)): (.*?)(?:\(\))?$/;
@@ -16,9 +18,6 @@ const UTF8 = 1;
 const DETERMINISTIC = 0x800;
 const INNOCUOUS = 0x200000;
 
-/** The names of libSQL's vector index function and of its metadata table. */
-const VECTOR_INDEX = 'libsql_vector_idx';
-const VECTOR_INDEXES = 'libsql_vector_meta_shadow';
 /** The FTS3 and FTS4 shadow tables that hold only the index. The text is in `_content`. */
 const FTS4_INDEX_TABLES = ['segments', 'segdir', 'docsize', 'stat'];
 
@@ -107,7 +106,7 @@ export function reportMissingExtensions(db: PlainDatabase): readonly string[] {
     const because = objection(db, `REINDEX main.${quoted(String(name))}`);
     if (because === null) continue;
     db.execute(`DROP INDEX ${quoted(String(name))}`);
-    if (because.includes(VECTOR_INDEX)) dropVectors(db, String(name));
+    if (because.includes(INDEX_FUNCTION)) dropVectorShadowTables(db, String(name));
     notes.push(`index ${name} of table ${table} was skipped: ${because}`);
   }
   const tables = db.query(
@@ -147,15 +146,6 @@ function tableNote(db: PlainDatabase, table: string): string | null {
   return unordered === null
     ? null
     : `some columns of table ${table} cannot be compared or sorted: ${unordered}`;
-}
-
-function dropVectors(db: PlainDatabase, index: string): void {
-  db.execute(`DROP TABLE IF EXISTS ${quoted(`${index}_shadow`)}`);
-  const isKnown = db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [VECTOR_INDEXES]).length > 0;
-  if (!isKnown) return;
-  db.query(`DELETE FROM ${VECTOR_INDEXES} WHERE name = ?1`, [index]);
-  if (db.query(`SELECT 1 FROM ${VECTOR_INDEXES} LIMIT 1`).length === 0)
-    db.execute(`DROP TABLE ${VECTOR_INDEXES}`);
 }
 
 /**

@@ -37,6 +37,10 @@ export class PlainDatabase {
       database.close();
       throw error;
     }
+    if (lib.extension?.addTo(database.pointer) === false) {
+      database.close();
+      throw noMemory(lib);
+    }
     const { capi } = lib.sqlite3;
     // Accept double-quoted strings, which old schemas contain.
     for (const option of [DBCONFIG_DQS_DML, DBCONFIG_DQS_DDL])

@@ -116,6 +116,18 @@ export interface SqliteExports {
     destroy: Pointer,
   ): number;
   sqlite3_result_text(context: Pointer, text: Pointer, length: number, dtor: Pointer): void;
+  sqlite3_result_blob(context: Pointer, blob: Pointer, length: number, dtor: Pointer): void;
+  sqlite3_result_double(context: Pointer, value: number): void;
+  sqlite3_result_int64(context: Pointer, value: bigint): void;
+  sqlite3_result_error(context: Pointer, message: Pointer, length: number): void;
+  sqlite3_result_error_code(context: Pointer, code: number): void;
+  sqlite3_result_error_nomem(context: Pointer): void;
+  sqlite3_user_data(context: Pointer): Pointer;
+  sqlite3_set_auxdata(context: Pointer, argument: number, data: Pointer, dtor: Pointer): void;
+  sqlite3_column_value(stmt: Pointer, index: number): Pointer;
+  sqlite3_create_module(db: Pointer, name: Pointer, module: Pointer, data: Pointer): number;
+  sqlite3_declare_vtab(db: Pointer, sql: Pointer): number;
+  sqlite3__wasm_vtab_config(db: Pointer, option: number, value: number): number;
   sqlite3_create_collation_v2(
     db: Pointer,
     name: Pointer,
@@ -124,6 +136,12 @@ export interface SqliteExports {
     compare: Pointer,
     destroy: Pointer,
   ): number;
+}
+
+/** SQL functions and virtual tables that are not part of SQLite. */
+export interface Extension {
+  /** Registers them with a connection. Returns false if memory has run out. */
+  addTo(db: Pointer): boolean;
 }
 
 /** The size of a scratch buffer that holds small strings and values, to avoid allocations. */
@@ -147,8 +165,11 @@ export class SqliteLibrary {
   readonly scratch: Pointer;
   /** Space for the output parameters of C calls. */
   readonly out: Pointer;
+  /** The destructor for memory from `allocate` that SQLite takes over. */
+  readonly freeFunction: Pointer;
+  /** What every connection of this instance must register. It is set at most once. */
+  extension: Extension | null = null;
   readonly #memory: { readonly buffer: ArrayBuffer };
-  readonly #freeFunction: Pointer;
   readonly #codeNames = new Map<number, string>();
   #heap: Buffer;
   #view: DataView;
@@ -165,7 +186,7 @@ export class SqliteLibrary {
     this.#view = new DataView(this.#memory.buffer);
     this.scratch = this.allocate(SCRATCH_BYTES);
     this.out = this.allocate(16);
-    this.#freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
+    this.freeFunction = sqlite3.capi.SQLITE_WASM_DEALLOC as unknown as Pointer;
   }
 
   /** Creates a SQLite instance. `module` is an already compiled module, or null to compile one. */
@@ -274,13 +295,13 @@ export class SqliteLibrary {
       return this.c.sqlite3_bind_text(stmt, index, this.scratch, length, TRANSIENT);
     }
     const length = Buffer.byteLength(text);
-    return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text), length, this.#freeFunction);
+    return this.c.sqlite3_bind_text(stmt, index, this.ownedString(text), length, this.freeFunction);
   }
 
   bindTextBytes(stmt: Pointer, index: number, bytes: Uint8Array): number {
     const at = this.allocate(bytes.length);
     this.heap.set(bytes, at);
-    return this.c.sqlite3_bind_text(stmt, index, at, bytes.length, this.#freeFunction);
+    return this.c.sqlite3_bind_text(stmt, index, at, bytes.length, this.freeFunction);
   }
 
   bindBlob(stmt: Pointer, index: number, blob: Uint8Array): number {
@@ -291,7 +312,7 @@ export class SqliteLibrary {
     }
     const at = this.allocate(blob.length);
     this.heap.set(blob, at);
-    return this.c.sqlite3_bind_blob(stmt, index, at, blob.length, this.#freeFunction);
+    return this.c.sqlite3_bind_blob(stmt, index, at, blob.length, this.freeFunction);
   }
 
   /**

@@ -201,16 +201,6 @@ describe('a database that needs what is not here', () => {
     expect(readDatabase(again, 'SELECT a FROM indexed INDEXED BY fine ORDER BY a')).toEqual([[1], [2]]);
   });
 
-  it('loses libSQL’s vector indexes, with the tables behind them', async () => {
-    const path = writeDatabase(
-      at('songs'),
-      "CREATE TABLE song (name, sound F32_BLOB(2)); INSERT INTO song VALUES ('a', vector32('[1,2]')); CREATE INDEX near ON song(libsql_vector_idx(sound))",
-    );
-    const { file, notes } = await taken(path);
-    expect(notes).toEqual(['index near of table song was skipped: unknown function: libsql_vector_idx']);
-    expect(readDatabase(file, 'SELECT name FROM sqlite_schema')).toEqual([['song']]);
-  });
-
   it('is refused for a virtual table that nobody could use or drop; without it, its text stays', async () => {
     const path = writeDatabase(
       at('phone'),

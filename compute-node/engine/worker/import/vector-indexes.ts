@@ -1,0 +1,72 @@
+/**
+ * Converts libSQL's vector indexes. libSQL keeps a graph in shadow tables and leaves the index's own b-tree
+ * empty, so a search here would find nothing in it.
+ */
+import { MIB, PAGE_SIZE_BYTES } from '../../../../src/base/limits.ts';
+import { SqlFailure } from '../../api.ts';
+import { quoted } from '../../sql/names.ts';
+import type { PlainDatabase } from '../sqlite/plain-database.ts';
+import { mayCreateVectorIndex, parseVectorIndex } from '../vectors/index-definition.ts';
+import { completeVectorIndex } from '../vectors/index-schema.ts';
+
+const METADATA_TABLE = 'libsql_vector_meta_shadow';
+/** The new indexes stay in memory until the import ends, within the limit of patched-file.ts. */
+const MAX_REBUILT_BYTES = 384 * MIB;
+/** What an index entry takes besides a byte per dimension, at most. */
+const ENTRY_OVERHEAD_BYTES = 32;
+
+/** Rebuilds the indexes that libSQL wrote, and returns notes on those that had to be skipped. */
+export function rebuildVectorIndexes(db: PlainDatabase): readonly string[] {
+  const notes: string[] = [];
+  let spareBytes = MAX_REBUILT_BYTES;
+  const indexes = db.query(
+    "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type = 'index' AND sql NOT NULL ORDER BY rowid",
+  );
+  for (const [name, table, sql] of indexes.map((row) => row.map(String) as [string, string, string])) {
+    if (!isFromLibsql(sql)) continue;
+    db.execute(`DROP INDEX ${quoted(name)}`);
+    dropVectorShadowTables(db, name);
+    const skip = (why: string): number => notes.push(`index ${name} of table ${table} was skipped: ${why}`);
+    try {
+      // libSQL accepts UNIQUE here, but does not enforce it.
+      const plain = sql.replace(/^CREATE UNIQUE/, 'CREATE');
+      const complete = completeVectorIndex(plain, (query, args) => db.query(query, args)) ?? plain;
+      const bytes = estimatedBytes(db, table, parseVectorIndex(complete)?.shape?.dimensions ?? 0);
+      if (bytes > spareBytes) {
+        skip(`it is too large to rebuild during an import; afterwards, run ${plain}`);
+        continue;
+      }
+      db.query(complete);
+      spareBytes -= bytes;
+    } catch (error) {
+      if (!(error instanceof SqlFailure) || error.error.code !== 'SQLITE_ERROR') throw error;
+      skip(error.message);
+    }
+  }
+  return notes;
+}
+
+export function dropVectorShadowTables(db: PlainDatabase, index: string): void {
+  db.execute(`DROP TABLE IF EXISTS ${quoted(`${index}_shadow`)}`);
+  if (db.query('SELECT 1 FROM sqlite_schema WHERE name = ?1', [METADATA_TABLE]).length === 0) return;
+  db.query(`DELETE FROM ${METADATA_TABLE} WHERE name = ?1`, [index]);
+  if (db.query(`SELECT 1 FROM ${METADATA_TABLE} LIMIT 1`).length === 0)
+    db.execute(`DROP TABLE ${METADATA_TABLE}`);
+}
+
+function isFromLibsql(sql: string): boolean {
+  try {
+    return mayCreateVectorIndex(sql) && parseVectorIndex(sql)?.shape === null;
+  } catch (error) {
+    // Tidemark would not have created an index that it cannot parse.
+    if (error instanceof SqlFailure) return true;
+    throw error;
+  }
+}
+
+function estimatedBytes(db: PlainDatabase, table: string, dimensions: number): number {
+  const rows = Number(db.query(`SELECT count(*) FROM ${quoted(table)}`)[0]?.[0]);
+  const entryBytes = dimensions + ENTRY_OVERHEAD_BYTES;
+  // An entry of about a quarter of a page or more also takes overflow pages.
+  return rows * (entryBytes < PAGE_SIZE_BYTES / 4 ? entryBytes : entryBytes + PAGE_SIZE_BYTES);
+}

@@ -1,0 +1,75 @@
+/** Vectors in the built SQL threads: the compiled kernel, reader threads, a rising level, and dumps. */
+import { afterEach, expect, it } from 'vitest';
+import { writeDump } from '../../../compute-node/dump/dump.ts';
+import { type DumpSource, query } from '../../../compute-node/dump/sql-client.ts';
+import type { Engine } from '../../../compute-node/engine/api.ts';
+import { startEngineWorker } from '../../../compute-node/engine/engine-workers.ts';
+import { type OpenEngineOptions, openEngine } from '../../../compute-node/engine/engine.ts';
+import { LEVELS } from '../../../src/level/levels.ts';
+import { ProcessLevel } from '../../../src/level/process-level.ts';
+import { stepOf, testLimits } from '../../support/core-harness.ts';
+import { engineWorkerUrl } from '../../support/engine-worker.ts';
+import { MemoryVolume } from '../../support/memory-volume.ts';
+
+/** A value that takes long enough to move its statement to a reader thread. */
+const SLOW_TWO =
+  '(WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 300000) SELECT min(i) + 1 FROM n)';
+const ROWS = "INSERT INTO t VALUES (1, vector16('[1,0]')), (2, vector16('[1,1]')), (3, vector16('[0,1]'))";
+const search = (k: string): string => `SELECT id FROM vector_top_k('near', vector16('[0,1]'), ${k})`;
+
+const opened: Engine[] = [];
+afterEach(() => Promise.all(opened.splice(0).map((engine) => engine.close())));
+
+async function open(options: Partial<OpenEngineOptions> = {}) {
+  const engine = await openEngine({
+    volume: new MemoryVolume(),
+    workerUrl: engineWorkerUrl,
+    limits: testLimits,
+    ...options,
+  });
+  opened.push(engine);
+  const connection = await engine.connect({ readonly: false });
+  const source: DumpSource = {
+    run: async (statements, onEvent) => {
+      const steps = statements.map(({ sql, args = [] }) => stepOf([sql, ...args]));
+      await connection.run(steps, { consistency: 'strong', onEvent });
+    },
+  };
+  return { source, values: async (sql: string) => (await query(source, sql)).flat() };
+}
+
+it('reaches the writer thread and a running reader thread when the level rises', async () => {
+  const level = new ProcessLevel({ who: 'compute node', inForce: LEVELS.vectors - 1 });
+  let readers = 0;
+  const { values } = await open({
+    level,
+    takeReader: () => {
+      readers += 1;
+      return startEngineWorker(engineWorkerUrl);
+    },
+  });
+  await values('CREATE TABLE t (id INTEGER PRIMARY KEY, v F16_BLOB(2))');
+  expect(await values(`SELECT ${SLOW_TWO}`)).toEqual([2n]);
+  expect(readers).toBeGreaterThan(0);
+  await expect(values(ROWS)).rejects.toThrow('no such function: vector16');
+  level.rise(LEVELS.vectors, () => {});
+  await values(ROWS);
+  await values('CREATE INDEX near ON t (libsql_vector_idx(v))');
+  expect(await values(search(SLOW_TWO))).toEqual([3n, 2n]);
+});
+
+it('loads its own dump, with the same schema', async () => {
+  const [from, to] = await Promise.all([open(), open()]);
+  await from.values('CREATE TABLE t (id INTEGER PRIMARY KEY, v F16_BLOB(2))');
+  await from.values(ROWS);
+  await from.values("CREATE INDEX near ON t (libsql_vector_idx(v, 'metric=l2')) WHERE id <> 2");
+  let dump = '';
+  const write = (text: string): void => {
+    dump += text;
+  };
+  await writeDump(from.source, write, { pattern: null, keepsRowids: false });
+  for (const statement of dump.trim().split('\n')) await to.values(statement);
+  expect(await to.values(search(SLOW_TWO))).toEqual([3n, 1n]);
+  const schema = 'SELECT sql FROM sqlite_schema';
+  expect(await to.values(schema)).toEqual(await from.values(schema));
+});
