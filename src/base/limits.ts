@@ -10,9 +10,7 @@ export const GIB = 1024 * MIB;
 /** Formats a limit for messages: `32 MiB`, `64 KiB`, `1000 bytes`. */
 export function sizeText(bytes: number): string {
   if (bytes >= MIB && bytes % MIB === 0) return `${bytes / MIB} MiB`;
-  return bytes >= KIB && bytes % KIB === 0
-    ? `${bytes / KIB} KiB`
-    : `a register value of ${bytes} bytes exceeds the limit`;
+  return bytes >= KIB && bytes % KIB === 0 ? `${bytes / KIB} KiB` : `${bytes} bytes`;
 }
 
 /** The page size of both the storage layer and SQLite's pager. It is fixed for format version 1. */
