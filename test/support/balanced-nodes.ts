@@ -1,4 +1,4 @@
-/** Compute nodes as processes, behind a load balancer that sends each request to another one. */
+/** Compute node processes behind a round-robin load balancer. */
 import { type Client, createClient } from '@libsql/client';
 import { type Balancer, startBalancer } from './balancer.ts';
 import { RealCluster } from './real-cluster.ts';
@@ -6,14 +6,14 @@ import { RealCluster } from './real-cluster.ts';
 export interface BalancedNodes {
   readonly cluster: RealCluster;
   readonly balancer: Balancer;
-  /** Through the balancer. */
+  /** A client that connects through the balancer. */
   readonly client: Client;
   close(): Promise<void>;
 }
 
-/** `script` is run at the first of them, which holds the volume from then on. */
+/** Runs `script` on the first node, which becomes the volume's primary. */
 export async function startBalancedNodes(names: readonly string[], script: string): Promise<BalancedNodes> {
-  // A busy machine takes long for what takes a moment.
+  // Use a long timeout, because short operations can be slow on a busy machine.
   const cluster = await RealCluster.start({ environment: { TIDEMARK_BUSY_TIMEOUT_MS: '60000' } });
   for (const name of names.slice(1)) await cluster.startCompute(name);
   const balancer = await startBalancer(names.map((name) => cluster.url(name)));

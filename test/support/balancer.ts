@@ -1,18 +1,18 @@
 /**
- * A load balancer that knows nothing: it sends each request to the next server, whatever connection it came
- * on.
+ * A round-robin load balancer without affinity: each request goes to the next server, whatever its
+ * connection.
  */
 import { createServer, type IncomingMessage, request } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 
 export interface Balancer {
   readonly url: string;
-  /** Requests and WebSockets, by server. */
+  /** The number of requests and WebSockets that each server got. */
   readonly counts: readonly number[];
   close(): Promise<void>;
 }
 
-/** Longer than a client rests between two requests, however busy the machine is. */
+/** Longer than a client pauses between two requests, even on a busy machine. */
 const KEEP_ALIVE_MS = 120_000;
 
 export async function startBalancer(servers: readonly string[]): Promise<Balancer> {

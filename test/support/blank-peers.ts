@@ -1,6 +1,6 @@
 /**
- * The other five of a cluster, for tests of one real storage node: servers that remember nothing of it and
- * can do nothing else. Without them it would wait for ever for what it may have forgotten.
+ * Stubs of the other five nodes, for tests of one real storage node. They report that they remember nothing
+ * about it, and refuse everything else. Without them the node would wait forever for its peers' memory.
  */
 import { StorageNodeServer } from '../../src/adapters/grpc/server.ts';
 import { ProcessLevel } from '../../src/level/process-level.ts';
@@ -16,7 +16,7 @@ const REMEMBERS_NOTHING = {
 } as const;
 
 export interface BlankPeers {
-  /** All nodes, with the addresses of those that are here. */
+  /** All nodes, with the stubs' addresses filled in. */
   readonly nodes: readonly ClusterNode[];
   close(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** Certificates in files, for tests. */
+/** Creates certificate files for tests. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { KeyPair } from '../../src/adapters/tls/certificates.ts';
@@ -15,7 +15,7 @@ export function signedBy(ca: KeyPair, name = 'node', expiryMs = TOMORROW_MS): Ke
   return issueCertificate(ca, name, ['127.0.0.1', 'db.example.com'], expiryMs);
 }
 
-/** Replaces what is there. */
+/** Overwrites existing files. */
 export function writeTlsFiles(directory: string, own: KeyPair, trusted: readonly KeyPair[]): TlsOptions {
   mkdirSync(directory, { recursive: true });
   const write = (name: string, pem: string): string => {

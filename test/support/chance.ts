@@ -1,4 +1,4 @@
-/** Numbers in [0, 1) from a seed: xorshift32, warmed up. */
+/** Returns a seeded generator of numbers in [0, 1): xorshift32 after a warm-up. */
 export function chanceFrom(seed: number): () => number {
   let state = (seed * 7919 + 1) >>> 0 || 1;
   const next = () => {

@@ -1,4 +1,4 @@
-/** Copies of today's build with one thing changed, for what cannot be told to the product itself. */
+/** Copies the current build with one edit, for behaviour that the product has no setting for. */
 import { cp, readFile, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { HIGHEST_LEVEL } from '../../src/level/levels.ts';
@@ -7,13 +7,13 @@ import { MAIN } from './real-cluster.ts';
 export const NEXT_LEVEL = HIGHEST_LEVEL + 1;
 
 interface Change {
-  /** From `dist` on. */
+  /** The path relative to `dist`. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
 }
 
-/** The release after this one, as far as levels go: it knows one more. */
+/** Simulates the next release, which supports one more level. */
 export const NEXT_RELEASE: Change = {
   file: 'src/level/levels.js',
   find: 'export const LEVELS = {',
@@ -25,7 +25,7 @@ export function clockAhead(days: number): Change {
   return { file: 'src/adapters/clock.js', find, replace: `(${find} + ${days * 86_400_000})` };
 }
 
-/** Into `folder`, which is there and empty. Gives the path of its `dist`. */
+/** Builds into `folder`, which must exist and be empty. Returns the path of its `dist`. */
 export async function buildChanged(folder: string, { file, find, replace }: Change): Promise<string> {
   const root = dirname(dirname(dirname(MAIN)));
   const dist = join(folder, 'dist');

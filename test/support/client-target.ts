@@ -1,7 +1,7 @@
 /**
- * What outside clients are tried against: a real cluster, or, with TIDEMARK_CLIENTS_OVER=memory, the protocol
- * server over an in-memory engine, which shows in a second whether the protocol or the cluster is to blame.
- * And the in-process client over the same.
+ * The server that third-party clients and the in-process client are tested against. It is a real cluster, or
+ * with TIDEMARK_CLIENTS_OVER=memory the protocol server over an in-memory engine. The second shows within a
+ * second whether a failure comes from the protocol or from the cluster.
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,15 +18,12 @@ import { RealCluster, STORAGE_NODES } from './real-cluster.ts';
 export interface ClientTarget {
   readonly httpUrl: string;
   readonly wsUrl: string;
-  /**
-   * A compute node in this process beside the one behind the URLs, with an empty volume `main` of its own.
-   * Closed by whoever asked.
-   */
+  /** Opens a second compute node in this process, with its own empty volume. The caller must close it. */
   inProcess(): Promise<Client>;
   close(): Promise<void>;
 }
 
-/** Volumes `main` and `dev` exist and are empty. */
+/** Starts a target on which the volumes `main` and `dev` exist and are empty. */
 export async function startClientTarget(): Promise<ClientTarget> {
   if (process.env.TIDEMARK_CLIENTS_OVER === 'memory') {
     const server = await startTestServer({ volumes: ['main', 'dev'] });
@@ -44,7 +41,7 @@ export async function startClientTarget(): Promise<ClientTarget> {
     wsUrl: cluster.url().replace('http', 'ws'),
     inProcess: async () => {
       const { open } = await builtPackage();
-      // The URLs' compute node holds `main` and `dev`.
+      // Use another volume, because the compute node behind the URLs is the primary of `main` and `dev`.
       return open({
         nodes: STORAGE_NODES.map((node) => cluster.listEntry(node)).join(','),
         volume: 'mine',
@@ -57,12 +54,12 @@ export async function startClientTarget(): Promise<ClientTarget> {
 
 const DIST = fileURLToPath(new URL('../../dist', import.meta.url));
 
-/** As users import it: `npm run build` puts it there (npm test does so first). */
+/** Imports the built package, as users do. `npm run build` creates it, and `npm test` builds first. */
 export function builtPackage(dist = DIST): Promise<typeof import('../../client/open.ts')> {
   return import(join(dist, 'client/open.js'));
 }
 
-/** Over engines in memory; volumes appear when they are made. */
+/** Creates a client over in-memory engines, one for each volume that is created. */
 export async function clientOverMemory(): Promise<Client> {
   const engines = new Map([['mine', new MemoryEngine()]]);
   const node = (): ClientNode => ({

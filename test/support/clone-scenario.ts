@@ -1,8 +1,8 @@
 /**
- * Random lives of a volume with clones, and clones of those, on one small cluster: writes, coalescing,
- * thinning, collection, take-overs, backtracks (of a clone also to its branch point), crashes of single nodes
- * and, where wanted, damaged tables; besides, reads, rounds and writes that run into each other. Every answer
- * to a read must equal plain replay, byte for byte.
+ * A random scenario for a volume with clones, and clones of clones, on a small cluster. It has writes,
+ * coalescing, thinning, GC, takeovers, backtracks (also to a clone's branch point), crashes of single nodes
+ * and optionally damaged tables. Reads, rounds and writes also overlap. Every read must equal a plain replay
+ * byte for byte.
  */
 import { strict as assert } from 'node:assert';
 import type { Lsn, NodeId, RunId } from '../../src/log/lsn.ts';
@@ -23,10 +23,11 @@ const MAX_VOLUMES = 5;
 const WRITE_QUORUM = 4;
 const MAX_WRITE_TRIES = 50;
 const MAX_INSTALL_TRIES = 30;
-/** Long enough for every peer to have been asked, in turn, after any pause. */
+/** Long enough for a node to query every peer in turn, after any backoff. */
 const SETTLE_MS = 12_000;
 /**
- * Long chains, which rounds put together a few at a time, and room in memory for pages of several volumes.
+ * These limits give long chains that rounds coalesce a few at a time, and a cache with pages of several
+ * volumes.
  */
 const CLONE_LIMITS: Partial<CoreLimits> = {
   ...LIMITS,
@@ -45,14 +46,14 @@ export class CloneScenario {
   readonly chance: () => number;
   readonly cluster: StorageCluster;
   reads = 0;
-  /** Times that a table was damaged. */
+  /** The number of times that a table was damaged. */
   damages = 0;
   readonly refusals = new Map<string, number>();
-  /** The first volume, then its clones and theirs, in the order they were made. */
+  /** The first volume and its descendants, in the order of their creation. */
   private readonly family: Member[] = [];
   private unanswered = 0;
   private readonly damagesTables: boolean;
-  /** Where stores were found damaged at a start: told again at each until all is made good. */
+  /** The damaged key ranges of each node. Every start reports them until the node is repaired. */
   private readonly damaged = new Map<NodeId, readonly KeyRange[]>();
 
   constructor(seed: number, { damagesTables = false } = {}) {
@@ -88,14 +89,11 @@ export class CloneScenario {
     for (const node of this.damaged.keys()) if (this.cluster.core(node)?.isIntact) this.damaged.delete(node);
   }
 
-  /**
-   * Every node answers for the head of every volume in the end, and again from what the first read left in
-   * memory.
-   */
+  /** Checks that every node finally serves the head of every volume twice, the second time from its cache. */
   settle(): void {
     this.cluster.advance(SETTLE_MS);
     for (const member of this.family) {
-      // A heartbeat's news: who lacks the end does not know it otherwise.
+      // Report VDL as a heartbeat would. A node that lacks the last records cannot know it otherwise.
       member.vdl = member.volume.lastLsn;
       this.sendAll(member, []);
     }
@@ -122,7 +120,7 @@ export class CloneScenario {
     return this.cluster.nodeIds[this.pick(this.cluster.nodeIds.length)] as NodeId;
   }
 
-  /** The newest clone more often than the others. */
+  /** Picks a volume, favouring the newest clone. */
   private anyMember(): Member {
     const index = this.chance() < 0.5 ? this.family.length - 1 : this.pick(this.family.length);
     return this.family[index] as Member;
@@ -138,7 +136,7 @@ export class CloneScenario {
     this.install(member);
   }
 
-  /** On all nodes, also those that are still asking their peers after a restart. */
+  /** Installs on all nodes, and retries those that are still querying their peers after a restart. */
   private install({ volume, retention }: Member): void {
     for (const node of this.cluster.nodeIds) {
       let isInstalled = false;
@@ -153,7 +151,7 @@ export class CloneScenario {
     }
   }
 
-  /** A clone of any volume at any point that is kept; a pin keeps it from then on. */
+  /** Clones any volume at any retained point, and pins that point. */
   private clone(): void {
     if (this.family.length >= MAX_VOLUMES) return;
     const parent = this.anyMember();
@@ -167,7 +165,7 @@ export class CloneScenario {
     this.add(new TestVolume(name, { pgPages: PAGES, cloneOf }));
   }
 
-  /** Half of the time all of one page, for long chains. */
+  /** Half of the time all records change one page, which makes long chains. */
   private makeRecords(volume: TestVolume): readonly TestRecord[] {
     const onlyPage = this.chance() < 0.5 ? 1 + this.pick(PAGES) : null;
     return Array.from({ length: 1 + this.pick(9) }, () =>
@@ -189,7 +187,7 @@ export class CloneScenario {
     const records = this.makeRecords(member.volume);
     let held = 0;
     for (let tries = 0; held < WRITE_QUORUM && tries < MAX_WRITE_TRIES; tries += 1) {
-      // Some may be asking their peers after a restart: the writer sends again.
+      // Some nodes may be querying their peers after a restart, so the writer retries.
       if (tries > 0) this.cluster.advance(200);
       held = 0;
       this.sendAll(member, records, () => {
@@ -201,7 +199,7 @@ export class CloneScenario {
     if (this.chance() < 0.8) member.vdl = member.volume.lastLsn;
   }
 
-  /** Writes, ticks and reads of one node, each begun while those before it are under way. */
+  /** Interleaves writes, ticks and reads on one node, each starting while earlier ones are in flight. */
   private mingle(): void {
     const node = this.anyNode();
     for (let i = 0; i < 12; i += 1) {
@@ -222,7 +220,7 @@ export class CloneScenario {
     restartNode(this.cluster, node, this.chance, this.damaged.get(node));
   }
 
-  /** Of one node at a time: the others have what it lost. */
+  /** Damages only one node at a time, so that the others have what it lost. */
   private damage(): void {
     const node = this.anyNode();
     if (this.damaged.size > 0 && !this.damaged.has(node)) return;
@@ -236,8 +234,8 @@ export class CloneScenario {
   }
 
   /**
-   * Often the new writer goes back to an older point of any run, or to before the first record: a clone is
-   * then as it was made.
+   * The new writer often backtracks to an older point of any run, or to before the first record, which
+   * returns a clone to its initial state.
    */
   private takeOver(): void {
     const member = this.anyMember();
@@ -266,7 +264,7 @@ export class CloneScenario {
     this.cluster.advance(300);
   }
 
-  /** Of some pages, at the head or any other point; the answer is checked when it comes. */
+  /** Reads some pages at the head or another point, and checks the response when it arrives. */
   private read(member: Member, node: NodeId, headShare: number): void {
     const point = this.chance() < headShare ? headOf(member) : this.point(member);
     const pages = ALL_PAGES.filter(() => this.chance() < 0.7);

@@ -1,6 +1,5 @@
 /**
- * A segment with some history on six nodes whose rounds ended elsewhere, what a copy of it brings, and what
- * it should bring.
+ * A segment with some history on six nodes, with helpers that copy it and compute what a copy should contain.
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { Lsn, NodeId, PgIndex } from '../../src/log/lsn.ts';
@@ -27,7 +26,7 @@ export function copiedSegment() {
   };
   for (let i = 0; i < 20; i += 1) {
     append(1 + (i % 7));
-    // Rounds of different sizes: bundles begin and end elsewhere on each node.
+    // Rounds of different sizes give bundles different boundaries.
     if (i % 3 === 0) cluster.advance(100);
   }
   cluster.advance(500);
@@ -45,7 +44,7 @@ export function copiedSegment() {
       cursor,
       maxBytes,
     });
-  /** page → the LSNs of its delta and image records, and commits, in the order they came. */
+  /** Maps each page to the LSNs of its delta records, image records or commits, in the order received. */
   const recordsIn = (entries: readonly PageEntry[]) => {
     const found = new Map<number, number[]>();
     for (const { page, lsn, image, value } of entries) {
@@ -57,7 +56,7 @@ export function copiedSegment() {
         list.push(...values.decodeBundle(keys.bundle(page, lsn), value).records.map((record) => record.lsn));
       else if (values.decodeImage(keys.image(page, lsn), value).isRecord) list.push(lsn);
     }
-    // Images made here are no records.
+    // Images that the node made itself are not records.
     return new Map([...found].filter(([, list]) => list.length > 0));
   };
   const expected = (throughLsn: number, cursor: PageCursor | null = null) => {

@@ -1,6 +1,6 @@
 /**
- * The SQL engine's core in this thread, over a MemoryVolume: no worker, no timers, a clock the test moves.
- * Page misses are answered on the spot; outputs are collected per program.
+ * The SQL engine's core on the current thread, over a MemoryVolume. It has no worker and no timers, and the
+ * test moves its clock. Page misses are served immediately, and output is collected per batch.
  */
 import type {
   EngineLimits,
@@ -49,7 +49,7 @@ export interface ProgramOutput {
   readonly events: BatchEvent[];
   lsn: number;
   needsConfirmation: boolean[];
-  /** Posted and not given out. */
+  /** The bytes that were posted and not yet sent. */
   bytes: number;
   done: BatchDone | null;
 }
@@ -69,18 +69,18 @@ export class CoreHarness {
   readonly outputs = new Map<number, ProgramOutput>();
   readonly interrupted = new Map<number, number>();
   nowMs = 0;
-  /** Added to the clock at each look: time passes while SQLite works. */
+  /** Added to the clock at each reading, so that time passes while SQLite works. */
   tickMs = 0;
   writable = true;
   newsWanted = false;
   pageError: { readonly code: 'NO_QUORUM' | 'GONE'; readonly message: string } | null = null;
-  /** How long storage takes for an answer. */
+  /** How long storage takes to respond. */
   pageMs = 0;
-  /** Before every answer to a page request. */
+  /** Called before every response to a page request. */
   onFetch: () => void = () => {};
-  /** Others' messages, in the middle of a long statement. */
+  /** Called when the core takes other messages in the middle of a long statement. */
   onTakeMessages: () => void = () => {};
-  /** Runs reads for the core; says what became of them. */
+  /** Runs a read that the core offloaded, and returns its outcome. */
   onOffload: (read: OffloadedRead) => ReadOutcome = () => 'refused';
   readonly pages: SharedPages;
   readonly #offloaded: OffloadedRead[] = [];
@@ -137,7 +137,7 @@ export class CoreHarness {
     options: {
       readonly limits?: Partial<EngineLimits>;
       readonly volume?: MemoryVolume;
-      /** Absent: there is no other thread for them. */
+      /** If absent, there is no reader thread for long reads. */
       readonly longReads?: LongReads;
       readonly level?: number;
     } = {},
@@ -168,7 +168,7 @@ export class CoreHarness {
     return this.#lastConnection;
   }
 
-  /** Queues a program without giving it a turn. */
+  /** Queues a batch without running it. */
   start(connection: number, source: BatchSource): number {
     this.#lastRun += 1;
     this.outputs.set(this.#lastRun, { events: [], lsn: 0, needsConfirmation: [], bytes: 0, done: null });
@@ -186,7 +186,7 @@ export class CoreHarness {
     assert(failed === undefined, `the core failed: ${failed?.kind === 'failed' ? failed.stack : ''}`);
   }
 
-  /** What the core has given away so far, to its end. */
+  /** Runs the reads that the core has offloaded so far to completion. */
   runOffloaded(): void {
     for (const read of this.#offloaded.splice(0)) {
       const { connection, run } = read;
@@ -205,7 +205,7 @@ export class CoreHarness {
     return this.output(run).done !== null;
   }
 
-  /** Runs statements as one program to its end; the clock is moved when it waits. */
+  /** Runs statements as one batch to completion, and advances the clock whenever the batch waits. */
   run(
     connection: number,
     ...statements: readonly (string | readonly [string, ...SqlValue[]])[]
@@ -239,7 +239,7 @@ export class CoreHarness {
     }
   }
 
-  /** The rows of one statement that must succeed. */
+  /** Returns the rows of one statement, which must succeed. */
   rows(connection: number, sql: string, ...args: readonly SqlValue[]): SqlValue[][] {
     const [result] = this.run(connection, [sql, ...args]);
     assert(result !== undefined && result.error === null, `${sql}: ${result?.error?.message}`);
@@ -271,7 +271,7 @@ export class CoreHarness {
     return this.volume.mtrs.map(({ cpl }) => cpl);
   }
 
-  /** What a core in any thread says. */
+  /** Handles a message from the core of any thread. */
   take(message: FromWorker): void {
     switch (message.kind) {
       case 'mtr': {

@@ -1,7 +1,7 @@
 /**
- * Many clients while SQLite is in the middle of one statement that takes long: their programs come in, begin, give
- * reads away, wait, are interrupted and cut off there. Whatever they do, a program's rows come all or not at all,
- * a transaction sees one state, and everybody is answered.
+ * Runs many clients while SQLite is in the middle of one long statement. Their batches arrive, start, offload
+ * reads, wait, are interrupted and are disconnected during it. A batch's rows must appear all or not at all,
+ * a transaction must see one state, and every client must get a response.
  */
 import { strict as assert } from 'node:assert';
 import type { BatchSource } from '../../compute-node/engine/worker-messages.ts';
@@ -10,14 +10,14 @@ import { CoreHarness, resultsOf, type StepResult, stepOf } from './core-harness.
 import { ReaderBeside } from './reader-beside.ts';
 import { SeededRandom } from './seeded-random.ts';
 
-/** Each program that writes adds so many rows of one group. */
+/** Each writing batch adds one group of this many rows. */
 const GROUP = 3;
 const COUNT = 'SELECT count(*), count(DISTINCT g) FROM t';
 const insert = (group: number): string =>
   `INSERT INTO t (g, v) VALUES (${group}, 1), (${group}, 2), (${group}, 3)`;
 const LONG_WRITE = (group: number): string =>
   `INSERT INTO t (g, v) WITH RECURSIVE m(k) AS (VALUES (1), (2), (3)), n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 10000) SELECT ${group}, max(i) + k FROM n, m GROUP BY k`;
-/** Only this thread can run it: of a temporary table. */
+/** This read uses a temporary table, so it cannot be offloaded. */
 const LONG_READ =
   'WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 20000) SELECT count(*) FROM n, own';
 
@@ -61,12 +61,12 @@ export class CrowdScenario {
     return scenario;
   }
 
-  /** Looks at the others in the middle of statements so far. */
+  /** How often the core has served other clients in the middle of a statement. */
   get nested(): number {
     return this.#nested;
   }
 
-  /** One long statement, with what comes meanwhile. */
+  /** Runs one long statement, with other work arriving during it. */
   step(): void {
     const h = this.#harness;
     const random = this.#random;
@@ -157,7 +157,7 @@ export class CrowdScenario {
   }
 
   #start(connection: number, statements: readonly string[], group: number | null): void {
-    // A program that was interrupted leaves its transaction open, but for a ROLLBACK.
+    // An interrupted batch would leave its transaction open without this ROLLBACK.
     const steps = [...statements, 'ROLLBACK'].map((sql) => stepOf(sql));
     this.#startSource(connection, { kind: 'steps', steps }, group);
   }

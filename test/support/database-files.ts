@@ -1,14 +1,11 @@
 /**
- * Database files as other programs write them, made and read with libSQL's own SQLite: it has FTS4, UTF-16
- * and vector indexes of its own kind, which Tidemark does not write.
+ * Database files as other applications write them. They are made and read with libSQL's own SQLite, which has
+ * FTS4, UTF-16 and its own kind of vector index. Tidemark writes none of those.
  */
 import { copyFileSync, existsSync } from 'node:fs';
 import Database from 'libsql';
 
-/**
- * Runs scripts on the database at `path`, each in a connection of its own; the last may `look` at it before
- * it is closed.
- */
+/** Runs scripts on the database at `path`, each on its own connection. */
 export function writeDatabase(path: string, ...scripts: readonly string[]): string {
   for (const script of scripts) {
     const db = new Database(path);
@@ -19,8 +16,8 @@ export function writeDatabase(path: string, ...scripts: readonly string[]): stri
 }
 
 /**
- * Copies a database and what lies beside it in the middle of `script`, as a backup program or a power cut
- * would.
+ * Copies a database with its WAL and journal after `script` and before it is closed, as a backup tool or a
+ * power cut would leave them.
  */
 export function copyInUse(path: string, copy: string, script: string): string {
   const db = new Database(path);

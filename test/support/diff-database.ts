@@ -1,6 +1,6 @@
 /**
- * A plain SQLite database whose states can be compared: each snapshot is a side of a diff, and all its rows
- * can be had the plain way.
+ * A plain SQLite database whose states can be compared. Each snapshot is one side of a diff, and can also be
+ * queried directly.
  */
 import type { SqlValue } from '../../compute-node/engine/api.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
@@ -101,7 +101,7 @@ export class Snapshot implements DiffSide {
   }
 }
 
-/** Pages whose bytes differ; one that only one of the two has does. */
+/** Returns the pages whose bytes differ, including those that only one side has. */
 export function differingPages(a: Uint8Array, b: Uint8Array): Set<number> {
   const pages = new Set<number>();
   for (let page = 1; (page - 1) * PAGE < Math.max(a.length, b.length); page += 1) {

@@ -1,6 +1,6 @@
 /**
- * Answers that may leave before the newest commit is durable. Whatever such an answer tells must be true in a
- * world that has lost everything above VDL: the same SQL gives the same there.
+ * Checks responses that may be sent before the newest commit is durable. Such a response must still be true
+ * if everything above VDL is lost: the same SQL must give the same result on the database at VDL.
  */
 import { strict as assert } from 'node:assert';
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
@@ -9,7 +9,7 @@ import { SeededRandom } from './seeded-random.ts';
 
 const ROWS = 600;
 const ROUNDS = 60;
-/** To be closed with the connection, and resizable. */
+/** SQLITE_DESERIALIZE_FREEONCLOSE and SQLITE_DESERIALIZE_RESIZEABLE. */
 const DESERIALIZE_FLAGS = 1 | 2;
 
 interface Reply {
@@ -28,13 +28,13 @@ let loading: ReturnType<typeof sqlite3InitModule> | null = null;
 
 function load(): ReturnType<typeof sqlite3InitModule> {
   loading ??= sqlite3InitModule().then((sqlite3) =>
-    // It would tell of every constraint that stands against a statement.
+    // SQLite would otherwise log every constraint violation.
     Object.assign(sqlite3, { config: { ...sqlite3.config, warn: () => {} } }),
   );
   return loading;
 }
 
-/** How many answers left early. */
+/** Returns the number of responses that were sent early. */
 export async function checkEarlyResponses(seed: number): Promise<number> {
   const random = new SeededRandom(seed);
   const h = await CoreHarness.create();
@@ -104,7 +104,7 @@ function statement(random: SeededRandom): string {
   ]);
 }
 
-/** Plain SQLite on a database file. */
+/** Opens a database file in plain SQLite. */
 async function worldOf(file: Uint8Array): Promise<World> {
   const { capi, oo1, wasm } = await load();
   const db = new oo1.DB(':memory:');

@@ -1,14 +1,14 @@
 /**
- * The plain model of a volume's runs: every one that was ever committed, with its end. The product makes one
- * of old runs (src/timeline/sealed-runs.ts); what it shows must be what these show.
+ * A simple model of a volume's runs: every run that was ever committed, with its end. The product merges old
+ * runs (src/timeline/sealed-runs.ts), and the merged runs must show the same data as these.
  */
 import { isSealed, type Run, type RunParent } from '../../src/log/run.ts';
 import type { ManifestValue } from '../../src/register/values.ts';
 import { visiblePath } from '../../src/timeline/visibility.ts';
 
 /**
- * Those there were before, the newest with its end, and what the manifest adds. To be told of every committed
- * manifest.
+ * Returns the earlier runs, with the newest one's end, and the runs that the manifest adds. Must be called
+ * for every committed manifest.
  */
 export function everyRun(before: readonly Run[], { volume, runs }: ManifestValue): readonly Run[] {
   const known = before.map((run) => {
@@ -20,7 +20,7 @@ export function everyRun(before: readonly Run[], { volume, runs }: ManifestValue
   return [...known, ...added.map((run) => ({ ...run, parent: asFirstNamed(known, volume, run.parent) }))];
 }
 
-/** The point on the run that it was of before that became one with others. */
+/** Returns the parent point with the run id that it had before its run was merged. */
 function asFirstNamed(
   runs: readonly Run[],
   volume: ManifestValue['volume'],

@@ -1,6 +1,7 @@
 /**
- * Stands in for the `tidemark` script in tests of what starts processes: says ready as a node would, then does what its data directory or
- * environment asks of it. FAKE_FAIL=code: fails to start. FAKE_FAIL_TIMES=n: only so often. FAKE_BROKEN=az1-a: this node of several does not start.
+ * A fake `tidemark` command for tests of code that starts processes. It reports readiness like a node, and
+ * its environment selects failures. FAKE_FAIL=code makes it fail to start, and FAKE_FAIL_TIMES=n limits that
+ * to n times. FAKE_BROKEN=az1-a makes that one of several nodes fail to start.
  */
 import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 

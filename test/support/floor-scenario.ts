@@ -1,8 +1,8 @@
 /**
- * A writer's floor keeper over a retention register that others change too: they pin, take pins away, set
- * other windows, always between its look and its write. Readers of the past come and go, some from before its
- * time; backtracks take long. What it commits must keep all that the window, the readers and the others'
- * changes ask for, and storage nodes hear of nothing that is not committed.
+ * Tests a writer's FloorKeeper on a retention register that others also change. They add and remove pins and
+ * change the history window, between the keeper's read and its write. Readers of the past come and go, some
+ * from before the keeper's epoch, and backtracks are slow. Every committed GC horizon must keep what the
+ * window, the readers and the other changes require, and storage nodes must learn only committed values.
  */
 import { FloorKeeper, READER_EXPIRY_MS } from '../../compute-node/log/write/io/floor-keeper.ts';
 import type { Registers } from '../../compute-node/cluster/io/registers.ts';
@@ -33,24 +33,24 @@ interface Reader {
 }
 
 export class FloorScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
   raises = 0;
   readonly #random: SeededRandom;
   readonly #keeper: FloorKeeper;
   #nowMs = OPENED_MS;
-  /** What was the VDL from when on, since long before the opening. */
+  /** The history of VDL, starting long before the volume was opened. */
   readonly #vdls: { readonly atMs: number; readonly lsn: Lsn }[] = [];
   #engineLowest: Lsn;
   readonly #readers = new Map<string, Reader>();
-  /** From before the opening: it has not told this writer yet. */
+  /** A reader from before the volume was opened, which has not reported to this writer yet. */
   #unreported: string | null = 'from before';
   #register: Uint8Array;
   readonly #committed = new Set<string>();
   readonly #backtracks: Backtracks;
-  /** Ends the take-over of the backtrack that is under way. */
+  /** Finishes the takeover of the backtrack in progress. */
   #install: (() => void) | null = null;
-  /** Goes on with the write that is on its way to the register. */
+  /** Delivers the write that is in flight to the register. */
   #arrive: (() => void) | null = null;
   #sequence = 0;
 
@@ -102,7 +102,7 @@ export class FloorScenario {
     await settled();
   }
 
-  /** Nobody reads any more, nobody else writes: the floor comes after the window. */
+  /** Checks that the GC horizon catches up with the window once other readers and writers have stopped. */
   async finish(): Promise<void> {
     for (const endMs = this.#nowMs + CALM_MS; this.#nowMs < endMs && this.faults.length === 0; ) {
       this.#pass(10_000);
@@ -144,7 +144,7 @@ export class FloorScenario {
     this.#keeper.reportReadPoint(this.#engineLowest);
   }
 
-  /** Somebody opens a moment of the window, and may stay there for longer than the window reaches back. */
+  /** Opens a point in time in the window. The reader may stay for longer than the window lasts. */
   #read(): void {
     const { windowMs } = decodeRetention(this.#register);
     const lsn = this.#vdlAt(this.#nowMs - this.#random.below(windowMs));
@@ -169,14 +169,13 @@ export class FloorScenario {
     const { windowMs } = decodeRetention(this.#register);
     const lsn = this.#vdlAt(this.#nowMs - this.#random.below(windowMs));
     this.#backtracks.backtrack('main', { kind: 'lsn', lsn }).catch((error: unknown) => {
-      // It went out of the window before it was pinned.
+      // GONE is expected if the target left the window before it was pinned.
       if (!isTidemarkError(error, 'GONE')) this.faults.push(String(error));
     });
   }
 
   /**
-   * Of a take-over that lasts until `#install`: the volume goes on from the target then, whose history must
-   * be there.
+   * Fakes a takeover that lasts until `#install`. The target's history must still be retained at that time.
    */
   #makeBacktracks(): Backtracks {
     const named = { name: 'main', volume: VOLUME, registerMembers: NODES, registerGeneration: 0 };
@@ -247,7 +246,7 @@ export class FloorScenario {
       this.#judge(decodeRetention(before), decodeRetention(next));
       this.#commit(decodeRetention(next));
       this.raises += 1;
-      // Committed, and the writer does not hear of it.
+      // The value is committed, but the response is lost.
       if (this.#random.chance(0.1)) throw new TidemarkError('NO_QUORUM', 'no answer in time');
       return { content: { ballot, version: 1, value: this.#register }, changed: true, place };
     }

@@ -1,8 +1,8 @@
 /**
- * Six storage nodes of one volume whose disks are put back to old images, or lost, one and two at a time,
- * between honest crashes, take-overs, appends and votes; and what every node ever answered. Whatever a node
- * told a second before it lost its memory, and whatever it told at all before an honest crash, it stands by
- * in everything it answers later; and a node that forgot nothing is never taken for one that did.
+ * Rolls back or wipes the disks of one or two of a volume's six storage nodes at a time, between ordinary
+ * crashes, takeovers, appends and votes, and records every response. A node's later responses must be
+ * consistent with everything that it reported a second or more before a rollback, and with everything that it
+ * reported before an ordinary crash. A node that lost nothing must never become suspect.
  */
 import { type Epoch, NO_EPOCH, compareEpochs } from '../../src/log/epoch.ts';
 import { type Lsn, NO_LSN, type NodeId, type PgIndex } from '../../src/log/lsn.ts';
@@ -15,14 +15,14 @@ import { StorageCluster, TEST_CLUSTER, TEST_NODES } from './storage-cluster.ts';
 import type { TestDisk } from './storage-disk.ts';
 import { TestVolume } from './storage-volume.ts';
 
-/** The lag of the peers' memory, and a little. */
+/** The lag of peer memory, plus a margin. */
 const REPORTED_MS = 1_200;
-/** A node that lost something has it again by then, with all others up. */
+/** A node recovers what it lost within this time if all others are up. */
 const HEALED_WITHIN_MS = 20_000;
 const KEYS = ['name/a', 'name/b'];
 
 interface Reported {
-  /** Counter of its newest incarnation. */
+  /** The counter of the node's newest incarnation. */
   incarnation: number;
   promised: Epoch;
   scl: Lsn;
@@ -33,12 +33,12 @@ export class ForgetfulScenario {
   readonly random: SeededRandom;
   readonly cluster: StorageCluster;
   readonly volume = new TestVolume('vol00000', { pgPages: 6 });
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
-  /** How often a node was put back to an image, or lost its disk. */
+  /** How often a node was rolled back or lost its disk. */
   lapses = 0;
   private readonly told = new Map<NodeId, Reported>();
-  /** What was told long enough ago that the peers know of it. */
+  /** What each node reported long enough ago that its peers know it. */
   private known = new Map<NodeId, Reported>();
   private readonly images = new Map<NodeId, TestDisk[]>();
   private ballot = 1;
@@ -78,7 +78,7 @@ export class ForgetfulScenario {
     else this.forget();
   }
 
-  /** At the end: everything comes to rest, and nobody lacks anything. */
+  /** Lets the cluster settle, and checks that no node lacks anything. */
   finish(): void {
     this.heal();
     for (const node of this.cluster.nodeIds) this.look(node);
@@ -89,7 +89,7 @@ export class ForgetfulScenario {
       this.volume.write(1 + this.random.below(6), this.random.below(999)),
     );
     const request = this.volume.append(records, { vdl: this.durable() });
-    // Some may miss it: gossip brings it, or a take-over cuts it.
+    // Some nodes miss the append. Gossip delivers it later, or a takeover cuts it.
     const share = this.random.pick([1, 1, 0.8, 0.4]);
     for (const node of this.cluster.nodeIds) {
       if (!this.random.chance(share)) continue;
@@ -97,7 +97,7 @@ export class ForgetfulScenario {
     }
   }
 
-  /** The answer may be held for a lease term. */
+  /** The response may be delayed by one lease term. */
   private send(node: NodeId, request: AppendRequest): void {
     const owed = this.toldBy(node).scl;
     this.cluster.send(node, 'append', request, (reply) => {
@@ -142,7 +142,7 @@ export class ForgetfulScenario {
     const before = this.volume.epoch;
     this.volume.takeOver(`w${before.number + 1}`, this.durable());
     for (const node of this.cluster.nodeIds) this.fence(node);
-    // The old writer asks again: nobody who promised may listen.
+    // The old writer tries again. Every node that promised the new epoch must refuse.
     for (const node of this.cluster.nodeIds) {
       const late = this.cluster.call(node, 'fence', this.volume.fence(0, before));
       if (late?.promised === true && compareEpochs(this.toldBy(node).promised, before) > 0)
@@ -173,10 +173,10 @@ export class ForgetfulScenario {
     }
   }
 
-  /** Honest: what was synced is there. All six at once, too. */
+  /** An ordinary crash, which keeps all synced data. Sometimes all six nodes crash at once. */
   private crash(): void {
     const nodes = this.random.below(6) === 0 ? this.cluster.nodeIds : [this.anyNode()];
-    // What is not durable yet is nobody's to remember.
+    // Peers must not remember state that is not durable yet.
     const [stalled] = nodes;
     if (stalled !== undefined && this.random.chance(0.3)) this.cluster.stalledDisks.add(stalled);
     const records = [this.volume.write(1, this.random.below(999))];
@@ -195,7 +195,7 @@ export class ForgetfulScenario {
     }
   }
 
-  /** One or two, while the other four are whole: up all along, or starting at the same time. */
+  /** Rolls back one or two nodes. The others are intact, and either stay up or restart at the same time. */
   private forget(): void {
     this.heal();
     if (this.random.chance(0.4)) this.takeImages();
@@ -235,7 +235,7 @@ export class ForgetfulScenario {
     for (const other of this.cluster.nodeIds) if (other !== node) this.cluster.cut(node, other);
   }
 
-  /** Asks while it starts: nothing may slip through before its peers have spoken. */
+  /** Sends stale requests while the node starts. None may succeed before its peers have responded. */
   private surprise(node: NodeId): void {
     const { promised, scl } = this.toldBy(node);
     const old = { number: Math.max(0, promised.number - 1), writerId: 'old' };
@@ -255,7 +255,7 @@ export class ForgetfulScenario {
     }
   }
 
-  /** It crashes again before it is whole, and must not take itself for whole then. */
+  /** Restarts a suspect node before it is repaired. It must still be suspect afterwards. */
   private restartSuspect(node: NodeId): void {
     const wasWhole = this.cluster.core(node)?.isIntact;
     this.cluster.restart(node);
@@ -264,7 +264,7 @@ export class ForgetfulScenario {
       this.fault(node, 'forgot that it had forgotten');
   }
 
-  /** Asks for all that a node may not have forgotten. */
+  /** Checks everything that the node must not have forgotten. */
   private look(node: NodeId): void {
     const reported = this.toldBy(node);
     const scenario = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
@@ -306,7 +306,7 @@ export class ForgetfulScenario {
     this.settle();
   }
 
-  /** The writer of this term sends again what is not known durable. */
+  /** The current writer resends the records that are not known to be durable. */
   private resend(node: NodeId): void {
     const { epoch, log, headRun } = this.volume;
     const rest = log.filter(({ record, run }) => run === headRun && record.lsn > this.vdl);
@@ -314,7 +314,7 @@ export class ForgetfulScenario {
     this.send(node, this.volume.append(rest, { epoch }));
   }
 
-  /** All have heard of everything. */
+  /** Waits until all peers have learned everything that was reported. */
   private settle(): void {
     for (const [node, reported] of this.told)
       reported.incarnation = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
@@ -329,7 +329,7 @@ export class ForgetfulScenario {
     reported.scl = Math.max(clamped(reported.scl), clamped(scl)) as Lsn;
   }
 
-  /** The VDL: what four have acknowledged at some time. */
+  /** Returns VDL: the highest LSN that four nodes have ever acknowledged. */
   private durable(): Lsn {
     const scls = [...this.told.values()].map(({ scl }) => clampToRuns(this.volume.runs, 0 as PgIndex, scl));
     this.vdl = Math.max(this.vdl, scls.sort((a, b) => b - a)[3] ?? NO_LSN) as Lsn;

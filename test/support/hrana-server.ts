@@ -1,6 +1,4 @@
-/**
- * A Hrana server over in-memory engines, for tests; and the two ways to speak to it without a client library.
- */
+/** A Hrana server over in-memory engines for tests, with raw HTTP and WebSocket clients. */
 import { WebSocket } from 'ws';
 import type { Engine, EngineConnection } from '../../compute-node/engine/api.ts';
 import {
@@ -34,15 +32,15 @@ export interface TestServer {
 
 export interface TestServerOptions {
   readonly volumes?: readonly string[];
-  /** Serves every volume, instead of engines in memory. */
+  /** Serves every volume, instead of the in-memory engines. */
   readonly engine?: Engine;
-  /** Finds volumes, instead of all that. */
+  /** Replaces the whole lookup of volumes. */
   readonly resolveVolume?: HttpServerOptions['resolveVolume'];
   readonly hasVolume?: HttpServerOptions['hasVolume'];
   readonly sessionLimits?: Partial<SessionLimits>;
   readonly hranaLimits?: Partial<HranaLimits>;
   readonly timers?: IdleTimers;
-  /** Statements about them are understood. */
+  /** If set, the server accepts timeline statements. */
   readonly timelines?: Timelines;
   readonly token?: string;
   readonly tokens?: Tokens;
@@ -52,9 +50,9 @@ export interface TestServerOptions {
   readonly findLabelled?: HttpServerOptions['findLabelled'];
   readonly acceptPeer?: NonNullable<HttpServerOptions['acceptPeer']>;
   readonly watchMember?: HttpServerOptions['watchMember'];
-  /** Any free one when not given. */
+  /** Defaults to any free port. */
   readonly port?: number;
-  /** One of several of a cluster: they share the secret. */
+  /** Makes the server one of several in a cluster, which share a secret. */
   readonly member?: Omit<ClusterMember, 'url'>;
 }
 
@@ -137,7 +135,7 @@ export async function postJson(
   return { status: response.status, headers: response.headers, body: text === '' ? null : JSON.parse(text) };
 }
 
-/** A raw Hrana client over WebSocket: sends what it is told, hands out what comes. */
+/** A raw Hrana client over WebSocket. It sends and returns messages unchanged. */
 export class RawWs {
   readonly webSocket: WebSocket;
   readonly closed: Promise<{ code: number; reason: string }>;
@@ -186,14 +184,14 @@ export class RawWs {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Sends one request; its answer comes from `next`. */
+  /** Sends one request. `next` returns its response. */
   post(request: object): number {
     const id = this.#nextId++;
     this.send({ type: 'request', request_id: id, request });
     return id;
   }
 
-  /** For requests made one at a time. */
+  /** Sends one request and returns the response. No other request may be in flight. */
   // biome-ignore lint/suspicious/noExplicitAny: as above
   async ask(request: object): Promise<any> {
     this.post(request);
@@ -209,7 +207,7 @@ export class RawWs {
   }
 }
 
-/** Waits until `read` gives the same number twice, some time apart, and returns it. */
+/** Waits until `read` returns the same number twice, `pauseMs` apart, and returns that number. */
 export async function settled(read: () => number, pauseMs = 150): Promise<number> {
   for (;;) {
     const before = read();

@@ -1,7 +1,7 @@
 /**
- * A cluster in this process: six storage nodes with real files and gRPC, and compute nodes without a protocol
- * in front. For what is asked of a compute node itself, and for stopping it between two steps, which a
- * process of its own would not let a test do.
+ * An in-process cluster: six storage nodes with real files and gRPC, and compute nodes without a protocol
+ * server. Tests use it to call a compute node directly, and to stop one between two steps, which a separate
+ * process would not allow.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -29,7 +29,7 @@ import { engineWorkerUrl } from './engine-worker.ts';
 import { freePort } from './free-port.ts';
 
 const NODE_IDS = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'];
-/** The dead try no longer. */
+/** A short timeout, so that a "dead" node stops retrying quickly. */
 const MORTAL_TIMEOUT_MS = 300;
 const logger = createLogger({ level: 'error' });
 
@@ -107,7 +107,9 @@ export class InProcessCluster {
     await node.close();
   }
 
-  /** The timelines of a compute node that can be made to die in the middle. Volumes are open on `node`. */
+  /**
+   * Returns timeline operations of a compute node that can be made to die midway. Volumes are open on `node`.
+   */
   async openMortal(node: ComputeNode, timeoutMs = MORTAL_TIMEOUT_MS): Promise<MortalTimelines> {
     const mortal = new MortalClients(this.nodes);
     const common = { random: nodeRandom, clock: nodeClock, timers: nodeTimers, logger };
@@ -117,7 +119,7 @@ export class InProcessCluster {
       nodes: this.nodes,
       timeoutMs,
     });
-    // Volumes are open at the other one, which lives.
+    // The volumes are open on `node`, which stays alive.
     const volumes = {
       get: (name: string) => node.volume(name),
       peek: (name: string) => {
@@ -167,9 +169,9 @@ export interface MortalTimelines {
   readonly directory: VolumeDirectory;
   clone(source: CloneSource, name: string): Promise<unknown>;
   drop(name: string): Promise<unknown>;
-  /** As if everything without a name had been so for long. */
+  /** Sweeps as if every unnamed volume were old enough to be an orphan. */
   sweep(): Promise<void>;
-  /** After so many more writes to registers on single nodes nothing of what it sends arrives any more. */
+  /** Drops all requests after this many more register writes to single nodes. */
   dieAfter(writes: number): void;
   isDead(): boolean;
   close(): void;
@@ -202,8 +204,8 @@ class MortalClients {
 }
 
 /**
- * Runs one statement on a connection of its own; rejects with what was wrong. A volume that went back is
- * asked again, as clients do.
+ * Runs one statement on a new connection, and rejects with its error. Retries after a backtrack, as clients
+ * do.
  */
 export async function sql(node: ComputeNode, volume: string, text: string): Promise<readonly SqlValue[][]> {
   for (;;) {

@@ -1,8 +1,8 @@
 /**
- * One volume that writers take from each other while storage nodes restart: each writer's read lease
- * (compute-node/log/write/lease.ts) over the promises of six nodes (storage-node/core/api/leases.ts), with
- * messages that are late and clocks that go at their own pace. When a newer writer has opened, no older one
- * may still hold a lease: it would answer strong reads with what is old.
+ * Writers take one volume from each other while storage nodes restart. Each writer's read lease
+ * (compute-node/log/write/lease.ts) rests on the promises of six nodes (storage-node/core/api/leases.ts).
+ * Messages are delayed and clocks drift. Once a newer writer has opened, no older one may still hold a lease,
+ * because it would serve stale data to strong reads.
  */
 import { ReadLease } from '../../compute-node/log/write/lease.ts';
 import { CLOCK_RATE_ERROR } from '../../src/base/limits.ts';
@@ -21,14 +21,14 @@ const LONGEST_STEP_MS = 60;
 const LONGEST_WAY_MS = 300;
 
 interface Clock {
-  /** Of its seconds in one of the world's. */
+  /** The clock's speed relative to world time. */
   readonly rate: number;
 }
 
 interface Node extends Clock {
   readonly id: NodeId;
   leases: Leases;
-  /** Durable: a restart keeps it. */
+  /** The promise is durable, so it survives a restart. */
   promised: Epoch;
 }
 
@@ -40,11 +40,11 @@ interface Writer extends Clock {
 }
 
 export class LeaseScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
-  /** Writers that opened. */
+  /** The number of writers that have opened the volume. */
   opened = 0;
-  /** Steps at which a writer held a lease. */
+  /** The number of steps in which a writer held a lease. */
   held = 0;
   readonly #random: SeededRandom;
   readonly #nodes: readonly Node[];
@@ -96,7 +96,7 @@ export class LeaseScenario {
     node.leases = new Leases(TERM_MS, this.#timeOf(node), false);
   }
 
-  /** Asked again and again; the promise is made at once, the acknowledgement waits. */
+  /** Retried at every step. A node promises immediately, but delays its acknowledgement. */
   #install(writer: Writer): void {
     for (const node of this.#nodes) {
       this.#send(() => {
@@ -152,7 +152,7 @@ export class LeaseScenario {
     }
   }
 
-  /** Two clocks together are wrong by no more than a lease allows for. */
+  /** Any two clocks differ by no more than a lease allows for. */
   #anyRate(): number {
     return 1 + (this.#random.next() - 0.5) * CLOCK_RATE_ERROR;
   }

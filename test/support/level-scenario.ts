@@ -1,7 +1,7 @@
 /**
- * A cluster that goes from release to release: processes are restarted with other builds, some with older
- * ones, while the level rises (src/level) and they speak with each other at it. Bytes of a level may only
- * reach a process that knows the level, and only a disk whose format refuses builds that do not.
+ * Upgrades a cluster from release to release. Processes restart with other builds, sometimes older ones,
+ * while the level rises (src/level) and they exchange messages. Data of a level may reach only a process that
+ * supports the level, and only a disk whose format rejects builds that do not.
  */
 import { reportLevel, type ReportedLevels } from '../../compute-node/cluster/level-report.ts';
 import { FIRST_LEVEL } from '../../src/level/levels.ts';
@@ -15,7 +15,7 @@ const COMPUTE = ['x', 'y', 'z'];
 const NEWEST_RELEASE = 4;
 
 interface Message {
-  /** Of the bytes in it. */
+  /** The level at which the message was encoded. */
   readonly writtenAt: number;
   readonly level?: number;
 }
@@ -25,26 +25,26 @@ interface End {
   readonly owner: Process;
   readonly teller: LevelTeller;
   readonly gate: LevelGate<Message>;
-  /** On its way to this end. */
+  /** The messages in flight to this end. */
   readonly coming: Message[];
 }
 
 interface Process {
   readonly id: string;
   readonly hasDisk: boolean;
-  /** Of the data directory. */
+  /** The format of the data directory. */
   format: number;
-  /** null while it does not run. */
+  /** Null while the process is not running. */
   level: ProcessLevel | null;
-  /** Its disk is at it. */
+  /** A write of the new format that is in flight to the disk. */
   keyManager: { readonly format: number; readonly then: Completion } | null;
 }
 
 export class LevelScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
   raised = 0;
-  /** Messages with bytes above the first level that arrived. */
+  /** The number of messages above the first level that arrived. */
   arrived = 0;
   readonly #random: SeededRandom;
   readonly #processes: readonly Process[];
@@ -75,7 +75,7 @@ export class LevelScenario {
     for (const ends of this.#streams.filter(() => random.chance(0.3))) this.#exchange(ends);
   }
 
-  /** Again, if it runs; with today's release, mostly. */
+  /** Starts or restarts the process, usually with the current release. */
   #start(process: Process): void {
     if (process.keyManager !== null && this.#random.chance(0.5)) process.format = process.keyManager.format;
     process.keyManager = null;
@@ -126,7 +126,7 @@ export class LevelScenario {
     this.#streams = this.#streams.filter((ends) => !ends.some(isOf));
   }
 
-  /** As both adapters do it when their process rises. */
+  /** Closes streams to older processes, as both adapters do when their process's level rises. */
   #leaveOlder(process: Process): void {
     this.#streams = this.#streams.filter((ends) => {
       const other = ends.find(({ owner }) => owner !== process)?.owner.level;

@@ -1,4 +1,4 @@
-/** A timers whose time is moved by the test. */
+/** Timers whose time the test advances. */
 import type { IdleTimers } from '../../compute-node/session/idle-timers.ts';
 
 interface Alarm {
@@ -20,7 +20,7 @@ export class ManualTimers implements IdleTimers {
     return { cancel: () => this.#alarms.delete(alarm) };
   }
 
-  /** Moves time on, then lets what it woke run. */
+  /** Advances time, then lets the callbacks that became due run. */
   async pass(ms: number): Promise<void> {
     this.#nowMs += ms;
     for (;;) {

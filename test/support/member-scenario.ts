@@ -1,8 +1,8 @@
 /**
- * Random lives of a PG whose members change: writes, floors with pins, take-overs that cut, newcomers that
- * come, stay or are sent away again, nodes that crash in the middle of a copy or lose their disk. After every
- * step: random reads of any node equal plain replay or are refused for a reason; and of no member set do
- * three vouch for lacking what is durable. In the end all are whole.
+ * A random scenario for a PG whose members change. It has writes, GC horizons with pins, takeovers that cut,
+ * newcomers that stay or are reverted, and nodes that crash during a copy or lose their disk. After every
+ * step, random reads from any node must equal a plain replay or be refused for a valid reason, and no three
+ * nodes of a member set may vouch for the absence of a durable record. At the end all members must be intact.
  */
 import { strict as assert } from 'node:assert';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
@@ -45,7 +45,7 @@ const LIMITS: Partial<CoreLimits> = {
   gapAgeMs: 50,
 };
 
-/** Copies differ for longer. */
+/** With slow gossip, copies differ for longer. */
 const SLOW_GOSSIP: Partial<CoreLimits> = {
   gossipIntervalMs: 1_000,
   gossipGapIntervalMs: 1_000,
@@ -54,12 +54,12 @@ const SLOW_GOSSIP: Partial<CoreLimits> = {
 };
 
 /**
- * A copy stops in the middle of pages' histories, and goes on from another source, whose rounds ended
- * elsewhere.
+ * With small replies, a copy stops in the middle of a page's history, and continues from a source with other
+ * round boundaries.
  */
 const SMALL_REPLIES: Partial<CoreLimits> = { copyReplyBytes: 300, copyBytesPerSecond: 40_000 };
 
-/** What a read may be answered with at any time. */
+/** The outcomes that are acceptable for a read at any time. */
 const REASONS: ReadonlySet<string> = new Set([
   'right',
   'none',
@@ -81,7 +81,7 @@ export class MemberScenario {
   changes = 0;
   private nextPin = 1;
   private readonly down = new Set<NodeId>();
-  /** Of configurations that are over: a message may be late. */
+  /** Requests of old configurations, which are replayed as late messages. */
   private readonly stale: {
     readonly fence: ReturnType<TestVolume['fence']>;
     readonly hosts: readonly NodeId[];
@@ -133,7 +133,7 @@ export class MemberScenario {
     this.judgeLeft();
   }
 
-  /** Faults are over: everything heals, and is right. */
+  /** Ends the faults, and checks that every member recovers and serves correct data. */
   finish(): void {
     for (const node of this.down) this.cluster.restart(node);
     this.down.clear();
@@ -178,7 +178,7 @@ export class MemberScenario {
     this.learn();
   }
 
-  /** As far as four whole segments of each set have it. */
+  /** Advances VDL to what four hydrated segments of each set have. */
   private learn(): void {
     const sets = [this.volume.members, ...(this.volume.proposed === null ? [] : [this.volume.proposed])];
     const reached = sets.map((set) => {
@@ -200,7 +200,7 @@ export class MemberScenario {
     this.cluster.pump();
   }
 
-  /** At most two members are away or not whole at a time. */
+  /** Allows at most two members to be down or damaged at a time. */
   private mayHurt(node: NodeId): boolean {
     const hurt = this.volume.members.filter((member) => {
       const segment = this.segment(member);
@@ -264,14 +264,14 @@ export class MemberScenario {
     const reported = this.hosts;
     this.stale.push({ fence: volume.fence(), hosts: this.hosts });
     volume.endChange(isKept ? 'new' : 'old');
-    // Some of those who leave hear of it by themselves.
+    // Only some of the leaving nodes get the new manifest directly.
     this.install(reported.filter((node) => volume.members.includes(node) || this.chance() < 0.5));
-    // Asked back before they may have heard that they left.
+    // Propose a node again, possibly before it has learned that it left.
     const left = reported.find((node) => !volume.members.includes(node));
     if (mayGoOn && left !== undefined && this.chance() < 0.6) {
       this.write();
       this.propose(left);
-      // What it had before is still on its disk.
+      // Its old data is still on its disk.
       if (this.chance() < 0.5 && !this.down.has(left)) this.cluster.restart(left, { chance: this.chance });
     }
   }
@@ -306,7 +306,7 @@ export class MemberScenario {
     this.cluster.pump();
   }
 
-  /** A node is part of the cluster that asks something lasting of it. */
+  /** A node joins the cluster that first sends it a request with a durable effect. */
   private joinCluster(node: NodeId): void {
     this.cluster.call(node, 'fence', new TestVolume('vol00001').fence());
   }
@@ -316,7 +316,7 @@ export class MemberScenario {
     const somewhere = (this.retention.floor + this.pick(this.vdl - this.retention.floor + 1)) as Lsn;
     const of = this.volume.runs.findLast((some) => some.firstLsn - 1 <= somewhere);
     const run = pin?.point.run ?? of?.id ?? (0 as RunId);
-    // What lies between two runs is no read point.
+    // An LSN between two runs is not a read point.
     const lsn = pin?.point.lsn ?? (Math.min(somewhere, of?.lastLsn ?? somewhere) as Lsn);
     const outcome = this.readAt(node, run, lsn);
     if (outcome === 'right') this.answered += 1;
@@ -341,14 +341,15 @@ export class MemberScenario {
     return 'right';
   }
 
-  /** 3 + 4 > 6: never do three of one member set say that they never held what is durable. */
+  /** Checks that no three nodes of one member set deny a durable record (3 + 4 > 6). */
   private judgeVotes(): void {
     const tail = this.volume.tail(0, this.vdl);
     const sets = [this.volume.members, ...(this.volume.proposed === null ? [] : [this.volume.proposed])];
     for (const set of sets) {
       const denying = set.filter((node) => {
         const reply = this.cluster.call(node, 'fence', this.volume.fence());
-        // Who asks knows who is new, and does not believe one that has not heard of it (take-over-fence.ts).
+        // A candidate knows which nodes are new, and ignores one that does not know it yet
+        // (take-over/fence.ts).
         const isNew = !this.volume.members.includes(node);
         const hasHeard = (this.segment(node)?.configVersion ?? 0) >= this.volume.configVersion;
         if (isNew && !hasHeard) return false;
@@ -359,8 +360,8 @@ export class MemberScenario {
   }
 
   /**
-   * Who has left answers nobody who does not know that. (Of a later configuration that came and went it may
-   * not have heard: as a newcomer by that, it vouches for nothing.)
+   * Checks that a node that has left refuses requests of an older configuration. It may have missed a later
+   * configuration that came and went, but as a newcomer in that one it vouches for nothing.
    */
   private judgeLeft(): void {
     const stale = this.stale[this.pick(this.stale.length)];
@@ -378,8 +379,7 @@ export class MemberScenario {
   }
 
   /**
-   * A copy of a PG may hold what was cut, by a fault of its disk: a valid value where the next run will not
-   * reach.
+   * Plants a cut record, as a disk fault might: a valid value at an LSN that the next run will not contain.
    */
   private haunt(): void {
     const node = this.volume.members[this.pick(6)] as NodeId;

@@ -1,7 +1,7 @@
 /**
- * The engine's contract over one in-memory SQLite database in this thread: no log, no quorum, nothing
- * durable. For tests of what stands in front of the engine. Writers queue for one lock; rows come in chunks,
- * so that backpressure and interrupts have somewhere to happen.
+ * The engine interface over one in-memory SQLite database on the current thread, with no log, quorum or
+ * durability. It serves tests of the layers above the engine. Writers queue for one lock, and rows come in
+ * chunks so that backpressure and interrupts can occur.
  */
 import sqlite3InitModule, { type Database, type PreparedStatement } from '@sqlite.org/sqlite-wasm';
 import type {
@@ -32,7 +32,7 @@ const ROWS_PER_CHUNK = 64;
 type Outcome = 'ok' | 'error' | 'skipped';
 
 export class MemoryEngine implements Engine {
-  /** None is listed. */
+  /** Always empty. */
   readonly running = new RunningBatches('memory');
   readonly #file: string;
   /** Keeps the shared database alive. */
@@ -42,7 +42,7 @@ export class MemoryEngine implements Engine {
   #writer: MemoryConnection | null = null;
   #lsn: Lsn = NO_LSN;
   #deposed = false;
-  /** Options of every run, as they came. */
+  /** The options of every run, in order. */
   readonly runs: { readonly consistency: string; readonly minLsn: number | undefined }[] = [];
   connects = 0;
   rowsStepped = 0;
@@ -84,10 +84,10 @@ export class MemoryEngine implements Engine {
     throw new TidemarkError('UNSUPPORTED', 'not in memory');
   }
 
-  /** Its connections are SQLite's own, and have its default. */
+  /** Does nothing: the connections are plain SQLite and keep its default. */
   enforceForeignKeys(): void {}
 
-  /** As when a newer epoch is proven. */
+  /** Acts as if a newer epoch had taken over. */
   depose(): void {
     this.#deposed = true;
   }
@@ -233,7 +233,7 @@ class MemoryConnection implements EngineConnection {
     });
   }
 
-  /** Who uses it next is not told from who did: nothing in front of the engine asks. */
+  /** Does nothing, because no layer above the engine depends on separating one user from the next. */
   renew(): void {}
 
   interrupt(): void {
@@ -242,8 +242,8 @@ class MemoryConnection implements EngineConnection {
   }
 
   async close(): Promise<void> {
-    // The least that the contract asks for: the running statement ends by itself, or because it is
-    // interrupted; no other follows it.
+    // This is the minimum that the interface requires: the running statement ends by itself or by an
+    // interrupt, and no other follows it.
     this.#closing = true;
     await this.#queue.catch(() => undefined);
     if (this.#closed) return;
@@ -372,8 +372,8 @@ class MemoryConnection implements EngineConnection {
   }
 
   /**
-   * The in-memory database is not even read while another connection writes: then this waits for the writer
-   * lock.
+   * An in-memory database cannot even be read while another connection writes, so this then waits for the
+   * writer lock.
    */
   async #prepare(sql: string): Promise<PreparedStatement> {
     try {

@@ -1,6 +1,6 @@
 /**
- * A journal disk in memory for tests: what is durable is in `image`, and a power cut can be placed into any
- * write, tearing it at any byte.
+ * An in-memory journal disk for tests. `image` returns what is durable, and a power cut can tear any write at
+ * any byte.
  */
 import {
   HARD_STATE_COPIES,
@@ -22,8 +22,8 @@ export function copyImage(image: JournalImage): JournalImage {
 }
 
 /**
- * Called before each write takes effect; returns how many of its bytes reach the disk when the power is cut
- * in it, null: it succeeds.
+ * Called before each write. Returns how many of its bytes reach the disk before the power is cut, or null to
+ * let it succeed.
  */
 export type PowerCut = (write: {
   readonly target: 'ring' | HardStateCopy;
@@ -73,7 +73,7 @@ export class MemoryJournalDisk implements JournalDisk {
 
   async replaceHardState(copy: HardStateCopy, bytes: Uint8Array): Promise<void> {
     await this.#arrive(copy, bytes.length, (reached) => {
-      // A rename: all or nothing.
+      // A rename is atomic.
       if (reached === bytes.length) this.#guards.set(copy, bytes.slice());
     });
   }
@@ -90,7 +90,7 @@ export class MemoryJournalDisk implements JournalDisk {
     await Promise.resolve();
     apply(reached ?? sizeBytes);
     if (reached === null) return;
-    // The power is gone: nothing that follows happens.
+    // The power is off, so no later write happens.
     this.#isDead = true;
     await new Promise(() => {});
   }

@@ -1,6 +1,6 @@
 /**
- * A KvStore in memory for tests, cores and the simulator: sorted array of entries, everything copied in and
- * out.
+ * An in-memory KvStore for tests, cores and the simulator. It is a sorted array, and copies all keys and
+ * values.
  */
 import type { KvEntry, KvOp, KvRange, KvStore } from '../../src/env/env.ts';
 
@@ -28,7 +28,7 @@ export class MemoryKv implements KvStore {
     this.#isOpen = false;
   }
 
-  /** The same without a Promise, for drivers that are steps themselves. */
+  /** The `Now` methods are synchronous variants for drivers that run step by step. */
   getNow(key: Uint8Array): Uint8Array | undefined {
     this.#check();
     const { index, isHit } = this.#find(key);
@@ -68,7 +68,7 @@ export class MemoryKv implements KvStore {
     }
   }
 
-  /** An independent copy, as it would be found after a crash now. */
+  /** Returns an independent copy of what a crash would leave now. */
   copy(): MemoryKv {
     const copy = new MemoryKv();
     copy.#entries = this.#entries.map(({ key, value }) => ({ key: key.slice(), value: value.slice() }));

@@ -1,4 +1,4 @@
-/** The port of object stores in memory, and a restore's pages likewise. */
+/** In-memory implementations of the object store and of a restore's page sink. */
 import type { PageSink } from '../../compute-node/backup/restore/replay.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import type { FolderListing, ObjectStore } from '../../src/env/object-store.ts';

@@ -1,7 +1,7 @@
 /**
- * Volumes and their past as plain lists, for tests of what stands in front of timelines: names, snapshots and
- * refusals behave as the contract says (compute-node/volumes/timelines/api.ts), what is in the volumes is
- * nobody's business here. LSN N was committed N seconds after the epoch; below `floor` nothing is kept.
+ * Volumes and their history as plain lists, for tests of the layers above timelines. Names, snapshots and
+ * errors follow the interface (compute-node/volumes/timelines/api.ts), but the volumes have no contents. LSN
+ * N was committed N seconds after the Unix epoch, and nothing below `floor` is retained.
  */
 import type {
   Backtracked,
@@ -30,7 +30,7 @@ interface Held {
 
 export class MemoryTimelines implements Timelines {
   readonly #volumes = new Map<string, Held>();
-  /** What was asked, in order. */
+  /** The calls that were made, in order. */
   readonly calls: string[] = [];
   readonly inUse = new Set<string>();
   floor = 10;

@@ -1,7 +1,7 @@
 /**
- * A volume in memory, for tests of the SQL engine: keeps every version of every page, and lets a test decide
- * when what becomes durable, what fails, and what is slow. Strict where the real one trusts: an LSN out of
- * order or a read above VDL is an assertion.
+ * An in-memory volume for tests of the SQL engine. It keeps every version of every page, and a test decides
+ * when commits become durable, what fails and what is slow. It is stricter than the real volume: an LSN out
+ * of order or a read above VDL fails an assertion.
  */
 import { assert } from '../../src/base/assert.ts';
 import { type ErrorCode, TidemarkError } from '../../src/base/errors.ts';
@@ -22,7 +22,7 @@ interface Waiter {
 
 export interface MemoryVolumeOptions {
   readonly firstLsn?: number;
-  /** null: at once, in submit itself. */
+  /** If null, an MTR becomes durable within `submit`. */
   readonly durabilityDelayMs?: number | null;
 }
 
@@ -43,7 +43,7 @@ export class MemoryVolume implements VolumeLog {
   #isHeld = false;
   #isWritable = true;
   #deposed: Error | null = null;
-  /** Set by tests. */
+  /** Tests set the following fields. */
   readDelayMs = 0;
   readError: ErrorCode | null = null;
   submitError: ErrorCode | null = null;
@@ -51,13 +51,13 @@ export class MemoryVolume implements VolumeLog {
   /** When set, confirmations wait for it. */
   confirmation: Promise<void> | null = null;
   confirmations = 0;
-  /** Attempts, refused ones too. */
+  /** The number of submissions, including refused ones. */
   submits = 0;
-  /** Told with the newest MTR. */
+  /** The length of the writer queue that was reported with the newest MTR. */
   inLine = 0;
-  /** What is waited for by those who hold others up. */
+  /** The LSNs that callers waited for while they were blocking others. */
   readonly urgent: Lsn[] = [];
-  /** Listeners of VDL are told so much later than those who wait for it. */
+  /** How much later than waiters the VDL listeners are notified. */
   vdlListenerDelayMs = 0;
   lowestReported: Lsn = NO_LSN;
   pagesRead = 0;
@@ -80,7 +80,7 @@ export class MemoryVolume implements VolumeLog {
     return this.#isWritable && this.#deposed === null;
   }
 
-  /** Who waits for VDL. */
+  /** The number of callers that are waiting for VDL. */
   get waiting(): number {
     return this.#waiters.length;
   }
@@ -193,20 +193,20 @@ export class MemoryVolume implements VolumeLog {
     this.#vdlListeners.clear();
   }
 
-  // For tests.
+  // Controls for tests
 
-  /** VDL stays where it is. */
+  /** Stops VDL from advancing. */
   hold(): void {
     this.#isHeld = true;
   }
 
-  /** VDL follows again, and catches up. */
+  /** Lets VDL advance again, and moves it to the head. */
   release(): void {
     this.#isHeld = false;
     this.#advance(this.#head);
   }
 
-  /** VDL moves to `lsn`, held or not. */
+  /** Moves VDL to `lsn`, even while it is held. */
   advanceTo(lsn: number): void {
     this.#advance(toLsn(lsn));
   }
@@ -225,12 +225,12 @@ export class MemoryVolume implements VolumeLog {
     for (const listener of this.#deposedListeners) listener(reason);
   }
 
-  /** Commits wait until their limit. */
+  /** Fails the waiting commits, as their timeout would. */
   failWaiting(code: ErrorCode): void {
     for (const { reject } of this.#waiters.splice(0)) reject(new TidemarkError(code, 'as the test wants it'));
   }
 
-  /** The database file at `at`, built from nothing but the MTRs. */
+  /** Builds the database file at `at` from the MTRs alone. */
   replay(at: Lsn = this.#head): Uint8Array {
     const pages = new Map<number, Uint8Array>();
     let lsn = this.mtrs[0] === undefined ? 0 : this.mtrs[0].cpl - this.mtrs[0].mtr.changes.length;

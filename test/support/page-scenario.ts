@@ -1,7 +1,7 @@
 /**
- * Random lives of a small cluster: writes (some nodes miss some), coalescing, thinning, collection, pins,
- * take-overs, backtracks, crashes of single nodes that lose what a crash may lose. After every step random
- * reads must equal plain replay, byte for byte, or be refused with a reason that holds.
+ * A random scenario for a small cluster. It has writes that some nodes miss, coalescing, thinning, GC, pins,
+ * takeovers, backtracks, and crashes of single nodes that lose unsynced data. After every step, random reads
+ * must equal a plain replay byte for byte, or be refused for a valid reason.
  */
 import { strict as assert } from 'node:assert';
 import { withOldRunsSealed } from '../../compute-node/log/take-over/seal.ts';
@@ -24,14 +24,14 @@ export const PAGES = 6;
 const FIRST_PG = 0 as PgIndex;
 const MAX_AWAY = 2;
 const MAX_TRIES = 50;
-/** Long enough for every peer to have been asked, in turn, after any pause. */
+/** Long enough for a node to query every peer in turn, after any backoff. */
 const SETTLE_MS = 12_000;
 /**
- * So many of the newest writes are surely of rounds that are remembered: what the store loses of those is
- * done again, and nobody reads of it.
+ * This many of the newest writes always belong to cached rounds. If the store loses one, the round is redone
+ * and no read notices.
  */
 const CACHED_WRITES = 3;
-/** So small that a short life meets all of them. */
+/** The limits are small enough that a short scenario reaches all of them. */
 export const LIMITS: Partial<CoreLimits> = {
   roundRecords: 12,
   roundAgeMs: 100,
@@ -47,14 +47,14 @@ export const LIMITS: Partial<CoreLimits> = {
   flushAfterLogBytes: 3_000,
 };
 
-/** A volume, the VDL its writer has reported, and what is kept of it. */
+/** A volume, the VDL that its writer has reported, and its retention. */
 export interface LivingVolume {
   readonly volume: TestVolume;
   readonly vdl: Lsn;
   readonly retention: RetentionValue;
 }
 
-/** A read point at or above the floor, of any run. `pick` takes a number below the one given. */
+/** Picks a read point of any run at or above the GC horizon. `pick(n)` returns a number below n. */
 export function pickPoint(
   { volume, vdl, retention }: LivingVolume,
   pick: (count: number) => number,
@@ -70,7 +70,7 @@ export function pickPoint(
   return { volume: volume.volume, run: volume.headRun, lsn: vdl };
 }
 
-/** After a crash, which its store may have lost some of the newest writes by. */
+/** Restarts a node after a crash in which its store may have lost some of the newest writes. */
 export function restartNode(
   cluster: StorageCluster,
   node: NodeId,
@@ -92,12 +92,13 @@ export class PageScenario {
   private readonly isImpatient: boolean;
   private nextPin = 1;
   refusals = new Map<string, number>();
-  /** Nodes that nothing reaches, for so many more steps. */
+  /** The unreachable nodes, each with the number of steps until it returns. */
   private readonly away = new Map<NodeId, number>();
 
   constructor(seed: number) {
     this.chance = chanceFrom(seed);
-    // Runs are sealed before the last node has them in page form: it copies its pages anew then.
+    // In this mode runs are sealed before the last node has them in page form, so that node must copy its
+    // pages.
     this.isImpatient = this.chance() < 0.7;
     this.cluster = new StorageCluster({
       chance: this.chance,
@@ -128,13 +129,13 @@ export class PageScenario {
     for (const node of this.damaged.keys()) if (this.cluster.core(node)?.isIntact) this.damaged.delete(node);
   }
 
-  /** All reach each other again: every copy becomes whole by itself, and holds the same. */
+  /** Reconnects all nodes, and checks that every copy repairs itself and has the same data. */
   settle(): void {
     this.away.clear();
     this.cluster.heal();
     const { volume } = this;
     this.cluster.advance(SETTLE_MS);
-    // A heartbeat's news: who lacks the end does not know it otherwise.
+    // Report VDL as a heartbeat would. A node that lacks the last records cannot know it otherwise.
     const news = volume.append([], { vdl: volume.lastLsn });
     for (const node of this.cluster.nodeIds) this.cluster.send(node, 'append', news, () => {});
     this.cluster.advance(SETTLE_MS);
@@ -163,10 +164,7 @@ export class PageScenario {
     }
   }
 
-  /**
-   * A manifest that closes a run elsewhere than the one before it comes from nobody sound, and is refused
-   * whoever sends it.
-   */
+  /** Checks that nodes refuse a manifest that moves the end of a closed run, whichever process sends it. */
   rewriteHistory(): void {
     const { volume } = this;
     const manifestBefore = volume.manifest();
@@ -182,7 +180,7 @@ export class PageScenario {
     }
   }
 
-  /** Writers and peers do not reach the node any more; whoever asks it for pages does. */
+  /** Cuts the node off from writers and peers. Readers can still reach it. */
   private goAway(node: NodeId): void {
     if (this.away.size >= MAX_AWAY || this.away.has(node)) return;
     this.away.set(node, 1 + this.pick(10));
@@ -199,12 +197,12 @@ export class PageScenario {
       for (const other of this.cluster.nodeIds) if (other !== node) this.cluster.cut(node, other);
   }
 
-  /** Those that a writer reaches. */
+  /** The nodes that a writer can reach. */
   private get reached(): readonly NodeId[] {
     return this.cluster.nodeIds.filter((node) => !this.away.has(node));
   }
 
-  /** `stalled`: it is sent everything, and answers nothing. */
+  /** The `stalled` node receives every append but does not respond. */
   private write(stalled: NodeId | null = null): void {
     const records: TestRecord[] = [];
     for (let i = this.pick(9); i >= 0; i -= 1) {
@@ -215,7 +213,7 @@ export class PageScenario {
     const append = this.volume.append(records, { vdl: this.vdl });
     let isHeld = false;
     for (let tries = 0; !isHeld && tries < MAX_TRIES; tries += 1) {
-      // All that were sent it may be asking their peers after a restart: the writer sends again.
+      // All recipients may be querying their peers after a restart, so the writer retries.
       if (tries > 0) this.cluster.advance(200);
       for (const node of this.reached) {
         if (tries === 0 && node !== sure && this.chance() < 0.15) continue;
@@ -229,10 +227,10 @@ export class PageScenario {
     if (this.chance() < 0.8) this.vdl = this.volume.lastLsn;
   }
 
-  /** Where stores were found damaged at a start: told again at each until all is made good. */
+  /** The damaged key ranges of each node. Every start reports them until the node is repaired. */
   private readonly damaged = new Map<NodeId, readonly KeyRange[]>();
 
-  /** What is lost of a page's history, its newest entries perhaps, nobody could tell from what is left. */
+  /** Loses part of a page's history, possibly its newest entries, in a way that the rest does not reveal. */
   private damage(): void {
     const node = this.cluster.nodeIds[this.pick(6)] as NodeId;
     if (this.damaged.size > 0 && !this.damaged.has(node)) return;
@@ -245,7 +243,7 @@ export class PageScenario {
   private restart(node = this.cluster.nodeIds[this.pick(6)] as NodeId): void {
     restartNode(this.cluster, node, this.chance, this.damaged.get(node));
     this.checkLog(node);
-    // What the store has lost, the journal has: nobody else needs to be asked for it.
+    // The journal has whatever the store lost, so the node does not need its peers.
     const segment = this.cluster.core(node)?.segments.get(this.volume.volume, FIRST_PG);
     const quarantine = segment?.quarantine?.kind ?? null;
     if (this.isImpatient && quarantine !== 'missing') return;
@@ -253,8 +251,8 @@ export class PageScenario {
   }
 
   /**
-   * Its journal stands still while records become durable at the others, and it hears of that. Then it
-   * crashes.
+   * Stalls a node's journal while records become durable on the others, reports that VDL to it, and crashes
+   * it.
    */
   private crashBehindTheOthers(): void {
     const node = this.cluster.nodeIds[this.pick(6)] as NodeId;
@@ -268,7 +266,9 @@ export class PageScenario {
     this.restart(node);
   }
 
-  /** Whatever a crash took, the log has all that rounds may be done again from, and peers may ask for. */
+  /**
+   * Checks that after a crash the log still has every record that redoing a round or serving a peer may need.
+   */
   private checkLog(node: NodeId): void {
     const segment = this.cluster.core(node)?.segments.get(this.volume.volume, FIRST_PG);
     if (segment == null || segment.manifest === null || !segment.isHydrated) return;
@@ -289,8 +289,8 @@ export class PageScenario {
   }
 
   /**
-   * What only stores have, and none has flushed, is gone everywhere. Until they have asked each other what they
-   * remember, no node promises anything to a new writer.
+   * Every node loses what its store had not flushed. No node promises anything to a new writer until the
+   * nodes have exchanged their peer memory.
    */
   private loseAllPower(): void {
     for (const node of this.cluster.nodeIds) this.cluster.crash(node);
@@ -299,7 +299,7 @@ export class PageScenario {
   }
 
   /**
-   * The new writer finds the VDL that was reported, or more; half of the time it goes back to an older point
+   * The new writer finds the reported VDL or a higher one. Half of the time it backtracks to an older point
    * of any run.
    */
   private takeOver(): void {
@@ -331,9 +331,9 @@ export class PageScenario {
   }
 
   /**
-   * LevelDB loses one entry of a page without a word, as a flipped bit in one of its tables makes it do:
-   * whoever reads the head now gets the right bytes or is told of the damage. An entry that is the newest up
-   * to there is missed only where the page's head is remembered.
+   * Makes LevelDB silently lose one entry of a page, as a flipped bit in a table does. A read of the head
+   * must then return the right bytes or report damage. The loss of the newest entry is detectable only if the
+   * page's head is cached.
    */
   private vanish(): void {
     const { volume } = this;
@@ -407,7 +407,7 @@ export class PageScenario {
       this.explain(reply.refusal.code, run, lsn, pin !== undefined, reply.refusal.message);
       return;
     }
-    // No read point: a node that knows better says CUT, one that was away when the run was closed cannot
+    // This is not a read point. A node that knows the run's end responds CUT, but one that was away cannot
     // know.
     const closing = runById(volume.runs, run)?.lastLsn ?? null;
     if (closing !== null && lsn > closing) return;

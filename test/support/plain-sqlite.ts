@@ -1,4 +1,4 @@
-/** The same SQLite build, plain: in memory, without our VFS. The twin that results are held against. */
+/** The same SQLite build in memory, without Tidemark's VFS. Tests compare results with it. */
 import sqlite3InitModule, { type SqlValue } from '@sqlite.org/sqlite-wasm';
 import type { SqlValue as EngineValue } from '../../compute-node/engine/api.ts';
 import { PlainDatabase } from '../../compute-node/engine/worker/sqlite/plain-database.ts';
@@ -33,12 +33,12 @@ export async function openPlainSqlite(): Promise<PlainSqlite> {
   };
 }
 
-/** With the engine's own values, and without the package's conversions. */
+/** Plain SQLite with the engine's own value types, without the package's conversions. */
 export interface PlainResponses {
-  /** Its error, or null. */
+  /** Returns the error message, or null. */
   run(sql: string): string | null;
   rows(sql: string): EngineValue[][];
-  /** The columns of one statement. Throws SQLite's words, as `query` does. */
+  /** Returns the columns of one statement. Throws SQLite's error, as `query` does. */
   describe(sql: string): readonly string[];
   query(sql: string): { readonly columns: readonly string[]; readonly rows: EngineValue[][] };
 }

@@ -1,7 +1,7 @@
 /**
- * Property tests draw from one fixed seed, so that a run says something about the code and not about its
- * luck. To look further: TIDEMARK_PROPERTY_SEED=N, or `random` for another seed each time (fast-check prints
- * it with a failure). What such a run finds becomes an example of its test.
+ * Property tests use one fixed seed, so that their result depends on the code and not on luck. To explore
+ * further, set TIDEMARK_PROPERTY_SEED=N, or `random` for a new seed each time (fast-check prints it on
+ * failure). Add any case that such a run finds to its test as an example.
  */
 import fc from 'fast-check';
 import { scaledRuns } from './property-runs.ts';

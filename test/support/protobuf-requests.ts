@@ -1,4 +1,4 @@
-/** Requests as clients write them in Protobuf, from the same requests in JSON. */
+/** Converts JSON requests to Protobuf, as clients encode them. */
 import { join, type MessageBytes, MessageWriter } from '../../compute-node/server/hrana/protobuf/writer.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: requests of every shape
@@ -12,7 +12,7 @@ const bytesOf = (write: Write, json: Json): Buffer => {
   return Buffer.from(join(message));
 };
 
-/** A message in a message, or each of several. */
+/** Writes a nested message, or one for each element of an array. */
 function nested(writer: MessageWriter, number: number, json: Json, write: Write): void {
   if (json == null) return;
   for (const each of Array.isArray(json) ? json : [json]) writer.message(number, () => write(writer, each));
@@ -72,7 +72,7 @@ const storeSql: Write = (w, json) => {
   w.string(2, json.sql);
 };
 
-/** By type: its field, and what is in it. */
+/** The field number and the encoder of each request type. */
 const STREAM_REQUESTS: Readonly<Record<string, readonly [number, Write]>> = {
   close: [1, nothing],
   execute: [2, (w, json) => nested(w, 1, json.stmt, stmt)],

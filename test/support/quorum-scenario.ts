@@ -1,7 +1,7 @@
 /**
- * Random lives of a PG whose members change again and again, as its writer sees them, against the rule said
- * plainly: whenever VDL covers a record, four hydrated segments of every member set that any writer could
- * learn of hold it: of the committed manifest, and of the one being committed.
+ * A random scenario for the writer of a PG whose members keep changing. It checks this rule directly: when
+ * VDL covers a record, four hydrated segments have it in every member set that any writer could learn of.
+ * Those are the sets of the committed manifest and of the one being committed.
  */
 import { strict as assert } from 'node:assert';
 import fc from 'fast-check';
@@ -105,9 +105,7 @@ export class QuorumScenario {
     }
   }
 
-  /**
-   * From its peers it gets all that the most complete of them has (gossip does that, for one that is behind).
-   */
+  /** Gives the node everything that its most complete peer has, as gossip does for a node that is behind. */
   private hydrate(nodeId: NodeId): void {
     const { net } = this;
     const own = net.node(nodeId);
@@ -119,7 +117,7 @@ export class QuorumScenario {
     net.heartbeat(nodeId);
   }
 
-  /** One that has left deletes what it had. */
+  /** A node that has left deletes its data. */
   private dry(nodeId: NodeId): void {
     const own = this.net.node(nodeId);
     const isHost = this.sets().some((set) => set.includes(nodeId));
@@ -157,7 +155,7 @@ export class QuorumScenario {
       this.ended += 1;
   }
 
-  /** Every member set that another writer could learn of now. */
+  /** Returns every member set that another writer could learn of now. */
   private sets(): readonly (readonly NodeId[])[] {
     const pending: ManifestValue | undefined = this.net.proposals[0]?.manifest;
     const manifests = [this.net.writer.manifest, ...(pending === undefined ? [] : [pending])];
@@ -179,7 +177,7 @@ export class QuorumScenario {
     }
   }
 
-  /** All that is asked for is answered: the load goes on, and no change stays open for ever. */
+  /** Responds to every request, and checks that writes complete and no membership change stays open. */
   settle(): void {
     const { net } = this;
     for (let round = 0; round < 60; round += 1) {

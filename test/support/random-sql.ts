@@ -1,7 +1,7 @@
 /**
- * Random SQL through the engine and through plain SQLite: the same rows after every transaction, a sound
- * database, and a log whose replay is that database. Tiny caches, so that pages come from storage; VDL held
- * back at random, so that states above it are kept.
+ * Runs random SQL on the engine and on plain SQLite. Both must have the same rows after every transaction,
+ * the database must pass an integrity check, and replaying the log must yield that database. Caches are tiny
+ * so that pages come from storage, and VDL is held back at random so that states above it must be kept.
  */
 import { strict as assert } from 'node:assert';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
@@ -28,7 +28,7 @@ function statement(pick: (below: number) => number): string {
   const text = `'${'x'.repeat(pick(5) === 0 ? pick(9000) : pick(60))}${pick(1000)}'`;
   switch (pick(15)) {
     case 14:
-      // Commits, and changes nothing.
+      // This commits without changing anything.
       return `UPDATE OR REPLACE ${table} SET k = k, v = v WHERE id >= ${id}`;
     case 0:
       return `CREATE TABLE IF NOT EXISTS ${table} (id INTEGER PRIMARY KEY, k INTEGER, v TEXT)`;
@@ -48,27 +48,27 @@ function statement(pick: (below: number) => number): string {
   }
 }
 
-/** The schema and all rows, as one text. */
+/** Returns the schema and all rows as one text. */
 function contentOf(rows: (sql: string) => SqlValue[][]): string {
   const schema = rows('SELECT type, name, sql FROM sqlite_schema ORDER BY name');
   const tables = schema.filter(([type]) => type === 'table');
   return [schema, ...tables.map(([, name]) => rows(`SELECT * FROM ${name} ORDER BY id`))].join('\n');
 }
 
-/** Rejects when anything differs. */
+/** Rejects if anything differs. */
 export async function compareWithPlainSqlite(seed: number): Promise<void> {
   const pick = chooser(seed);
   const h = await CoreHarness.create({ limits: { pageCacheBytes: (4 + pick(40)) * 4096 } });
   const plain = await openPlainDatabase();
   const connections = [h.connect(), h.connect(), h.connect()];
-  /** What the database held at the end of each round, by its newest LSN. */
+  /** The database's contents at the end of each round, by its newest LSN. */
   const contents = new Map<number, string>([[h.volume.headLsn, contentOf(plain.rows)]]);
   if (pick(3) === 0) h.volume.hold();
   let isSchemaNew = false;
   let inTransaction = false;
   const both = (connection: number, sql: string): void => {
-    // Outside of a transaction names are looked up at VDL: a table whose commit has not hardened is not there
-    // yet, for good reason.
+    // Outside a transaction, names are resolved at VDL, so a table correctly does not exist until its commit
+    // is durable.
     if (isSchemaNew && !inTransaction) h.volume.release();
     isSchemaNew = /^(CREATE|DROP|VACUUM)/.test(sql) || (isSchemaNew && inTransaction);
     if (/^(BEGIN|COMMIT|ROLLBACK$)/.test(sql)) inTransaction = sql.startsWith('BEGIN');
@@ -99,7 +99,8 @@ export async function compareWithPlainSqlite(seed: number): Promise<void> {
       both(writer, pick(4) === 0 ? 'ROLLBACK' : 'COMMIT');
     }
     if (onlooker !== undefined) {
-      // It may write when nobody has committed since it began to read: then plain SQLite does the same.
+      // The write succeeds only if no other connection has committed since the read began. Plain SQLite then
+      // runs it too.
       const sql = statement(pick);
       const refusal = h.errorOf(onlooker, sql);
       h.ok(onlooker, 'COMMIT');
@@ -113,7 +114,7 @@ export async function compareWithPlainSqlite(seed: number): Promise<void> {
       connections[index] = h.connect();
     }
     contents.set(h.volume.headLsn, contentOf(plain.rows));
-    // Who comes new reads what is durable, with a handle that others have written with.
+    // A new connection must read the durable state, even on a handle that others have written with.
     const newcomer = h.connect();
     const seen = contentOf((sql) => h.rows(newcomer, sql));
     assert.equal(seen, contents.get(h.volume.vdl), `seed ${seed}, round ${round}, at VDL`);

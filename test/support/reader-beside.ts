@@ -1,6 +1,6 @@
 /**
- * The reader's thread to a CoreHarness's writer, in this one: it runs what the writer gives away, over the pages
- * that they share. What is above VDL is the writer's alone, and refused.
+ * A reader thread for a CoreHarness, simulated on the current thread. It runs the reads that the writer
+ * offloads, over their shared pages. It refuses reads above VDL, which only the writer can serve.
  */
 import { SharedPages } from '../../compute-node/engine/shared-pages.ts';
 import { EngineCore } from '../../compute-node/engine/worker/core.ts';
@@ -16,7 +16,7 @@ import type {
 import type { EngineLimits } from '../../compute-node/engine/api.ts';
 import { type CoreHarness, testLimits } from './core-harness.ts';
 
-/** Every read takes long. */
+/** Treats every read as long. */
 export class AllReadsAreLong extends LongReads {
   override has(): boolean {
     return true;
@@ -24,7 +24,7 @@ export class AllReadsAreLong extends LongReads {
 }
 
 export class ReaderBeside {
-  /** What became of each read that was given away. */
+  /** The outcome of each offloaded read. */
   readonly outcomes: ReadOutcome[] = [];
   readonly #writer: CoreHarness;
   readonly #core: EngineCore;
@@ -60,7 +60,7 @@ export class ReaderBeside {
     });
   }
 
-  /** `writer` has LongReads. */
+  /** `writer` must have been created with LongReads. */
   static async create(writer: CoreHarness, limits: Partial<EngineLimits> = {}): Promise<ReaderBeside> {
     return new ReaderBeside(writer, await SqliteLibrary.load(), { ...testLimits, ...limits });
   }

@@ -1,8 +1,8 @@
 /**
- * Two threads of one volume's SQL engine, in this one: a writer that gives reads away at random, and a reader
- * that runs them, over the pages they share. While the reader waits for a page, others commit and VDL moves.
- * Every result must be the whole content at the read's own read point, once, and tell an LSN that has it; and no page is asked for at a
- * read point that the volume was told nobody reads at any more.
+ * Simulates two threads of one volume's SQL engine over shared pages: a writer that offloads reads at random,
+ * and a reader that runs them. While the reader waits for a page, other connections commit and VDL advances.
+ * Every result must be the full contents at the read's own read point, exactly once, with an LSN that covers
+ * it. No page may be requested below the lowest read point that was reported to the volume.
  */
 import { strict as assert } from 'node:assert';
 import type { SqlValue } from '../../compute-node/engine/api.ts';
@@ -21,9 +21,9 @@ import { CoreHarness, resultsOf, testLimits } from './core-harness.ts';
 import { SeededRandom } from './seeded-random.ts';
 
 const ROWS = 300;
-/** Pieces of output are 64 KiB: a result is several. */
+/** Output is sent in pieces of 64 KiB, and this padding makes a result span several. */
 const PADDING = 'x'.repeat(400);
-/** The clock runs fast here. */
+/** The timeouts are long, because the clock runs fast here. */
 const LIMITS = { transactionTimeoutMs: 1e9, busyTimeoutMs: 1e9 };
 const READ = 'SELECT id, v, length(pad), pad FROM t ORDER BY id';
 
@@ -32,10 +32,10 @@ export class ReaderScenario {
   readonly #writer: CoreHarness;
   readonly #reader: EngineCore;
   readonly #connections: number[] = [];
-  /** The values of all rows, by the commit that made them so. */
+  /** The values of all rows after each commit, by its LSN. */
   readonly #contents = new Map<number, string>();
   readonly #values: number[] = Array.from({ length: ROWS }, () => 0);
-  /** With the LSN that each sees. */
+  /** The open transactions, with the LSN that each sees. */
   readonly #transactions = new Map<number, number>();
   #readPoint: number | null = null;
   #floor = 0;
@@ -90,7 +90,7 @@ export class ReaderScenario {
     const random = this.#random;
     if (random.chance(0.2)) this.#writer.volume.hold();
     if (random.chance(0.3)) this.#writer.volume.release();
-    // Some statements that begin here run out of time in their middle.
+    // Some statements use up their time slice midway.
     this.#writer.tickMs = random.chance(0.3) ? 1 + random.below(6) : 0;
     const connection = random.pick(this.#connections);
     if (this.#transactions.has(connection)) {
@@ -167,7 +167,7 @@ export class ReaderScenario {
     if (this.#transactions.has(connection)) this.#transactions.set(connection, readPoint);
   }
 
-  /** In the reader's thread. What is above VDL is the writer's alone. */
+  /** Runs a read on the reader thread. Only the writer can serve reads above VDL. */
   #run(read: OffloadedRead): ReadOutcome {
     if (read.readPoint > this.#writer.volume.vdl) return 'refused';
     this.#readPoint = read.readPoint;
@@ -207,7 +207,7 @@ export class ReaderScenario {
     }
   }
 
-  /** While the reader waits. */
+  /** Commits on another connection while the reader waits for a page. */
   #meanwhile(): void {
     const random = this.#random;
     if (random.chance(0.7)) return;

@@ -1,6 +1,6 @@
 /**
- * A real cluster for tests: one process per node, as a user would start them, on loopback and a temporary
- * directory. Processes can be killed, paused and started again one by one.
+ * A real cluster for tests: one process per node, started as a user would, on loopback and in a temporary
+ * directory. Each process can be killed, paused and restarted.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,13 +12,13 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { freePort } from './free-port.ts';
 
-/** The `tidemark` command, as built. */
+/** The built `tidemark` command. */
 export const MAIN = join(projectRoot(import.meta.dirname), 'dist/cli/main.js');
 const LOOPBACK = '127.0.0.1';
-/** Only to end what hangs: a busy machine takes long for what takes a second. */
+/** This only ends a hang. A start that normally takes a second can be slow on a busy machine. */
 const READY_TIMEOUT_MS = 120_000;
 export const STORAGE_NODES = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'] as const;
-/** Those of the configuration, and spares that join later: `az1-c`. */
+/** The configured nodes, and spares such as `az1-c` that join later. */
 export type StorageNodeName = (typeof STORAGE_NODES)[number] | `az${number}-${string}`;
 
 export interface RealClusterOptions {
@@ -26,18 +26,20 @@ export interface RealClusterOptions {
   readonly pgPages?: number;
   readonly commitTimeoutMs?: number;
   readonly environment?: Readonly<Record<string, string>>;
-  /** For processes that do not run on loopback, in the cluster's own directory. */
+  /** Places processes elsewhere than on loopback and in the cluster's own directory. */
   readonly placeOf?: (name: string) => Place;
-  /** The `tidemark` command that a process runs, asked at each of its starts; absent: as built here. */
+  /**
+   * Returns the `tidemark` command for a process, at each of its starts. The default is the current build.
+   */
   readonly releaseOf?: (name: string) => string;
 }
 
 /** Where a process runs. */
 export interface Place {
-  /** Its address; 127.0.0.1 when not given. */
+  /** Defaults to 127.0.0.1. */
   readonly host?: string;
   readonly dataDirectory?: string;
-  /** A command that becomes the process (by exec, so that signals reach it): `nsenter --net=…`. */
+  /** A wrapper such as `nsenter --net=…`. It must exec the process, so that signals reach it. */
   readonly command?: readonly string[];
 }
 
@@ -45,11 +47,11 @@ export interface Place {
 export interface Ending {
   readonly ended: Promise<void>;
   readonly kill: () => Promise<void>;
-  /** It runs, and is to run on. */
+  /** Declares that the process is running and must keep running. */
   readonly keep: () => void;
 }
 
-/** Those told to end, or that may end by themselves. */
+/** The processes that were signalled to end, or that may end by themselves. */
 const signalled = new WeakSet<ChildProcess>();
 
 export class RealCluster {
@@ -57,10 +59,10 @@ export class RealCluster {
   readonly #options: RealClusterOptions;
   readonly #ports = new Map<string, number>();
   readonly #processes = new Map<string, ChildProcess>();
-  /** Processes that were ready and then ended without a signal from here: crashes. */
+  /** The processes that crashed: they became ready and then ended without a signal from this class. */
   readonly crashes: string[] = [];
 
-  /** All six storage nodes and compute node `compute-1`, ready to serve. */
+  /** Starts all six storage nodes and the compute node `compute-1`, and waits until they are ready. */
   static async start(options: RealClusterOptions = {}): Promise<RealCluster> {
     const cluster = new RealCluster(await mkdtemp(join(tmpdir(), 'tidemark-test-')), options);
     for (const name of [...STORAGE_NODES, 'compute-1', 'compute-2'])
@@ -78,17 +80,16 @@ export class RealCluster {
     return `http://${this.addressOf(compute)}`;
   }
 
-  /** host:port. */
+  /** Returns HOST:PORT. */
   addressOf(name: string): string {
     return `${this.#placeOf(name).host ?? LOOPBACK}:${this.#port(name)}`;
   }
 
-  /** Of a storage node. */
   dataDirectory(name: StorageNodeName): string {
     return this.#placeOf(name).dataDirectory ?? join(this.directory, name);
   }
 
-  /** Of the process as it runs now. */
+  /** Returns the pid of the process that is running now. */
   pid(name: string): number {
     return this.#running(name).pid as number;
   }
@@ -98,13 +99,13 @@ export class RealCluster {
     await this.startCompute();
   }
 
-  /** Starts a storage node that no configuration but its own names. */
+  /** Starts a storage node that only its own configuration lists. */
   async startSpare(name: StorageNodeName): Promise<void> {
     if (!this.#ports.has(name)) this.#ports.set(name, await freePort());
     await this.startStorage(name);
   }
 
-  /** NODE=AZ@HOST:PORT. */
+  /** Returns NODE=AZ@HOST:PORT. */
   listEntry(name: StorageNodeName): string {
     return `${name}=${azOf(name)}@${this.addressOf(name)}`;
   }
@@ -130,7 +131,7 @@ export class RealCluster {
     });
   }
 
-  /** Sends the signal; for SIGKILL and SIGTERM waits until the process has ended. */
+  /** Sends the signal. For SIGKILL and SIGTERM, also waits until the process has ended. */
   async signal(name: string, signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP' | 'SIGCONT'): Promise<void> {
     const child = this.#running(name);
     const ends = signal === 'SIGKILL' || signal === 'SIGTERM';
@@ -144,8 +145,8 @@ export class RealCluster {
   }
 
   /**
-   * From now on the process may end by itself, and counts as not running: its disk or its power is being
-   * taken away.
+   * Allows the process to end by itself, because it is about to lose its disk or power. It then counts as not
+   * running.
    */
   letEnd(name: string): Ending {
     const child = this.#running(name);
@@ -173,19 +174,19 @@ export class RealCluster {
     return this.#processes.has(name);
   }
 
-  /** Kills what still runs; data and logs stay. */
+  /** Kills all processes, and keeps their data and logs. */
   async stop(): Promise<void> {
     for (const child of this.#processes.values()) child.kill('SIGCONT');
     await this.killAll();
   }
 
-  /** Kills what still runs and removes the data. */
+  /** Kills all processes and removes the data. */
   async destroy(): Promise<void> {
     await this.stop();
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** What a process wrote to stderr. */
+  /** Returns what a process wrote to stderr. */
   log(name: string): Promise<string> {
     return readFile(join(this.directory, `${name}.log`), 'utf8');
   }
@@ -216,7 +217,7 @@ export class RealCluster {
     const child = spawn(file as string, args, {
       cwd: this.directory,
       env: { ...process.env, TIDEMARK_NODES: nodes, ...environment, ...this.#options.environment },
-      // With a channel: it ends when this process does, whatever that dies of.
+      // The IPC channel makes the child exit when this process ends for any reason.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     child.stderr?.pipe(createWriteStream(join(this.directory, `${name}.log`), { flags: 'a' }));
@@ -251,7 +252,7 @@ export function azOf(node: StorageNodeName): string {
   return node.slice(0, 3);
 }
 
-/** Sources and what is compiled from them lie at different depths. */
+/** Searches upwards, because source files and compiled files are at different depths. */
 function projectRoot(start: string): string {
   let directory = start;
   while (!existsSync(join(directory, 'package.json'))) directory = dirname(directory);

@@ -1,8 +1,8 @@
 /**
- * A volume's two registers while they move from place to place: take-overs win the manifest register from
- * wherever they believe it to be, writers change and move it, others change and move the retention register;
- * messages are lost on both ways, so that everybody stops in the middle of something now and then. Whoever
- * reads finds what was committed last, or something newer.
+ * Moves a volume's two registers between nodes. Takeovers win the manifest register, starting from any of its
+ * known locations. Writers change and move it, and other processes change and move the retention register.
+ * Messages are lost in both directions, so every operation sometimes stops midway. Every read must find the
+ * last committed value or a newer one.
  */
 import { commitManifest } from '../../compute-node/log/write/io/manifest-commit.ts';
 import { Registers } from '../../compute-node/cluster/io/registers.ts';
@@ -30,10 +30,10 @@ const ALL = [...NODE_IDS, 'az1-c', 'az2-c', 'az3-c'] as NodeId[];
 const FIRST_PLACE: RegisterPlace = { members: NODE_IDS, generation: 0 };
 const LOSS = 0.15;
 const ROUND_MS = 200;
-/** Of a take-over, before it gives up. */
+/** The number of rounds after which a takeover gives up. */
 const ROUNDS = 12;
 
-/** Whoever holds an epoch, and knows where the manifest register is. */
+/** A process that has an epoch and knows where the manifest register is. */
 interface Writer {
   readonly epoch: Epoch;
   place: RegisterPlace;
@@ -42,20 +42,20 @@ interface Writer {
 }
 
 export class RegisterScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
   readonly #random: SeededRandom;
   readonly #acceptors = new Map<string, AcceptorState>();
   readonly #clients: ReadonlyMap<NodeId, StorageNodeClient>;
   readonly #registers: Registers;
   #nowMs = 0;
-  /** Where each register is known to have been: a search for it may begin at any of them. */
+  /** The known past locations of each register. A search may start at any of them. */
   readonly #manifestPlaces: RegisterPlace[] = [FIRST_PLACE];
   readonly #retentionPlaces: RegisterPlace[] = [FIRST_PLACE];
   #writer: Writer | null = null;
   #deposed: Writer | null = null;
   #epochs = 0;
-  /** Values carry the number of their writing; of each register, the newest known to be committed. */
+  /** Each value carries a serial number. The next two fields are the newest ones known to be committed. */
   #serials = 0;
   #manifest = 0;
   #retention = 0;
@@ -93,7 +93,7 @@ export class RegisterScenario {
     else this.#readRetention();
   }
 
-  /** It begins where the volume's name leads: the name follows late. */
+  /** Starts at any known location, because the volume's name is updated late. */
   #takeOver(): void {
     const calls = new Calls();
     const term = epoch(++this.#epochs, this.#random.id(4));
@@ -116,7 +116,7 @@ export class RegisterScenario {
     this.#writer = { epoch: term, place: register.place, version: register.version, serial };
   }
 
-  /** Returns whether it came to that before everybody lost patience. */
+  /** Returns true if `isDone` was reached within the allowed rounds. */
   #pursue(calls: Calls, requesting: { decide(): void }, isDone: () => boolean): boolean {
     try {
       for (let round = 0; round < ROUNDS && !isDone(); round += 1) {
@@ -137,7 +137,10 @@ export class RegisterScenario {
     return isDone();
   }
 
-  /** A writer's next version; one that failed is proposed again as it was, so this writer ends with it. */
+  /**
+   * Commits the writer's next version. A failed one could only be retried unchanged, so a failure ends this
+   * writer.
+   */
   async #commit(writer: Writer): Promise<void> {
     const serial = ++this.#serials;
     const moveTo = this.#random.chance(0.5) ? this.#newPlace(writer.place) : null;
@@ -235,7 +238,7 @@ export class RegisterScenario {
     return { nodeId, call } as unknown as StorageNodeClient;
   }
 
-  /** null: the request or its reply was lost. */
+  /** Returns null if the request or its reply was lost. */
   #exchange(node: NodeId, method: string, request: unknown): unknown {
     if (this.#random.chance(LOSS)) return null;
     const { key, ...body } = request as { key: string } & Parameters<typeof accept>[1];

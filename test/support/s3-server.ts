@@ -15,11 +15,11 @@ export const S3_ENVIRONMENT = {
   AWS_SECRET_ACCESS_KEY: 'only-for-this-test',
   AWS_PROFILE: '',
   AWS_SESSION_TOKEN: '',
-  // Nothing but this server is ever asked.
+  // The SDK must never contact anything but this server.
   AWS_EC2_METADATA_DISABLED: 'true',
 };
 
-/** Continuous integration has installed it: there its absence is a failure. */
+/** CI installs the server, so its absence is a failure there. */
 export const hasS3Server = process.env.CI === 'true' || spawnSync('weed', ['version']).status === 0;
 
 export interface S3Server {

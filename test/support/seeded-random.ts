@@ -1,6 +1,6 @@
 /**
- * The port of chance from a seed, for tests and simulations: splitmix64's 32-bit cousin; same seed, same
- * sequence, everywhere.
+ * A seeded implementation of Random for tests and simulations (the 32-bit variant of splitmix64). A seed
+ * gives the same sequence everywhere.
  */
 import type { Random } from '../../src/env/env.ts';
 

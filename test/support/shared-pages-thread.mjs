@@ -1,9 +1,10 @@
 /**
- * One of several threads that share the pages of a volume whose log everybody can work out: each LSN writes one
- * page, and every word of that version is its stamp. The writer hands over, has it become durable and forgets
- * everything now and then; readers look at every word they are given, and fetch what is not there, late.
+ * One of several threads that share a volume's pages. Every thread can compute the log: each LSN writes one
+ * page, and every word of that version is the LSN. The writer submits, advances VDL and sometimes clears the
+ * cache. Readers check every word that they get, and fetch missing pages after a delay.
  *
- * workerData: { dist, buffers, vdl, role, seed, runMs }. Its one answer: { reads, hits, wrong }.
+ * workerData is { dist, buffers, vdl, role, seed, runMs }. The thread posts one result: { reads, hits, wrong
+ * }.
  */
 import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -23,7 +24,7 @@ const below = (limit) => {
 };
 
 const pageOf = (lsn) => (Math.imul(lsn, 0x85eb_ca6b) >>> 7) % PAGES;
-/** 0: it was never written. */
+/** Returns 0 if the page was never written. */
 const versionAt = (page, at) => {
   let lsn = at;
   while (lsn > 0 && pageOf(lsn) !== page) lsn -= 1;
@@ -44,7 +45,7 @@ function read(at) {
   const lsn = versionAt(page, at);
   const data = cache.get(page, at);
   reported.reads += 1;
-  // Storage is asked for nothing above VDL: what is newer would have been here.
+  // Never fetch above VDL: any newer version would have been in the cache.
   if (data === null) inFlight.push({ page, lsn, at: Math.min(at, Atomics.load(vdl, 0)) });
   else if (isStamped(data, lsn)) reported.hits += 1;
   else reported.wrong.push(`page ${page} at ${at}: ${data[0]} for ${lsn}`);
@@ -73,7 +74,7 @@ try {
   while (performance.now() < endMs && reported.wrong.length === 0) {
     for (let i = 0; i < 100; i += 1) {
       if (role === 'writer' && i % 10 === 0) write();
-      // The writer's own clients read above VDL, too, where its thread has all that is newer.
+      // The writer's own clients also read above VDL, where its thread has every newer version.
       read(role === 'writer' && below(2) === 0 ? head : Atomics.load(vdl, 0));
     }
   }

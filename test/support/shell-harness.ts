@@ -1,4 +1,4 @@
-/** The SQL shell over a real Hrana connection to an in-memory engine, its output in strings. */
+/** The SQL shell over a real Hrana connection to an in-memory engine. It collects the output in strings. */
 import { HranaSqlClient } from '../../cli/client/hrana-client.ts';
 import { parseTarget } from '../../cli/client/target.ts';
 import { Shell } from '../../cli/shell/shell.ts';
@@ -43,7 +43,7 @@ export class ShellHarness {
     });
   }
 
-  /** Runs a script; what it wrote since the last one. */
+  /** Runs a script and returns its output. */
   async script(text: string): Promise<{ ok: boolean; out: string; err: string }> {
     this.out = '';
     this.err = '';

@@ -1,4 +1,4 @@
-/** The stock `sqlite3` tool, where the machine has one, as a second opinion on database files. */
+/** Uses the stock `sqlite3` tool, if it is installed, as an independent check of database files. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 
 export const hasStockSqlite = spawnSync('sqlite3', ['-version']).status === 0;
 
-/** Output of `sql` on a database with these bytes. */
+/** Returns the output of `sql` on a database with these bytes. */
 export function stockQuery(file: Uint8Array, sql: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'tidemark-stock-'));
   try {

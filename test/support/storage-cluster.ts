@@ -1,7 +1,7 @@
 /**
- * A cluster of real storage-node cores on test disks and a test network, in one thread and without a clock of
- * its own: what the cores wait for lies in a list of tasks, and a test takes them in order or, from a seed,
- * in any order that a driver could produce. Links can be cut, nodes crashed and started anew.
+ * A cluster of real storage node cores on test disks and a test network, in one thread and without its own
+ * clock. Pending work is a list of tasks. A test runs them in order, or in any seeded order that a driver
+ * could produce. Links can be cut, and nodes can be crashed and restarted.
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import type { KvEntry, KvRange, Now } from '../../src/env/env.ts';
@@ -27,21 +27,21 @@ export const TEST_NODES: readonly ClusterNode[] = ['az1-a', 'az1-b', 'az2-a', 'a
 );
 
 export interface ClusterOptions {
-  /** In [0, 1), for the order of tasks; without it they run in the order they came. */
+  /** Returns numbers in [0, 1) that order the tasks. Without it, tasks run in arrival order. */
   readonly chance?: () => number;
   readonly limits?: Partial<CoreLimits>;
   readonly leaseTermMs?: number;
-  /** That the nodes act at; the highest when not given. */
+  /** The level that the nodes use. Defaults to the highest. */
   readonly level?: number;
   readonly ringEntries?: number;
   readonly nodes?: readonly ClusterNode[];
-  /** Those that everybody knows from the start; all when not given. */
+  /** The nodes that every node knows from the start. Defaults to all. */
   readonly bootstrap?: readonly ClusterNode[];
-  /** Disks to start from, instead of empty ones; what they hold is copied. */
+  /** Disks to start from instead of empty ones. They are copied. */
   readonly disks?: ReadonlyMap<NodeId, TestDisk>;
-  /** Not started yet: `startFrom` does. */
+  /** Nodes that are not started until `startFrom` is called. */
   readonly absent?: readonly NodeId[];
-  /** Told everything that a node gives to its disk, in order. */
+  /** Receives everything that a node writes to its disk, in order. */
   readonly onDisk?: (nodeId: NodeId, effect: Extract<CoreEffect, { kind: 'persist' | 'write' }>) => void;
 }
 
@@ -69,13 +69,13 @@ interface TestStorageNode {
   readonly nodeId: NodeId;
   disk: TestDisk;
   core: StorageNodeCore | null;
-  /** Raised by every crash: tasks of an earlier life are void. */
+  /** Incremented by every crash. Tasks of an earlier incarnation are dropped. */
   incarnation: number;
   starts: number;
   readonly toSync: (readonly CoreEffect[])[];
 }
 
-/** Nodes that a manifest names and the test leaves out have nothing to say of those that are there. */
+/** The reply on behalf of nodes that a manifest names but the test omits. */
 const REMEMBERS_NOTHING: ExchangeMemoryReply = {
   incarnation: '1.absent',
   asks: null,
@@ -83,17 +83,17 @@ const REMEMBERS_NOTHING: ExchangeMemoryReply = {
   refusal: null,
 };
 const NO_DAMAGE: JournalRecovery = { hardState: new Map(), entries: [], damaged: false, findings: [] };
-/** A pump that does not come to rest by then goes round in circles. */
+/** A pump that runs more tasks than this is looping. */
 const MAX_TASKS = 200_000;
 
 export class StorageCluster {
   readonly logs: LogLine[] = [];
   /** Key ranges whose space a node asked its store to reclaim. */
   readonly reclaimed: KvRange[] = [];
-  /** Calls between nodes so far, by method. */
+  /** The number of calls between nodes so far, by method. */
   readonly callCounts = new Map<string, number>();
   nowMs = 1_000;
-  /** Nodes that persists of are held up: journal writes neither finish nor fail. */
+  /** The nodes whose journal writes are stalled: they neither finish nor fail. */
   readonly stalledDisks = new Set<NodeId>();
   private readonly options: ClusterOptions;
   private readonly nodes = new Map<NodeId, TestStorageNode>();
@@ -101,10 +101,7 @@ export class StorageCluster {
   private tasks: Task[] = [];
   private nextReplyTo = 1;
   private readonly awaited = new Map<number, (reply: NodeReply) => void>();
-  /**
-   * Calls between nodes without an answer, by the id of their reply: they fail when the one who was asked
-   * goes down.
-   */
+  /** Pending calls between nodes, by reply id. They fail when their target goes down. */
   private readonly callsTo = new Map<
     number,
     { readonly target: TestStorageNode; readonly fail: () => void }
@@ -127,7 +124,7 @@ export class StorageCluster {
     return [...this.nodes.keys()];
   }
 
-  /** For assertions on state; null while crashed. */
+  /** Returns the core for assertions on its state, or null while the node is crashed. */
   core(nodeId: NodeId): StorageNodeCore | null {
     return this.node(nodeId).core;
   }
@@ -136,9 +133,7 @@ export class StorageCluster {
     return this.node(nodeId).disk;
   }
 
-  /**
-   * Sends a request; the reply, if and when there is one, goes to `onReply`. Returns its id for `abandon`.
-   */
+  /** Sends a request, and passes any reply to `onReply`. Returns the request's id. */
   send<M extends StorageNodeMethod>(
     nodeId: NodeId,
     method: M,
@@ -154,7 +149,7 @@ export class StorageCluster {
     return to;
   }
 
-  /** Sends and runs everything; null when no reply has come by then (held, or the node is down). */
+  /** Sends a request and runs all tasks. Returns null if the reply is held back or the node is down. */
   call<M extends StorageNodeMethod>(
     nodeId: NodeId,
     method: M,
@@ -168,7 +163,7 @@ export class StorageCluster {
     return response;
   }
 
-  /** As call, but there must be a reply. */
+  /** Like `call`, but throws if there is no reply. */
   ask<M extends StorageNodeMethod>(
     nodeId: NodeId,
     method: M,
@@ -179,7 +174,7 @@ export class StorageCluster {
     return reply;
   }
 
-  /** An event of the driver's own making. */
+  /** Delivers an event that the driver itself would generate. */
   tell(nodeId: NodeId, event: Extract<CoreEvent, { kind: 'disk' | 'shortage' }>): void {
     this.step(this.node(nodeId), event);
   }
@@ -191,7 +186,7 @@ export class StorageCluster {
     }
   }
 
-  /** Runs one task; false when there is none. */
+  /** Runs one task. Returns false if none can run. */
   runOne(): boolean {
     const runnable = this.tasks.filter(
       (task) => task.kind !== 'durable' || !this.stalledDisks.has(task.node.nodeId),
@@ -208,7 +203,7 @@ export class StorageCluster {
     return this.tasks.length > 0;
   }
 
-  /** Lets time go by in ticks; with `pump` false tasks stay for `runOne`. */
+  /** Advances time in ticks. If `pump` is false, the tasks are left for `runOne`. */
   advance(ms: number, { pump = true }: { readonly pump?: boolean } = {}): void {
     const tickMs = 50;
     for (let passed = 0; passed < ms; passed += tickMs) {
@@ -238,7 +233,7 @@ export class StorageCluster {
     }
   }
 
-  /** Starts a crashed node on what its disk kept; by default all of it. */
+  /** Restarts a node from what its disk kept, which by default is everything. */
   restart(
     nodeId: NodeId,
     {
@@ -251,7 +246,7 @@ export class StorageCluster {
     this.boot(node, node.disk.crash({ chance: () => 0, ...crash }), suspectRanges);
   }
 
-  /** Starts a node from what was found on a disk of another kind: the real files of one, say. */
+  /** Starts a node from the contents of another kind of disk, such as real files. */
   startFrom(nodeId: NodeId, found: FoundDisk): void {
     const node = this.node(nodeId);
     this.crash(nodeId);
@@ -259,12 +254,12 @@ export class StorageCluster {
     this.boot(node, found.recovery, found.suspectRanges);
   }
 
-  /** Starts a node on an empty disk: everything it had is lost. */
+  /** Restarts a node on an empty disk. */
   wipe(nodeId: NodeId): void {
     this.putBack(nodeId, new TestDisk(this.options.ringEntries));
   }
 
-  /** Crashes the node and starts it on an old image of its disk. */
+  /** Crashes the node and restarts it on an old image of its disk. */
   putBack(nodeId: NodeId, image: TestDisk): void {
     this.crash(nodeId);
     this.node(nodeId).disk = image.copy();

@@ -1,8 +1,8 @@
 /**
- * A storage node's disk for tests: store and journal in memory, with what a crash may do to them. Each part of
- * the store, the log's and the pages', loses any number of its newest unsynced batches; the journal keeps what was synced and perhaps some of what
- * was on its way; with `loseRound` the store loses a batch in its middle, as LevelDB's write-ahead log does
- * after a flipped bit.
+ * An in-memory store and journal for storage node tests, with the effects of a crash. The log store and the
+ * page store each lose any number of their newest unsynced write batches. The journal keeps what was synced,
+ * and possibly some of what was in flight. With `loseWrite`, the store loses a write batch from the middle,
+ * as LevelDB's write-ahead log does after a flipped bit.
  */
 import type { KvEntry, KvOp, KvRange } from '../../src/env/env.ts';
 import type {
@@ -23,18 +23,18 @@ interface JournalEntry {
 }
 
 export interface CrashOptions {
-  /** In [0, 1): how much of what may be lost is lost. */
+  /** Returns numbers in [0, 1) that decide how much of the unsynced data is lost. */
   readonly chance: () => number;
-  /** The journal reports damage and forgets its newest so many durable entries. */
+  /** The journal reports damage and loses this many of its newest durable entries. */
   readonly loseDurableEntries?: number;
-  /** Background batch of the store to lose in its middle, counted from the newest. */
+  /** The background write batch that the store loses, counted from the newest. */
   readonly loseWrite?: number;
 }
 
 interface Batch {
   readonly ops: readonly KvOp[];
   readonly isWrite: boolean;
-  /** Else of the pages' part. */
+  /** False for a write batch of the page store. */
   readonly isOfLog: boolean;
 }
 
@@ -46,7 +46,7 @@ export class TestDisk {
 
   private readonly checkpoint = new Map<string, Uint8Array>();
   private ring: JournalEntry[] = [];
-  /** Of `ring`, the entries known durable. */
+  /** The number of entries of `ring` that are known to be durable. */
   private durable = 0;
   private readonly ringEntries: number;
 
@@ -54,7 +54,7 @@ export class TestDisk {
     this.ringEntries = ringEntries;
   }
 
-  /** A disk that holds just this, all of it durable. */
+  /** Creates a disk with exactly these contents, all of them durable. */
   static of(entries: readonly KvEntry[], recovery: JournalRecovery): TestDisk {
     const disk = new TestDisk();
     for (const { key, value } of entries) disk.synced.set(text(key), value);
@@ -65,7 +65,7 @@ export class TestDisk {
     return disk;
   }
 
-  /** The disk as it is, as an image that can be put back. */
+  /** Returns an image of the disk that a test can restore later. */
   copy(): TestDisk {
     const copy = new TestDisk(this.ringEntries);
     copy.batches = [...this.batches];
@@ -83,7 +83,7 @@ export class TestDisk {
     if (ops.length > 0) this.apply(ops, false);
   }
 
-  /** The oldest entry that was not durable is now. */
+  /** Makes the oldest pending entry durable. */
   syncOne(): void {
     this.durable += 1;
     while (this.ring.length > this.ringEntries && this.durable > 1) {
@@ -107,7 +107,7 @@ export class TestDisk {
     );
   }
 
-  /** What is left, as the journal tells it; the store is reset to what survived. */
+  /** Resets the store to what survives a crash, and returns the journal's recovery. */
   crash(options: CrashOptions): JournalRecovery {
     const { chance, loseDurableEntries = 0, loseWrite } = options;
     if (loseWrite !== undefined) {
@@ -142,7 +142,7 @@ export class TestDisk {
     };
   }
 
-  /** For tests that damage values. */
+  /** Yields all entries, for tests that damage values. */
   *entries(): Generator<readonly [Uint8Array, Uint8Array]> {
     for (const [key, value] of this.current) yield [bytes(key), value];
   }
@@ -155,7 +155,7 @@ export class TestDisk {
     this.write([{ type: 'del', key }]);
   }
 
-  /** What is read meanwhile lacks the entry; a crash knows nothing of it. */
+  /** Hides the entry from reads while `meanwhile` runs. This does not affect what a crash keeps. */
   hide(key: Uint8Array, meanwhile: () => void): void {
     const value = this.current.get(text(key));
     this.current.delete(text(key));
@@ -166,8 +166,8 @@ export class TestDisk {
   }
 
   /**
-   * A stretch of a table is damaged: most of its values are gone. Whoever checks the table before a start
-   * finds where; null: there was none.
+   * Damages a range of a table, so that most of its values are lost. Returns the range, as the table check at
+   * startup would, or null if the table is empty.
    */
   damageTable(isOfTable: (key: Uint8Array) => boolean, chance: () => number): KeyRange | null {
     this.sync();
@@ -182,7 +182,7 @@ export class TestDisk {
     return { gte: bytes(first), lt: after(bytes(last)) };
   }
 
-  /** All that the store was given is durable. */
+  /** Makes all of the store's writes durable. */
   sync(): void {
     for (const { ops } of this.batches) applyTo(this.synced, ops);
     this.batches = [];
@@ -220,7 +220,7 @@ function setOrDelete(map: Map<string, Uint8Array>, key: string, value: Uint8Arra
   else map.set(key, value);
 }
 
-/** One character per byte: strings that order as the bytes do. */
+/** Uses one character per byte, so that strings sort like the bytes. */
 function text(key: Uint8Array): string {
   return String.fromCharCode(...key);
 }

@@ -1,4 +1,5 @@
-// Runs one storage node as a process of its own: node storage-node-child.mjs DIST CONFIG_JSON. Tells its address on stdout.
+// Runs one storage node in its own process: node storage-node-child.mjs DIST CONFIG_JSON. Prints its address
+// to stdout.
 import { pathToFileURL } from 'node:url';
 import { join } from 'node:path';
 

@@ -1,7 +1,7 @@
 /**
- * A volume for tests of storage nodes: makes the records of a writer (and of several, one after the other),
- * their manifests, and knows by plain replay what every page must be at every read point. Slow and simple on
- * purpose: the oracle that clever things are compared with.
+ * A volume for storage node tests. It creates the records and manifests of successive writers, and computes
+ * every page at every read point by plain replay. It is deliberately slow and simple, because it is the
+ * oracle for optimized code.
  */
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
@@ -35,7 +35,7 @@ export interface TestRecord {
   readonly run: RunId;
 }
 
-/** Gap between runs: stands for LAL, small so that scripts can be read. */
+/** The gap between runs. It stands for LAL, and is small so that scripts stay readable. */
 export const TEST_LAL = 100;
 
 export class TestVolume {
@@ -43,9 +43,9 @@ export class TestVolume {
   readonly pgPages: number;
   readonly pgCount: number;
   epoch: Epoch;
-  /** All there ever were: what `replay` goes by. */
+  /** Every run that ever existed. `replay` uses these. */
   runs: Run[];
-  /** As the manifest has them: old ones may be sealed. */
+  /** The runs as the manifest lists them, where old ones may be sealed. */
   private listed: readonly Run[];
   readonly log: TestRecord[] = [];
   configVersion = 1;
@@ -54,10 +54,7 @@ export class TestVolume {
   private nextLsn = 1;
   private head: RunId = 0 as RunId;
 
-  /**
-   * A clone shows, beneath its own records, what its parent was at the branch point. Its LSNs go on from
-   * there.
-   */
+  /** A clone shows its parent at the branch point beneath its own records, and continues from that LSN. */
   private readonly parent: { readonly of: TestVolume; readonly at: ReadPoint } | null = null;
 
   constructor(
@@ -102,13 +99,14 @@ export class TestVolume {
     };
   }
 
-  /** What a take-over makes of old runs, or somebody unsound of any. */
+  /** Changes the listed runs, as a takeover or a faulty process would. */
   relist(change: (manifest: ManifestValue) => ManifestValue): void {
     this.listed = change(this.manifest()).runs;
   }
 
   /**
-   * One record of `page`: some bytes of it change (an image when the page is new at the head, or when asked).
+   * Creates one record that changes some bytes of `page`. It is an image if the page is new or `image` is
+   * set.
    */
   write(
     page: number,
@@ -161,18 +159,20 @@ export class TestVolume {
     });
   }
 
-  /** The PG's last record at or below `lsn`. */
+  /** Returns the PG's last record at or below `lsn`. */
   tail(pg: PgIndex | number, lsn: Lsn): Lsn {
     return this.log.findLast((made) => made.pg === pg && made.record.lsn <= lsn)?.record.lsn ?? NO_LSN;
   }
 
-  /** A take-over by a new writer that found `vdl`: what lies above is cut, here too. */
+  /** Simulates a takeover by a new writer that found `vdl`. Records above it are cut from this log too. */
   takeOver(writerId: string, vdl: Lsn = this.lastLsn, parent: { run: RunId; lsn: Lsn } | null = null): void {
     this.epoch = { number: this.epoch.number + 1, writerId };
     this.branch(vdl, parent);
   }
 
-  /** Closes the head run at `vdl` and opens the next one, from there or (backtrack) from an older point. */
+  /**
+   * Closes the head run at `vdl` and opens the next one from there, or from an older point for a backtrack.
+   */
   branch(vdl: Lsn = this.lastLsn, parent: { run: RunId; lsn: Lsn } | null = null): void {
     const closing = this.runs[this.runs.length - 1] as Run;
     while ((this.log[this.log.length - 1]?.record.lsn ?? 0) > vdl) this.log.pop();
@@ -185,7 +185,7 @@ export class TestVolume {
     const from = parent ?? { run: closing.id, lsn: closed.lastLsn as Lsn };
     const next = openRun(closing.id + 1, this.epoch, firstLsn, { volume: this.volume, ...from });
     this.runs = [...this.runs.slice(0, -1), closed, next];
-    // The run that it goes on from may have got another name meanwhile.
+    // The parent run may have got another id by a merge.
     const listedAs = { ...closed, parent: this.listed[this.listed.length - 1]?.parent ?? null };
     this.listed = [...this.listed.slice(0, -1), listedAs, { ...next, parent: this.asListed(from, closed) }];
     this.head = next.id;
@@ -198,7 +198,7 @@ export class TestVolume {
     return { volume, run: now?.id ?? run, lsn: Math.min(lsn, now?.lastLsn ?? lsn) as Lsn };
   }
 
-  /** From now on `leaving` is to be replaced. */
+  /** Proposes to replace `leaving` with `newcomer`. */
   propose(leaving: NodeId, newcomer: NodeId): void {
     this.proposed = this.members.map((node) => (node === leaving ? newcomer : node));
     this.configVersion += 1;
@@ -210,7 +210,7 @@ export class TestVolume {
     this.configVersion += 1;
   }
 
-  /** Plain replay of everything visible at the read point; null: the page does not exist there. */
+  /** Replays everything visible at the read point. Returns null if the page does not exist there. */
   replay(point: ReadPoint, page: number): Uint8Array | null {
     const path = visiblePath(this.runs, point.run, point.lsn, this.volume);
     let bytes = this.parent === null ? null : this.parent.of.replay(this.parent.at, page);

@@ -1,4 +1,6 @@
-/** One take-over attempt in the simulated cluster: the real core, its calls over the simulated network. */
+/**
+ * One takeover attempt in the simulated cluster: the real core, with its calls over the simulated network.
+ */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { type Epoch, NO_EPOCH } from '../../src/log/epoch.ts';
 import { toPgIndex } from '../../src/log/lsn.ts';
@@ -34,7 +36,7 @@ const SIM_CLUSTER: ClusterValue = {
   constants: { lal: LAL, leaseTermMs: LEASE_TERM_MS, defaultPgPages: PG_PAGES },
 };
 
-/** A volume of three tiny PGs that nobody ever wrote to. */
+/** Returns the manifest of a volume with three tiny PGs and no writes. */
 export function simOrigin(): ManifestValue {
   const origin = originManifest({ volume: VOLUME, epoch: NO_EPOCH, pgPages: PG_PAGES, members: NODE_IDS });
   const pgs = Array.from({ length: PG_COUNT }, (_, pg) => ({
@@ -50,12 +52,12 @@ export interface AttemptOptions {
   readonly epoch: Epoch;
   readonly timeoutMs?: number;
   readonly rewindTo?: NewEpoch['rewindTo'];
-  /** The candidate's process dies so long after its start. */
+  /** The time after its start at which the candidate's process dies. */
   readonly diesAfterMs?: number;
   readonly keptRuns?: number;
 }
 
-/** Starts an attempt; `onOutcome` hears how it ends, unless its process dies before. */
+/** Starts an attempt. `onOutcome` receives its result, unless the process dies first. */
 export function startAttempt(
   sim: SimCluster,
   options: AttemptOptions,

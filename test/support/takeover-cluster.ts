@@ -1,8 +1,8 @@
 /**
- * A small deterministic cluster for take-over tests: six real storage-node cores over stores in memory, a
- * network with delays and losses, virtual time, everything drawn from one seed. Disk model: persists become
- * durable one after another, a little later; a crash forgets those that were not, and may leave a node
- * without the newest chunks that it had acknowledged (damage its watermark tells of).
+ * A small deterministic cluster for takeover tests: six real storage node cores over in-memory stores, a
+ * network with delays and losses, and virtual time, all from one seed. Persists become durable in order,
+ * after a short delay. A crash loses the pending ones, and may also lose the newest acknowledged chunks
+ * (damage that the watermark reveals).
  */
 import { StorageNodeCore } from '../../storage-node/core/node.ts';
 import type {
@@ -73,7 +73,7 @@ interface Timer {
 interface Life {
   readonly core: StorageNodeCore;
   readonly pendingReplies: Map<number, (reply: NodeReply) => void>;
-  /** Persists and background writes on their way to the disk, oldest first. */
+  /** The persists and background writes in flight to the disk, oldest first. */
   readonly disk: { readonly ops: readonly DurableOp[]; readonly then: () => void }[];
   isWriting: boolean;
   view: MemoryKv;
@@ -88,18 +88,16 @@ interface SimNode {
 }
 
 export interface Faults {
-  /** Share of messages lost (each way). */
+  /** The fraction of messages that is lost in each direction. */
   readonly loss: number;
   readonly maxDelayMs: number;
-  /** Alive, but nothing from compute nodes reaches them. */
+  /** Nodes that are running, but that compute nodes cannot reach. */
   readonly isolated?: ReadonlySet<NodeId>;
-  /** Nothing passes between storage nodes but what they remember of each other. */
+  /** If true, storage nodes exchange nothing but peer memory. */
   readonly isGossipCut?: boolean;
 }
 
-/**
- * What a test does to one exchange: let it pass (null), lose it, or put something else in the reply's place.
- */
+/** Decides the fate of one exchange: pass it (null), lose it, or alter its reply. */
 export type Intercept = (
   node: NodeId,
   request: NodeRequest,
@@ -108,7 +106,7 @@ export type Intercept = (
 export class SimCluster {
   readonly random: SeededRandom;
   faults: Faults = { loss: 0, maxDelayMs: 4 };
-  /** On exchanges of compute nodes. */
+  /** Applies to the requests of compute nodes. */
   intercept: Intercept = () => null;
   readonly logs: string[] = [];
   readonly #nodes = new Map<NodeId, SimNode>();
@@ -147,7 +145,7 @@ export class SimCluster {
     this.#timers.push({ atMs: this.#nowMs + delayMs, order: this.#order, run });
   }
 
-  /** Runs what is due until `done`, or for `maxMs` of virtual time. */
+  /** Runs due timers until `done`, or for `maxMs` of virtual time. */
   runUntil(done: () => boolean, maxMs: number): boolean {
     const endMs = this.#nowMs + maxMs;
     while (!done()) {
@@ -164,8 +162,8 @@ export class SimCluster {
   }
 
   /**
-   * A compute node's request over the network; `onReply` null: no answer in time (it may have been acted
-   * upon).
+   * Sends a compute node's request. `onReply` gets null after a timeout, although the request may have taken
+   * effect.
    */
   call(
     node: NodeId,
@@ -207,7 +205,7 @@ export class SimCluster {
     });
   }
 
-  /** LSNs of the PG's records on the node's disk (nothing is ever collected here). */
+  /** Returns the LSNs of the PG's records on the node's disk. Nothing is garbage-collected here. */
   onDisk(nodeId: NodeId, volume: VolumeId, pg: PgIndex): ReadonlySet<Lsn> {
     const chunks = this.#node(nodeId).durable.rangeNow(new SegmentKeys(volume, pg).chunksAfter(NO_LSN));
     return new Set(
@@ -215,12 +213,12 @@ export class SimCluster {
     );
   }
 
-  /** The ballot of what the node's acceptor holds of a register, on its disk; NO_EPOCH: nothing. */
+  /** Returns the ballot of the register value on the node's disk, or NO_EPOCH if there is none. */
   acceptedBallot(nodeId: NodeId, key: string): Epoch {
     return this.#acceptor(nodeId, key)?.acceptedBallot ?? NO_EPOCH;
   }
 
-  /** The version of what it holds; 0: nothing. */
+  /** Returns the version of that value, or 0 if there is none. */
   acceptedVersion(nodeId: NodeId, key: string): number {
     return this.#acceptor(nodeId, key)?.acceptedVersion ?? 0;
   }
@@ -230,10 +228,7 @@ export class SimCluster {
     return state === undefined ? null : decodeAcceptor(state);
   }
 
-  /**
-   * The node's acceptor loses a register, as if put back to an old disk image. Takes effect at its next
-   * start.
-   */
+  /** Makes the node's acceptor lose a register, as in a rollback. Takes effect at its next start. */
   forgetRegister(nodeId: NodeId, key: string): void {
     this.#node(nodeId).hardState.delete(`${HARD_STATE.registerPrefix}${key}`);
   }
@@ -406,7 +401,7 @@ function applyHome(store: MemoryKv, ops: readonly DurableOp[]): void {
   );
 }
 
-/** Binary heap by (time, order of setting). */
+/** A binary heap of timers, ordered by time and then by creation. */
 class TimerHeap {
   readonly #heap: Timer[] = [];
 

@@ -1,4 +1,4 @@
-/** Values for take-over tests: six nodes, manifests, inventories, written as shortly as they are thought. */
+/** Compact constructors for takeover tests: six nodes, manifests and inventories. */
 import type { PgReports, SegmentReport } from '../../compute-node/log/take-over/compute.ts';
 import { originManifest } from '../../compute-node/cluster/manifests.ts';
 import type { Epoch } from '../../src/log/epoch.ts';
@@ -37,7 +37,7 @@ export function run(
   };
 }
 
-/** `pgCount` PGs on the six nodes; its epoch is the head run's. */
+/** Returns a manifest with `pgCount` PGs on the six nodes, and with the head run's epoch. */
 export function manifestOf(runs: readonly Run[], pgCount = 1): ManifestValue {
   const base = originManifest({
     volume: VOLUME,
@@ -61,7 +61,7 @@ export interface EntryOptions {
   readonly time?: number;
 }
 
-/** A CPL unless said otherwise. */
+/** Returns an inventory entry, which is a CPL by default. */
 export function entry(lsn: number, prevLsn: number, options: EntryOptions = {}): InventoryEntry {
   const isCpl = options.cpl ?? true;
   return {
@@ -81,7 +81,7 @@ export interface ReportOptions {
   readonly scl?: number;
 }
 
-/** What a segment that holds `entries` reports; SCL is the last of them unless said otherwise. */
+/** Returns the report of a segment that has `entries`. SCL defaults to the last of them. */
 export function report(
   node: number,
   entries: readonly InventoryEntry[] | null,

@@ -1,9 +1,8 @@
 /**
- * Terms of one volume, one after another and against each other: writers whose appends reach only some nodes,
- * take-overs over a bad network while nodes crash and come back, candidates that die half-way, deposed
- * writers that write on. Real storage-node cores and the real take-over; a ledger of what was acknowledged
- * judges every manifest, the nodes' disks judge what "durable" meant, and at the end every page is read from
- * every node.
+ * Successive and competing epochs of one volume, with real storage node cores and the real takeover. Appends
+ * reach only some nodes, takeovers run over a lossy network while nodes crash and restart, candidates die
+ * midway, and deposed writers keep writing. Every manifest is checked against a ledger of acknowledged
+ * commits, durability is checked on the nodes' disks, and at the end every page is read from every node.
  */
 import type { TakeOverOutcome } from '../../compute-node/log/take-over/take-over.ts';
 import { compareEpochs, formatEpoch, sameEpoch } from '../../src/log/epoch.ts';
@@ -22,9 +21,9 @@ import { Ledger, PAGES, SimWriter } from './takeover-writer.ts';
 
 const PGS = Array.from({ length: PG_COUNT }, (_, pg) => toPgIndex(pg));
 const SEGMENTS = NODE_IDS.flatMap((node) => PGS.map((pg) => `${node}/${pg}`));
-/** Four of six keep a volume alive. */
+/** A volume stays available with four of six nodes. */
 const MAX_DOWN = 2;
-/** Two may lose some of what they acknowledged: two of the four that had it are left. */
+/** Two nodes may lose acknowledged data, which leaves two of the four that had it. */
 const MAX_HURT = 2;
 const ATTEMPT_TIMEOUT_MS = 600;
 const LONGEST_ATTEMPT_MS = 2 * ATTEMPT_TIMEOUT_MS;
@@ -34,32 +33,34 @@ const CALM_MS = 3_000;
 const WRITE_QUORUM = 4;
 
 export class TakeOverScenario {
-  /** What went wrong. */
+  /** The violations that were found. */
   readonly faults: string[] = [];
   takeOvers = 0;
   readonly #sim: SimCluster;
   readonly #ledger = new Ledger();
-  /** The newest first; the others do not know yet that their term is over. */
+  /** The writers, newest first. The others do not know yet that they are deposed. */
   #writers: SimWriter[] = [];
   readonly #down = new Set<NodeId>();
-  /** Appends of these PGs do not reach these nodes: `node/pg`. */
+  /** The segments (`node/pg`) that appends do not reach. */
   #deafToWriters = new Set<string>();
-  /** Nor do these hear of candidates: the fewer answer a fence, the more it matters which. */
+  /**
+   * The segments that fences do not reach. The fewer respond to a fence, the more it matters which ones do.
+   */
   #deafToFences = new Set<string>();
-  /** How far the VDL is, nodes hear late then. */
+  /** If true, nodes learn VDL late. */
   #areHeartbeatsLost = false;
   /** When a node's disk last lost what it had acknowledged. */
   readonly #hurtAtMs = new Map<NodeId, number>();
   #epochs = 0;
-  /** What candidates have asked acceptors to take as the volume's manifest, by ballot and version. */
+  /** The manifests that candidates have proposed to acceptors, by ballot and version. */
   readonly #proposals = new Map<string, RegisterAcceptRequest>();
 
   readonly #losesWhatWasReported: boolean;
 
   /**
-   * `judgesInstalls`: what is installed must be committed already, whether or not segments would make good
-   * for it. `losesWhatWasTold`: now and then two nodes lose what they have just acknowledged, and a candidate
-   * reaches those two.
+   * `judgesInstalls` checks that every installed manifest is already committed, even if segments would
+   * compensate. With `losesWhatWasTold`, two nodes sometimes lose what they have just acknowledged, and a
+   * candidate reaches those two.
    */
   constructor(seed: number, { judgesInstalls = false, losesWhatWasTold = false } = {}) {
     this.#losesWhatWasReported = losesWhatWasTold;
@@ -85,8 +86,8 @@ export class TakeOverScenario {
   }
 
   /**
-   * Calm: the volume opens, takes writes, and every node comes to show what was acknowledged and nothing
-   * else.
+   * Ends the faults. The volume must open and accept writes, and every node must show exactly what was
+   * acknowledged.
    */
   finish(): void {
     if (this.faults.length > 0) return;
@@ -124,7 +125,7 @@ export class TakeOverScenario {
     this.#readAll(writer);
   }
 
-  /** By a candidate that went no further: the newest writer's term is over, and nobody else's has begun. */
+  /** True if a candidate fenced the newest writer and then stopped, so that no writer is active. */
   #isFenced(): boolean {
     const epoch = this.#writers[0]?.takenOver.epoch;
     return NODE_IDS.some((node) =>
@@ -148,7 +149,7 @@ export class TakeOverScenario {
     this.#deafToWriters = this.#share([0, 0.2, 0.35, 0.7][random.int(4)] ?? 0);
     this.#areHeartbeatsLost = random.chance(0.5);
     this.#deafToFences = random.chance(0.25)
-      ? // The cut moves: whom the writer reached, the next one does not.
+      ? // Invert the cut: the next candidate cannot reach the segments that the writer reached.
         new Set(SEGMENTS.filter((segment) => !this.#deafToWriters.has(segment)))
       : this.#share([0, 0, 0.5, 0.6][random.int(4)] ?? 0);
     this.#sim.faults = {
@@ -172,7 +173,7 @@ export class TakeOverScenario {
     }
   }
 
-  /** Of all segments, or of all nodes with all of theirs, each with this probability. */
+  /** Picks single segments, or whole nodes with all their segments, each with this probability. */
   #share(probability: number): Set<string> {
     const { random } = this.#sim;
     const byNode = random.chance(0.5);
@@ -195,7 +196,7 @@ export class TakeOverScenario {
     this.#sim.crash(node, mayLose ? { loseChunks: 1 + random.int(4) } : {});
   }
 
-  /** Those that have lost something they acknowledged, and do not have it again. */
+  /** Returns the nodes that have lost acknowledged data and not recovered it. */
   #hurt(): readonly NodeId[] {
     return [...this.#hurtAtMs.keys()].filter(
       (node) =>
@@ -205,8 +206,9 @@ export class TakeOverScenario {
   }
 
   /**
-   * Four of six have what is acknowledged; two of the four lose it. Who takes over then hears of those two and
-   * of the two that never had it: only that they know of their loss keeps the commits.
+   * Four of six nodes have the acknowledged records, and two of those lose them. The next candidate hears
+   * from those two and from the two that never had them. The commits survive only because the first two know
+   * of their loss.
    */
   #loseWhatWasReported(): void {
     const [writer] = this.#writers;
@@ -239,11 +241,11 @@ export class TakeOverScenario {
     this.#sim.start(node);
   }
 
-  /** The writer before may be dead, or not know that it is deposed. */
+  /** The previous writer may be dead, or may not know that it is deposed. */
   #takeOver({ livesOn = this.#sim.random.chance(0.5) } = {}): void {
     const { random } = this.#sim;
     if (!livesOn) this.#writers[0]?.stop();
-    // It may also go on writing while others take over.
+    // It may also keep writing during the takeover.
     for (let writes = random.chance(0.5) ? 6 : 0; writes > 0; writes -= 1)
       this.#sim.later(random.int(80), () => this.#write());
     const outcomes: TakeOverOutcome[] = [];
@@ -287,7 +289,7 @@ export class TakeOverScenario {
     );
     const sinceMs = this.#sim.nowMs - LONGEST_ATTEMPT_MS;
     const hurtMeanwhile = [...this.#hurtAtMs].filter(([, atMs]) => atMs >= sinceMs).map(([node]) => node);
-    // What was durable before is not sent again, and comes back to them by gossip.
+    // Records that were already durable are not resent. These nodes get them back by gossip.
     const excused = new Set([...hurtMeanwhile, ...this.#hurt()]).size;
     const { closedAtLsn } = writer.takenOver;
     for (const { record } of this.#ledger.surviving(writer.manifest)) {
@@ -301,9 +303,9 @@ export class TakeOverScenario {
   }
 
   /**
-   * A manifest may be committed and never installed: its candidate died, or only the next one saw to its
-   * commit. Who comes next may seal the runs that it has closed, and nothing tells any more where: the ledger
-   * hears of it before that.
+   * A manifest may be committed but never installed, if its candidate died or only the next one completed its
+   * commit. The next candidate may seal the runs that it closed, which hides where they ended. So the ledger
+   * must learn of the manifest first.
    */
   #onProposal(proposal: RegisterAcceptRequest): void {
     const name = `${formatEpoch(proposal.ballot)}/${proposal.version}`;
@@ -325,7 +327,7 @@ export class TakeOverScenario {
     if (isJudged) this.#judgeInstall(value);
   }
 
-  /** What is installed cuts: four acceptors have it by then, or had it and hold something newer. */
+  /** An install cuts records, so four acceptors must already have that manifest or a newer one. */
   #judgeInstall({ epoch: by }: ManifestValue): void {
     const primaries = NODE_IDS.filter(
       (node) => compareEpochs(this.#sim.acceptedBallot(node, MANIFEST_KEY), by) >= 0,
@@ -354,7 +356,7 @@ export class TakeOverScenario {
       this.faults.push(`${when}: the volume ends in the middle of an MTR, at ${torn.record.lsn}`);
   }
 
-  /** As replaying the ledger has it, from each node. */
+  /** Checks every page on every node against a replay of the ledger. */
   #readAll(writer: SimWriter): void {
     const { manifest, vdl } = writer;
     const wanted = this.#ledger.replay(manifest, vdl);

@@ -1,7 +1,7 @@
 /**
- * A small writer for take-over tests, and the ledger of what writers sent and acknowledged. Written for
- * clearness, not speed; it keeps the rules that matter here: dense LSNs, backlinks, acks counted only from
- * segments under its own epoch, VDL before acknowledgement, LAL.
+ * A small writer for takeover tests, and a ledger of what writers sent and acknowledged. It favours clarity
+ * over speed, and keeps the rules that matter here: dense LSNs, backlinks, LAL, acknowledging only at VDL,
+ * and counting only acknowledgements from segments in its own epoch.
  */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../src/base/limits.ts';
@@ -50,10 +50,7 @@ export class Ledger {
   #runs: readonly Run[] = [];
   #epoch: Epoch = NO_EPOCH;
 
-  /**
-   * To be told of every committed manifest, in their order. Returns all runs there ever were, up to the
-   * newest.
-   */
+  /** Must be called with every committed manifest, in order. Returns every run that has existed so far. */
   learn(manifest: ManifestValue): readonly Run[] {
     if (compareEpochs(manifest.epoch, this.#epoch) > 0) {
       this.#epoch = manifest.epoch;
@@ -67,13 +64,13 @@ export class Ledger {
     this.sent.set(record.lsn, { record, birthEpoch });
   }
 
-  /** Every acknowledged commit that the manifest does not keep in full. */
+  /** Returns every acknowledged commit that the manifest does not keep in full. */
   lostBy(manifest: ManifestValue): readonly Commit[] {
     const runs = this.learn(manifest);
     return this.acknowledged.filter((commit) => !commit.lsns.every((lsn) => admits(runs, lsn, commit.epoch)));
   }
 
-  /** What the manifest's runs admit, oldest first. */
+  /** Returns the records that the manifest's runs admit, oldest first. */
   surviving(manifest: ManifestValue): readonly SentRecord[] {
     const runs = this.learn(manifest);
     return [...this.sent]
@@ -81,7 +78,7 @@ export class Ledger {
       .flatMap(([lsn, sent]) => (admits(runs, lsn, sent.birthEpoch) ? [sent] : []));
   }
 
-  /** The pages as they are at the newest point that the manifest's head sees up to `through`. */
+  /** Returns the pages as the manifest's head run sees them at `through`. */
   replay(manifest: ManifestValue, through: Lsn): Map<PageNumber, Uint8Array> {
     const runs = this.learn(manifest);
     const path = visiblePath(runs, headRun(runs).id, through, VOLUME);
@@ -138,7 +135,7 @@ export class SimWriter {
     return this.#tracker.tailOf(pg);
   }
 
-  /** What a segment must hold to show the newest durable state. */
+  /** Returns the SCL that a segment needs to serve the newest durable state. */
   requiredScl(pg: PgIndex): Lsn {
     return this.#tracker.requiredScl(pg, this.vdl);
   }
@@ -147,7 +144,7 @@ export class SimWriter {
     this.isRunning = false;
   }
 
-  /** One MTR of one to four pages, sent at once to everybody. */
+  /** Writes one MTR of one to four pages, and sends it to all members immediately. */
   write(lal: number): void {
     const { random } = this.#cluster;
     const count = 1 + random.int(4);
@@ -171,7 +168,7 @@ export class SimWriter {
     const pg = pgOfPage(page, manifest.pgPages);
     const base = this.#pages.get(page) ?? null;
     const next = base?.slice() ?? new Uint8Array(PAGE_SIZE_BYTES);
-    // Always a change: the LSN itself is written somewhere.
+    // Write the LSN itself into the page, so that the page always changes.
     new DataView(next.buffer).setFloat64(8 * random.int(16), this.#head + 1);
     const change = diffPage(page, base, next);
     if (change === null) throw new Error('no change');

@@ -1,4 +1,4 @@
-/** Signs tokens for tests, and has their public keys in a file, as operators do. */
+/** Signs tokens for tests, and keeps their public keys in a file, as operators do. */
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,7 +1,7 @@
 /**
- * StorageNodeClients over a cluster of real storage-node cores in memory (storage-cluster.ts), in real time:
- * for tests of the compute node's drivers. A node can be cut off, or crash and start anew, while streams go
- * down and come back as the port promises.
+ * StorageNodeClients over real in-memory storage node cores (storage-cluster.ts), in real time, for tests of
+ * the compute node's drivers. A node can be cut off, crashed and restarted, and streams go down and come back
+ * as the interface promises.
  */
 import { nodeClock } from '../../src/adapters/clock.ts';
 import { TidemarkError } from '../../src/base/errors.ts';
@@ -47,7 +47,7 @@ export class MemoryTransport {
     clearInterval(this.ticking);
   }
 
-  /** Nobody reaches it any more; it runs on. */
+  /** Makes the node unreachable. It keeps running. */
   cutOff(node: NodeId): void {
     this.unreachable.add(node);
     for (const { nodeId } of TEST_NODES) if (nodeId !== node) this.cluster.cut(node, nodeId);
@@ -60,7 +60,7 @@ export class MemoryTransport {
     this.cluster.crash(node);
   }
 
-  /** Starts it when it has crashed; reachable again either way. */
+  /** Makes the node reachable again, and restarts it if it has crashed. */
   bringBack(node: NodeId): void {
     this.unreachable.delete(node);
     this.cluster.heal();

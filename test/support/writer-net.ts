@@ -1,7 +1,7 @@
 /**
- * A writer core, six pretended storage nodes and the wires between them, for tests of the writer alone.
- * Nothing moves by itself: a test delivers messages, answers, clock turns one by one. Segments keep records
- * by backlink and lose what a test tells them to lose.
+ * A writer core, six fake storage nodes and the network between them, for tests of the writer alone. Nothing
+ * happens by itself: a test delivers each message, response and tick. Segments keep records by backlink, and
+ * lose those that a test makes them lose.
  */
 import type { TakenOver } from '../../compute-node/log/take-over/taken-over.ts';
 import type { WriterEffect, WriterEvent, WriterLimits } from '../../compute-node/log/write/writer-types.ts';
@@ -21,7 +21,7 @@ import type { ClusterValue, ManifestValue } from '../../src/register/values.ts';
 
 export const VOLUME = 'vol0000000000001' as VolumeId;
 export const NODES = ['az1-a', 'az1-b', 'az2-a', 'az2-b', 'az3-a', 'az3-b'] as NodeId[];
-/** Nodes of the cluster that hold nothing of the volume at first. */
+/** Nodes of the cluster that initially have no segment of the volume. */
 export const SPARES = ['az1-c', 'az2-c', 'az3-c'] as NodeId[];
 export const EPOCH: Epoch = { number: 7, writerId: 'writer7' };
 export const OLD_EPOCH: Epoch = { number: 6, writerId: 'writer6' };
@@ -32,14 +32,14 @@ export interface NetOptions {
   readonly pgCount?: number;
   readonly lal?: number;
   readonly limits?: Partial<WriterLimits>;
-  /** Nodes whose install the take-over did not see. */
+  /** Nodes whose install the takeover did not see. */
   readonly notInstalled?: readonly NodeId[];
   readonly spares?: readonly NodeId[];
-  /** The members that are to follow in PG 0, as a take-over in the middle of a change finds it. */
+  /** The proposed members of PG 0, as a takeover during a membership change finds them. */
   readonly proposed?: readonly NodeId[];
 }
 
-/** First LSN of the head run; the parent run was closed at 30. */
+/** The first LSN of the head run. The parent run was closed at 30. */
 export const HEAD_FIRST = 1_001 as Lsn;
 export const CLOSED_AT = 30 as Lsn;
 
@@ -129,7 +129,7 @@ export function takenOverValue(options: NetOptions = {}): TakenOver {
   };
 }
 
-/** One copy of a PG: what it holds, by backlink. */
+/** One copy of a PG, with its records keyed by backlink. */
 export class PretendedSegment {
   scl: Lsn;
   readonly records = new Map<Lsn, RedoRecord>();
@@ -166,10 +166,10 @@ export class PretendedNode {
   readonly installs: { readonly version: number; readonly request: InstallRequest }[] = [];
   incarnation = 1;
   isHydrated = true;
-  /** Installed configuration of each PG. */
+  /** The installed configuration of each PG. */
   readonly configs = new Map<PgIndex, number>();
   isUp = false;
-  /** Says no to every append while set. */
+  /** While set, the node refuses every append with it. */
   refusal: Refusal | null = null;
   private readonly tails: readonly Lsn[];
 
@@ -191,7 +191,7 @@ export class PretendedNode {
     return this.configs.get(pg) ?? 1;
   }
 
-  /** Takes the oldest message in; the answer waits in the outbox. */
+  /** Processes the oldest message, and leaves the response in the outbox. */
   takeOne(): boolean {
     const request = this.inbox.shift();
     if (request === undefined) return false;
@@ -228,7 +228,7 @@ export class WriterNet {
   readonly sent: { readonly node: NodeId; readonly request: AppendRequest }[] = [];
   deposed: Epoch | null = null;
   nowMs = 1_000;
-  /** Who stands in line for the writer lock while MTRs are made. */
+  /** The length of the writer lock's queue, which is reported with each MTR. */
   inLine = 0;
   wallMicros = 1_000_000;
 
@@ -263,7 +263,7 @@ export class WriterNet {
     this.step({ kind: 'node-up', node: nodeId });
   }
 
-  /** The stream goes down: what was on the way is gone, one way and the other. */
+  /** Takes the stream down. Messages in flight in both directions are lost. */
   down(nodeId: NodeId): void {
     const node = this.node(nodeId);
     node.isUp = false;
@@ -272,7 +272,7 @@ export class WriterNet {
     this.step({ kind: 'node-down', node: nodeId });
   }
 
-  /** Hands over an MTR that changes these pages and flushes. */
+  /** Submits an MTR that changes these pages, and flushes. */
   commit(...pages: number[]): Lsn {
     const cpl = this.submit(...pages);
     this.step({ kind: 'flush' });
@@ -284,7 +284,7 @@ export class WriterNet {
     return this.writer.submit(mtrOf(pages), now, this.inLine).cpl;
   }
 
-  /** The node takes in its oldest message and the writer hears the answer. */
+  /** Lets the node process its oldest message, and delivers the response to the writer. */
   deliver(nodeId: NodeId): boolean {
     const node = this.node(nodeId);
     return node.takeOne() && this.answer(nodeId);
@@ -338,7 +338,7 @@ export class WriterNet {
     this.step({ kind: 'tick' });
   }
 
-  /** Heartbeat answer of a node, with the SCLs it has. */
+  /** Delivers a node's heartbeat response with its current SCLs. */
   heartbeat(
     nodeId: NodeId,
     overrides: { epoch?: Epoch; verified?: boolean; refusal?: Refusal; backlogBytes?: number } = {},

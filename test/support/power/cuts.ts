@@ -1,10 +1,10 @@
-/** The power is cut after each of some steps: every state that the disk may be in then, as files. */
+/** Simulates a power cut after each of a list of steps, and writes every possible disk state as files. */
 import { mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type DiskImage, type DiskStep, VolatileDisk } from './volatile-disk.ts';
 
-/** Memory: there are hundreds of states, and every start of a store syncs a dozen times. */
+/** A RAM disk is faster: there are hundreds of states, and every start of a store syncs a dozen times. */
 const SHARED_MEMORY = '/dev/shm';
 
 export async function quickDirectory(): Promise<string> {
@@ -15,7 +15,7 @@ export async function quickDirectory(): Promise<string> {
   return mkdtemp(join(isThere ? SHARED_MEMORY : tmpdir(), 'tidemark-power-'));
 }
 
-/** How many steps there are up to each that is worth a look: not between two writes to one file. */
+/** Yields the step counts at which to cut the power. It skips those between two writes to one file. */
 export function* pointsInTimeIn(steps: readonly DiskStep[], from = 0): Generator<number> {
   for (const [index, { kind, path }] of steps.entries()) {
     const next = steps[index + 1];
@@ -25,8 +25,8 @@ export function* pointsInTimeIn(steps: readonly DiskStep[], from = 0): Generator
 }
 
 /**
- * Calls `check` with all that may be left at each moment, and with the number of steps by then: once with
- * each for a phase, in which it is to meet the same.
+ * Calls `check` with every image that a power cut could leave, and with the number of steps taken. Each image
+ * is checked once per phase, because the expectations within a phase are the same.
  */
 export async function cutPowerAtEach(
   steps: readonly DiskStep[],

@@ -1,9 +1,9 @@
 /**
- * Sees what this process does to the files below a directory, and writes it down for a disk that can lose its
- * power (volatile-disk.ts). What goes through `node:fs` is seen there: its functions are replaced meanwhile.
- * What LevelDB does is found in its stores, before each step of Node's own and by `look`.
+ * Records what this process does to the files below a directory, as steps for volatile-disk.ts. It intercepts
+ * `node:fs` by replacing its functions. It infers LevelDB's steps from the stores' files, before each of
+ * Node's own steps and when `look` is called.
  *
- * It can also have the disk refuse what is to be synced.
+ * It can also make syncs fail.
  */
 import fs, { constants, existsSync, readFileSync, readdirSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
@@ -14,15 +14,15 @@ import { type StoreFiles, levelDbSteps } from './leveldb-steps.ts';
 import { type DiskStep, VolatileDisk } from './volatile-disk.ts';
 
 export interface WitnessOptions {
-  /** LevelDB's directories, below the one that is watched. */
+  /** LevelDB's directories, relative to the watched one. */
   readonly stores: readonly string[];
-  /** Not looked at, with all that is in them. */
+  /** Paths that are not recorded, including their contents. */
   readonly ignored?: readonly string[];
-  /** Whether the disk refuses to sync this file. */
+  /** Returns true if a sync of this file should fail. */
   readonly refuses?: (path: string) => boolean;
   /**
-   * What earlier processes did, of which some may not be synced. Without it all that lies in the directory
-   * is.
+   * The steps of earlier processes, some of which may be unsynced. Without them, all existing files count as
+   * synced.
    */
   readonly earlier?: readonly DiskStep[];
 }
@@ -33,7 +33,7 @@ interface OpenFile {
 }
 
 const { promises } = fs;
-/** LevelDB's accounts of itself, and its lock: nothing depends on them. */
+/** LevelDB's info logs and lock file, on which nothing depends. */
 const NOT_LOOKED_AT = /^(LOG(\.old)?|LOCK)$/;
 
 export class DiskWitness {
@@ -41,10 +41,10 @@ export class DiskWitness {
   readonly #directory: string;
   readonly #options: WitnessOptions;
   readonly #disk = new VolatileDisk();
-  /** By their descriptors. */
+  /** The open files by descriptor. */
   readonly #open = new Map<number, OpenFile>();
 
-  /** While `run` runs. */
+  /** Records steps while `run` runs. */
   static async watch<Result>(
     directory: string,
     options: WitnessOptions,
@@ -68,7 +68,10 @@ export class DiskWitness {
     this.#options = options;
   }
 
-  /** For what LevelDB has done. Called often enough, it sees every table before it is merged away. */
+  /**
+   * Records what LevelDB has done. Must be called often enough to see every table before it is compacted
+   * away.
+   */
   look(): void {
     for (const store of this.#options.stores) {
       if (!existsSync(join(this.#directory, store))) continue;
@@ -107,7 +110,7 @@ export class DiskWitness {
     this.#take({ kind: 'sync', path });
   }
 
-  /** null: not below the directory, or ignored. */
+  /** Returns null for a path that is ignored or outside the directory. */
   #pathOf(path: unknown): string | null {
     const at = relative(this.#directory, String(path));
     if (at.startsWith('..') || NOT_LOOKED_AT.test(basename(at))) return null;
@@ -117,7 +120,7 @@ export class DiskWitness {
   #replaceFunctions(): () => void {
     const { open, rename, rm, mkdir, truncate } = promises;
     const { write, writeSync, fdatasync } = fs;
-    /** Does it, and writes it down when it was below the directory. */
+    /** Performs an operation, and records it if its path is below the directory. */
     const seen = async <Result>(
       path: unknown,
       act: () => Promise<Result>,
@@ -225,7 +228,7 @@ export class DiskWitness {
     });
   }
 
-  /** Throws when the disk refuses it. */
+  /** Throws if the write syncs and the disk refuses the sync. */
   #wrote(fd: number, offset: number, bytes: Uint8Array): void {
     const file = this.#open.get(fd);
     if (file === undefined) return;
@@ -233,7 +236,7 @@ export class DiskWitness {
     if (file.isSyncedByWrite) this.#synced(file.path);
   }
 
-  /** Throws when the disk refuses it. */
+  /** Throws if the disk refuses the sync. */
   #synced(path: string): void {
     const isRefused = this.#disk.read(path) !== null && this.#options.refuses?.(path) === true;
     this.#take({ kind: isRefused ? 'refuse' : 'sync', path });

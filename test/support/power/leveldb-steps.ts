@@ -1,10 +1,9 @@
 /**
- * What LevelDB did to the files of a store, step by step, told from how they were and how they are. It always
- * takes the same steps (google/leveldb: DBImpl::Recover, DBImpl::CompactMemTable, VersionSet::LogAndApply,
- * SetCurrentFile, DBImpl::DeleteObsoleteFiles); leveldb-steps.test.ts holds this against the system calls
- * that it makes.
+ * Infers LevelDB's file operations from a store's files before and after. LevelDB always takes the same steps
+ * (google/leveldb: DBImpl::Recover, DBImpl::CompactMemTable, VersionSet::LogAndApply, SetCurrentFile,
+ * DBImpl::DeleteObsoleteFiles), and leveldb-steps.test.ts compares the result with its system calls.
  *
- * Its own accounts (LOG) and its lock are left out: nothing depends on them.
+ * Its info log (LOG) and lock file are omitted, because nothing depends on them.
  */
 import { type LoggedRecord, readLog } from '../../../storage-node/adapters/leveldb-files/log-format.ts';
 import {
@@ -13,11 +12,11 @@ import {
 } from '../../../storage-node/adapters/leveldb-files/version-edits.ts';
 import type { DiskStep } from './volatile-disk.ts';
 
-/** By their names. */
+/** A store's files by name. */
 export type StoreFiles = ReadonlyMap<string, Uint8Array>;
 
 const NO_BYTES = new Uint8Array(0);
-/** What the first opening of a store writes first: the comparator, log 0, next file 2, last sequence 0. */
+/** The first record that a new store writes: the comparator, log 0, next file 2, last sequence 0. */
 const FIRST_MANIFEST = Buffer.from(
   '95 7c b9 c5 22 00 01 01 1a 6c 65 76 65 6c 64 62 2e 42 79 74 65 77 69 73 65 43 6f 6d 70 61 72 61 74 6f 72 02 00 03 02 04 00'.replaceAll(
     ' ',
@@ -27,8 +26,8 @@ const FIRST_MANIFEST = Buffer.from(
 );
 
 /**
- * Paths are below `store`. No more may lie between the two than one opening, or changes whose tables are all
- * there still.
+ * Returns steps with paths below `store`. The two states may be separated by at most one opening, or by
+ * changes whose tables all still exist.
  */
 export function levelDbSteps(store: string, before: StoreFiles, after: StoreFiles): readonly DiskStep[] {
   if (isSame(before, after)) return [];
@@ -44,9 +43,9 @@ class Steps {
   readonly taken: DiskStep[] = [];
   readonly #store: string;
   readonly #after: StoreFiles;
-  /** As things stand after the steps so far. */
+  /** The files after the steps so far. */
   readonly #files: Map<string, Uint8Array>;
-  /** Of the version in force. */
+  /** The tables of the current version. */
   #tables: ReadonlySet<number>;
 
   constructor(store: string, before: StoreFiles, after: StoreFiles) {
@@ -63,8 +62,8 @@ class Steps {
   }
 
   /**
-   * Each change is appended to the MANIFEST; the first of an opening begins a new one, behind a record of all
-   * there was.
+   * Each change is appended to the MANIFEST. The first change of an opening starts a new MANIFEST, after a
+   * record of the whole previous state.
    */
   changeVersions(): void {
     const name = manifestIn(this.#after);
@@ -89,7 +88,7 @@ class Steps {
     }
   }
 
-  /** What a change before these has made obsolete. */
+  /** Removes the files that an earlier change made obsolete. */
   removeRest(): void {
     for (const name of this.#files.keys()) if (!this.#after.has(name)) this.#remove(name);
   }
@@ -104,8 +103,8 @@ class Steps {
   }
 
   /**
-   * A version's own log and its new tables, by the numbers they got. A table may take the place of one that
-   * an opening left that was cut short.
+   * Creates a version's log and new tables in the order of their numbers. A table may replace one that an
+   * interrupted opening left behind.
    */
   #makeNumbered({ tables, firstLog }: StoreVersion): void {
     const made = tables
@@ -176,7 +175,7 @@ class Steps {
   }
 }
 
-/** As CURRENT has it. */
+/** Returns the manifest's name from CURRENT. */
 function manifestIn(files: StoreFiles): string | null {
   const current = files.get('CURRENT');
   return current === undefined ? null : Buffer.from(current).toString().trimEnd();

@@ -1,32 +1,31 @@
 /**
- * What a disk may hold when its power is cut. It is told what processes do to files, step by step, and shows
- * at any moment what could be left:
+ * Models what a disk may contain after a power cut. It receives file operations step by step, and can list
+ * the possible states at any time:
  *
- * - What was synced is there: of a file its bytes, of a directory the names in it.
- * - Of the bytes that were not, any sectors may be there, in any order; the others are as they were, or
- *   zeros.
- * - Of the names that were made, changed and taken away since, any may have come to the disk. Only the first
- *   name of a file that was synced always has, as journaling file systems have it.
+ * - Everything synced is present: a file's bytes, and a directory's names.
+ * - Any sectors of unsynced writes may be present, in any order. The others have their old contents or zeros.
+ * - Any unsynced creation, rename or removal of a name may have reached the disk. Only the first name of a
+ *   synced file always has, as on journaling file systems.
  *
- * Not all of those states are made, but for each kind of step those where it alone is missing or there, where
- * all are and none is, and every beginning.
+ * It does not generate all of these states. For each kind of step it generates those where one step alone is
+ * missing or present, where all or none are present, and every prefix.
  */
 import { createHash } from 'node:crypto';
 
 export type DiskStep =
-  /** Empty from now on, whether it was there or not. */
+  /** Creates the file, or empties it if it exists. */
   | { readonly kind: 'make'; readonly path: string }
   | { readonly kind: 'make-directory'; readonly path: string }
   | { readonly kind: 'write'; readonly path: string; readonly offset: number; readonly bytes: Uint8Array }
   | { readonly kind: 'cut'; readonly path: string; readonly sizeBytes: number }
   | { readonly kind: 'sync'; readonly path: string }
-  /** The disk refuses what was to be synced: the kernel shows it still, and never writes it. */
+  /** A sync fails. The kernel still shows the data, but never writes it. */
   | { readonly kind: 'refuse'; readonly path: string }
-  /** Within one directory. */
+  /** A rename within one directory. */
   | { readonly kind: 'rename'; readonly path: string; readonly to: string }
   | { readonly kind: 'remove'; readonly path: string };
 
-/** Files by their paths; null: a directory. */
+/** Files by path. Null stands for a directory. */
 export type DiskImage = ReadonlyMap<string, Uint8Array | null>;
 
 const SECTOR_BYTES = 512;
@@ -36,9 +35,9 @@ type Change = { readonly offset: number; readonly bytes: Uint8Array } | { readon
 interface FileNode {
   readonly kind: 'file';
   synced: Uint8Array;
-  /** Since then. */
+  /** The changes since the last sync. */
   changes: Change[];
-  /** As every process sees it. */
+  /** The contents as every process sees them. */
   shown: Uint8Array;
 }
 
@@ -55,24 +54,24 @@ type Node = FileNode | DirectoryNode;
 interface Naming {
   readonly directory: DirectoryNode;
   readonly apply: (names: Names) => void;
-  /** The file that got its first name. */
+  /** The file, if this step gave it its first name. */
   readonly made: FileNode | null;
   isSure: boolean;
 }
 
-/** Of a file that was written to since it was last synced. */
+/** What a power cut leaves of a file with unsynced writes. */
 type Leftover = (file: FileNode) => Uint8Array;
 
 const LEFTOVERS: readonly Leftover[] = [
   written,
   ({ synced }) => synced,
-  // Its beginning.
+  // Only the first half of the writes survives.
   (file) => {
     const { from, to } = writtenOf(file);
     const middle = from + ((to - from) >>> 1);
     return without(file, middle, to).subarray(0, Math.max(middle, file.synced.length));
   },
-  // All but the first sector, and all but the last.
+  // Everything but the first sector survives, and then everything but the last.
   (file) => {
     const { from, to } = writtenOf(file);
     return without(file, from, Math.min(to, from - (from % SECTOR_BYTES) + SECTOR_BYTES));
@@ -132,26 +131,26 @@ export class VolatileDisk {
     return this.#find(path) !== undefined;
   }
 
-  /** null: there is none. */
+  /** Returns null if there is no such file. */
   read(path: string): Uint8Array | null {
     const node = this.#find(path);
     return node?.kind === 'file' ? node.shown : null;
   }
 
-  /** Names in a directory; null: there is none. */
+  /** Returns the names in a directory, or null if there is no such directory. */
   list(path: string): readonly string[] | null {
     const node = this.#find(path);
     return node?.kind === 'directory' ? [...node.shown.keys()] : null;
   }
 
-  /** As every process sees it. */
+  /** Returns the disk as every process sees it. */
   shown(): DiskImage {
     const image = new Map<string, Uint8Array | null>();
     collect(image, '', this.#root, this.#namings, ({ shown }) => shown);
     return image;
   }
 
-  /** What is left if the power is cut now and nothing comes to the disk by itself. */
+  /** Returns what is left if the power is cut now and no unsynced data has reached the disk. */
   synced(): DiskImage {
     const image = new Map<string, Uint8Array | null>();
     collect(
@@ -164,7 +163,7 @@ export class VolatileDisk {
     return image;
   }
 
-  /** What could be left if the power were cut now, each under a name that it has whenever it comes about. */
+  /** Returns the states that a power cut could leave now, keyed by a fingerprint of their contents. */
   images(): ReadonlyMap<string, DiskImage> {
     const images = new Map<string, DiskImage>();
     for (const namings of selections(this.#namings)) {
@@ -221,7 +220,7 @@ export class VolatileDisk {
   }
 }
 
-/** Which of them came to the disk. */
+/** Returns the subsets of name changes that are tried as having reached the disk. */
 function selections(namings: readonly Naming[]): readonly (readonly Naming[])[] {
   const chosen = [
     ...namings.map((_, end) => namings.slice(0, end)),
@@ -257,12 +256,12 @@ function applied(bytes: Uint8Array, change: Change): Uint8Array {
   return after;
 }
 
-/** With all that was not refused. */
+/** Returns the file with all changes that were not refused. */
 function written({ synced, changes }: FileNode): Uint8Array {
   return changes.reduce(applied, synced);
 }
 
-/** From the first byte that was written since the last sync to behind the last. */
+/** Returns the byte range that covers all writes since the last sync. */
 function writtenOf(file: FileNode): { readonly from: number; readonly to: number } {
   const writes = file.changes.flatMap((change) => ('bytes' in change ? [change] : []));
   const sizeBytes = written(file).length;
@@ -271,7 +270,7 @@ function writtenOf(file: FileNode): { readonly from: number; readonly to: number
   return { from, to: Math.min(to, sizeBytes) };
 }
 
-/** With all but a stretch that never came to the disk. */
+/** Returns the file with all changes except a range that never reached the disk. */
 function without(file: FileNode, from: number, to: number): Uint8Array {
   const left = written(file).slice();
   left.fill(0, from, to);
