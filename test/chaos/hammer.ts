@@ -1,6 +1,6 @@
 /**
- * Full load, timed: clients that each insert rows one after the other over a WebSocket, as fast as they are
- * acknowledged. Latencies are kept by phase; at the end every acknowledged row must be there.
+ * Full load with timing. Each client inserts rows one at a time over a WebSocket, as fast as they are
+ * acknowledged. Latencies are recorded per phase, and at the end every acknowledged row must exist.
  */
 import type { Client } from '@libsql/client';
 import { connect } from './workload/connection.ts';
@@ -14,7 +14,7 @@ export interface PhaseMetrics {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** Commits that failed: none may, with a quorum. */
+  /** The number of failed commits, which must be 0 while there is a quorum. */
   readonly failed: number;
   readonly peakComputeMiB: number;
 }
@@ -75,7 +75,7 @@ export class Hammer {
     return metrics;
   }
 
-  /** Ends the clients. Resolves to the acknowledged rows that are not there. */
+  /** Stops the clients. Resolves to the numbers of acknowledged rows and of those that are missing. */
   async finish(): Promise<{ readonly acknowledged: number; readonly lost: number }> {
     this.#isOver = true;
     await Promise.all(this.#clients);
@@ -100,7 +100,7 @@ export class Hammer {
           sql: 'INSERT INTO hammer VALUES (?, ?, ?)',
           args: [client, number, `row ${number} of ${client}`],
         });
-        // Counted where it began: a wait that the stall caused belongs to the stall.
+        // A latency counts for the phase in which the request began, so a stall is charged to its own phase.
         latenciesMs.push(performance.now() - startMs);
         this.#acknowledged[client] = (this.#acknowledged[client] ?? 0) + 1;
       } catch {

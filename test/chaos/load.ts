@@ -1,7 +1,6 @@
 /**
- * The load of a trial, as the rest of the harness sees it: clients that write and read through all faults and
- * note in a history what they did and were told. At the end everything is looked at once more, and the
- * checkers judge the history (test/checkers).
+ * The load of a trial. Clients write and read through all faults, and record their requests and responses in
+ * a history. At the end everything is read once more, and the checkers verify the history (test/checkers).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type History, HistoryRecorder } from '../checkers/history.ts';
@@ -15,11 +14,11 @@ import { OPENING_BALANCES, SCHEMA } from './workload/objects.ts';
 import { Numbers } from './workload/wishes.ts';
 
 /**
- * For what clients gave up waiting for, and may still happen: their requests have ended, or end with the
+ * Time for abandoned requests that may still take effect. They have ended by then, or end with their
  * connection.
  */
 const SETTLE_MS = 500;
-/** One cause breaks many. */
+/** This is limited because one cause produces many violations. */
 const REPORTED_PER_RULE = 5;
 
 export interface LoadOptions {
@@ -27,12 +26,12 @@ export interface LoadOptions {
   readonly seed: number;
   readonly writers?: number;
   readonly readers?: number;
-  /** Further ones, which never rest. */
+  /** Additional readers that never pause. */
   readonly eagerReaders?: number;
-  /** For the trial's story. */
+  /** Adds an event to the trial's log. */
   readonly tell: (event: string) => void;
   readonly report: (violation: string) => void;
-  /** Called when the history breaks a rule: violations name its transactions by their places. */
+  /** Called if the history breaks a rule, because violations refer to its transactions by index. */
   readonly keepHistory?: (history: History) => void;
 }
 
@@ -41,12 +40,12 @@ export interface Judgement {
   readonly refused: number;
   readonly unknown: number;
   readonly reads: number;
-  /** Acknowledged transactions that are not there, or not whole. */
+  /** The acknowledged transactions that are missing or incomplete. */
   readonly lost: number;
   readonly duplicated: number;
-  /** Refused ones that are there, and such as nobody made. */
+  /** The transactions that exist although they were refused or never sent. */
   readonly invented: number;
-  /** What clients were told, counted. */
+  /** Counts of the error codes that clients got. */
   readonly codes: Readonly<Record<string, number>>;
 }
 
@@ -93,7 +92,7 @@ export class Load {
     this.#clients = [...this.#writers, ...this.#readers].map((client) => client.run());
   }
 
-  /** Transactions acknowledged so far, of each client that writes. */
+  /** Returns each writer's number of acknowledged transactions so far. */
   acknowledged(): readonly number[] {
     return this.#writers.map((writer) => writer.acknowledged);
   }
@@ -102,18 +101,18 @@ export class Load {
     return this.#readers.length;
   }
 
-  /** Reads answered so far. */
+  /** Returns the number of successful reads so far. */
   answered(): number {
     return this.#readers.reduce((sum, reader) => sum + reader.acknowledged, 0);
   }
 
-  /** Ends the clients without a judgement. */
+  /** Stops the clients without checking their history. */
   async abandon(): Promise<void> {
     this.#isOver = true;
     await Promise.all(this.#clients);
   }
 
-  /** Ends the clients, and looks at everything. */
+  /** Stops the clients, reads everything and checks the history. */
   async judge(): Promise<Judgement> {
     const history = await this.history();
     const { violations, counts } = judge(history);
@@ -143,13 +142,13 @@ export class Load {
       if (count > REPORTED_PER_RULE) this.#options.report(`${rule}: ${count - REPORTED_PER_RULE} more`);
   }
 
-  /** Ends the clients; the last look is part of what they saw. */
+  /** Stops the clients and returns their history, which includes the final read. */
   async history(): Promise<History> {
     await this.abandon();
     await sleep(SETTLE_MS);
     this.#recorder.settle(performance.now());
     const touched = keysOf(this.#recorder.history());
-    // Twice: what is there once has to stay.
+    // Read twice, because data that appeared once must stay.
     for (let look = 1; look <= 2; look += 1)
       await lookAtEverything({ ...this.#options, touched, recorder: this.#recorder });
     return this.#recorder.history();

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- …`: real processes under real faults. Progress goes to stderr, one line of summary to
- * stdout, the rest to `--json FILE`; the exit code is 1 when a rule was broken, 2 for a command that is none,
- * 130 when interrupted.
+ * `npm run chaos -- …`: real processes under real faults. Progress goes to stderr, a one-line summary to
+ * stdout, and details to `--json FILE`. The exit code is 1 if a rule was broken, 2 for an unknown command,
+ * and 130 after an interrupt.
  */
 import { parseArgs } from 'node:util';
 import { runZones } from './commands/az.ts';
@@ -38,17 +38,17 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   zombie: {
     usage: 'zombie --rounds N',
-    does: 'deposed writers that wake up, or handed over: no stale read, no acknowledgement in vain',
+    does: 'deposed writers and planned failovers: no stale read, no lost write',
     run: (context, { rounds }) => runZombies(context, rounds ?? 8),
   },
   'cut-off': {
     usage: 'cut-off --rounds N',
-    does: 'holders that live and reach nobody: how soon another writes; no stale read, nothing lost',
+    does: 'live primaries that are cut off: time until another writes; no stale read, nothing lost',
     run: (context, { rounds }) => runCutOff(context, rounds ?? 10),
   },
   reads: {
     usage: 'reads --reads N',
-    does: 'so many checked reads from three compute nodes: half in peace, half under kills',
+    does: 'N checked reads from three compute nodes: half without faults, half with kills',
     run: (context, { reads }) => runReads(context, reads ?? 100_000),
   },
   az: {
@@ -58,27 +58,27 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   network: {
     usage: 'network --rounds N',
-    does: 'cables pulled and ways cut, one direction or both',
+    does: 'links unplugged and routes cut, in one or both directions',
     run: (context, { rounds }) => runNetwork(context, rounds ?? 8),
   },
   members: {
     usage: 'members --rounds N',
-    does: 'storage nodes replaced and emptied under load and kills',
+    does: 'storage nodes replaced and drained under load and kills',
     run: (context, { rounds }) => runMembers(context, rounds ?? 7),
   },
   upgrade: {
     usage: 'upgrade --rounds N',
-    does: 'process after process becomes the next release, under load; then the level is raised',
+    does: 'processes are upgraded one by one under load; then the level is raised',
     run: (context, { rounds }) => runUpgrades(context, rounds ?? 3),
   },
   backup: {
     usage: 'backup --rounds N',
-    does: 'kills, a store cut off, backtracks, clones, drops; then random instants are restored',
+    does: 'kills, a store cut off, backtracks, clones, drops; then random points in time are restored',
     run: (context, { rounds }) => runBackups(context, rounds ?? 50),
   },
   rollback: {
     usage: 'rollback --rounds N',
-    does: 'nodes that come back with an old disk, just when all depends on them',
+    does: 'nodes that restart with an old disk, just when the quorum depends on them',
     run: (context, { rounds }) => runRollbacks(context, rounds ?? 4),
   },
   disks: {
@@ -103,7 +103,7 @@ function usage(): string {
   return [
     'npm run chaos -- …',
     ...lines,
-    'Options of all: --seed N  --json FILE  --verbose (tell every story)',
+    'Options of all commands: --seed N  --json FILE  --verbose (print the events of every trial)',
     '',
   ].join('\n');
 }
@@ -159,10 +159,7 @@ async function main(): Promise<number> {
   }
 }
 
-/**
- * Aborts at the first Ctrl-C, so that everything is cleaned up; a second one ends the process where it
- * stands.
- */
+/** Aborts at the first Ctrl-C, so that everything is cleaned up. A second one exits immediately. */
 function interruption(): AbortSignal {
   const interrupted = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {

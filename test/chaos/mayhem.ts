@@ -1,7 +1,7 @@
 /**
- * Faults drawn from a seed: kills (SIGKILL), pauses (SIGSTOP, later SIGCONT), stops, and, where the disks
- * have a power supply, power cuts; of single processes, of zones, of majorities, of everything at once; each
- * undone after a random time.
+ * Random faults from a seed: kills (SIGKILL), pauses (SIGSTOP, later SIGCONT), orderly stops and, if the
+ * disks support them, power cuts. They hit single processes, zones, majorities or everything at once, and
+ * each is undone after a random time.
  */
 import { STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
@@ -10,16 +10,16 @@ import { ALL, COMPUTE_NODES, isCompute, type Stage, zoneOf } from './stage.ts';
 export interface MayhemOptions {
   readonly stage: Stage;
   readonly random: SeededRandom;
-  /** Share of the faults that are power cuts. */
+  /** The fraction of faults that are power cuts. */
   readonly powerShare: number;
   readonly isOver: () => boolean;
-  /** All runs again; resolves when the load is served again. */
+  /** Called when all processes run again. Resolves when the load is served again. */
   readonly onHealed: () => Promise<void>;
 }
 
-/** Longest pause before a fault is undone, and before the next. */
+/** The longest pause before a fault is undone, and before the next one. */
 const MAX_PAUSE_MS = 600;
-/** By then a storage node has opened its store. */
+/** A storage node has opened its store within this time. */
 const MAX_START_MS = 1_200;
 
 export async function mayhem(options: MayhemOptions): Promise<void> {
@@ -81,8 +81,8 @@ async function fault(stage: Stage, random: SeededRandom): Promise<void> {
 }
 
 /**
- * One machine, two, a zone, any, all six at once; now and then the compute nodes as well. And often again,
- * before they have come to the end of their start.
+ * Cuts the power of one machine, a few, a zone, a random set or all six, and sometimes kills the compute
+ * nodes too. It often cuts the power again while the nodes are starting.
  */
 async function cutPower(stage: Stage, random: SeededRandom): Promise<void> {
   const one = random.pick(STORAGE_NODES);

@@ -1,6 +1,4 @@
-/**
- * What an operator does while the harness does its worst: asks the cluster, and runs the `tidemark` command.
- */
+/** An operator's actions during faults: querying the cluster and running the `tidemark` command. */
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -10,11 +8,11 @@ import { COMPUTE_NODES, type ComputeNodeName, THIRD_COMPUTE_NODE } from './stage
 const run = promisify(execFile);
 
 const STATUS_TIMEOUT_MS = 2_000;
-/** Longer than either compute node stands still. */
+/** Longer than any pause of a compute node. */
 const FAILOVER_TIMEOUT_MS = 20_000;
 const COMMAND_TIMEOUT_MS = 120_000;
 
-/** The compute node that holds the volume. Asks until there is one. */
+/** Returns the volume's primary. Polls until there is one. */
 export async function writerOf(
   urls: readonly string[],
 ): Promise<{ readonly name: ComputeNodeName; readonly url: string }> {
@@ -34,7 +32,7 @@ export async function writerOf(
   }
 }
 
-/** Tells the compute node to hand the volume over. Resolves to what it answered. */
+/** Requests a planned failover from the compute node, and resolves to its response. */
 export async function failOver(url: string): Promise<string> {
   try {
     const response = await fetch(`${url}/-/volumes/main/failover`, {
@@ -50,23 +48,23 @@ export async function failOver(url: string): Promise<string> {
 
 export interface CommandEnd {
   readonly isDone: boolean;
-  /** What it printed, or why it failed. */
+  /** The command's output, or its error message. */
   readonly said: string;
 }
 
-/** `tidemark ARGS`. */
+/** Runs `tidemark ARGS`. */
 export function tidemark(...args: string[]): Promise<CommandEnd> {
   return tidemarkOf(MAIN, ...args);
 }
 
-/** The same of another release. */
+/** Runs the command of another release. */
 export async function tidemarkOf(main: string, ...args: string[]): Promise<CommandEnd> {
   try {
     const { stdout } = await run(process.execPath, [main, ...args], { timeout: COMMAND_TIMEOUT_MS });
     return { isDone: true, said: stdout.trim() };
   } catch (error) {
     const { stderr, message } = error as { stderr?: string; message: string };
-    // Above its last words stand those of its progress.
+    // Skip the progress lines that precede the error.
     const output = (stderr || message).trim();
     return { isDone: false, said: output.slice(Math.max(0, output.lastIndexOf('Error: '))) };
   }

@@ -1,8 +1,8 @@
 /**
- * Questions to a compute node that may not know yet that it was deposed. A beacon is written without pause at
- * whichever compute node serves; every read that was asked after one of its numbers was acknowledged must
- * show that number, wherever it is answered, or fail. Every write must be there at the end when it was
- * acknowledged, and must not be when it was refused.
+ * Sends requests to a compute node that may not know yet that it was deposed. A beacon, an increasing number,
+ * is written continuously to whichever compute node works. A read that starts after a number was acknowledged
+ * must show at least that number, on any node, or fail. At the end every acknowledged write must exist, and
+ * no refused one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '@libsql/client';
@@ -14,7 +14,7 @@ const BEACON_TIMEOUT_MS = 2_000;
 
 export interface ProbeMetrics {
   readonly asked: number;
-  /** Reads that were answered, all of them with what had been acknowledged before. */
+  /** The number of reads that got a result. */
   readonly answered: number;
   readonly acknowledgedWrites: number;
   readonly refused: number;
@@ -25,10 +25,7 @@ export interface ProbeMetrics {
 export class Probe {
   readonly #urls: readonly string[];
   readonly #report: (violation: string) => void;
-  /**
-   * Open before anything happens to the node: what is sent through them is read by it first of all when it
-   * wakes up.
-   */
+  /** These are opened before any fault, so the node reads their requests first when it resumes. */
   readonly #sockets: ReadonlyMap<string, Client>;
   readonly #requested: Promise<void>[] = [];
   readonly #writes = new Map<number, 'acknowledged' | 'refused' | 'unknown'>();
@@ -57,17 +54,17 @@ export class Probe {
     this.#beacon = this.#shine();
   }
 
-  /** Highest number of the beacon that was acknowledged. */
+  /** The highest beacon number that was acknowledged. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
 
-  /** Since a number of the beacon was last acknowledged. */
+  /** The time since a beacon number was last acknowledged. */
   get silentMs(): number {
     return performance.now() - this.#acknowledgedMs;
   }
 
-  /** Sends questions, and does not wait for the answers. */
+  /** Sends requests without waiting for the responses. */
   ask(url: string, count: number): void {
     const socket = this.#sockets.get(url) as Client;
     for (let i = 0; i < count; i += 1) {
@@ -80,7 +77,7 @@ export class Probe {
     }
   }
 
-  /** When all answers are here, and everything was looked at. */
+  /** Waits for all responses, and checks the writes. */
   async finish(): Promise<ProbeMetrics> {
     await Promise.all(this.#requested);
     this.#isOver = true;

@@ -1,23 +1,23 @@
 /**
- * What a command of `npm run chaos` says: lines while it goes on (stderr), one line at the end (stdout), and
- * all of it as JSON. The exit code follows from the violations alone.
+ * The output of `npm run chaos`: progress lines on stderr, one final line on stdout, and everything as JSON.
+ * The exit code depends only on the violations.
  */
 import { writeFileSync } from 'node:fs';
 import type { TrialResult } from './trial.ts';
 
 export interface Report {
   readonly command: string;
-  /** Ends in the last line: what was done, what was found. */
+  /** What was done and found, for the final line. */
   readonly summary: string;
-  /** What could not be tried here, and why. */
+  /** What could not run on this machine, and why. */
   readonly skipped: readonly string[];
   readonly violations: readonly string[];
-  /** For the JSON. */
+  /** The metrics for the JSON report. */
   readonly figures: Readonly<Record<string, unknown>>;
 }
 
 export interface Console {
-  /** One line of progress. */
+  /** Prints one line of progress. */
   progress(line: string): void;
   readonly isVerbose: boolean;
 }
@@ -28,7 +28,7 @@ export interface CommandContext {
   readonly console: Console;
 }
 
-/** A round whose recovery took longer tells its story. */
+/** A trial whose recovery takes longer than this prints its event log. */
 const SLOW_RECOVERY_MS = 8_000;
 
 export function percentile(values: readonly number[], share: number): number {
@@ -48,7 +48,7 @@ export function durations(valuesMs: readonly number[]): {
   };
 }
 
-/** Sums of all trials. */
+/** Sums the results of all trials. */
 export function totals(trials: readonly TrialResult[]) {
   const sum = (of: (trial: TrialResult) => number): number =>
     trials.reduce((all, trial) => all + of(trial), 0);
@@ -85,10 +85,7 @@ export function recoveryText(trials: readonly TrialResult[]): string {
   return `writes again after p50 ${recovery.p50Ms} ms, max ${recovery.maxMs} ms, every client after ${slowestClientMs} ms at most`;
 }
 
-/**
- * What one trial was like, line by line; its story when it broke a rule, was slow, or when everything is to
- * be told.
- */
+/** Prints a trial's summary. Adds its event log if it broke a rule or was slow, or with `--verbose`. */
 export function reportTrial(console: Console, what: string, trial: TrialResult): void {
   console.progress(
     `${what}: ${outcomeText([trial])}; ${recoveryText([trial])}; ${(trial.durationMs / 1_000).toFixed(1)} s`,
@@ -99,13 +96,13 @@ export function reportTrial(console: Console, what: string, trial: TrialResult):
   for (const [complaint, times] of Object.entries(trial.complaints))
     console.progress(`   ${times} × ${complaint}`);
   for (const event of trial.story) console.progress(`   ${event}`);
-  console.progress(`   told: ${JSON.stringify(trial.codes)}`);
+  console.progress(`   error codes: ${JSON.stringify(trial.codes)}`);
   for (const violation of trial.violations.slice(0, 20)) console.progress(`   VIOLATION ${violation}`);
   if (trial.violations.length > 20) console.progress(`   … and ${trial.violations.length - 20} more`);
   if (trial.violations.length > 0) console.progress(`   data and logs: ${trial.directory}`);
 }
 
-/** Without the stories. */
+/** Returns a trial's result without its event log and logged errors. */
 export function trialMetrics({ story: _, complaints: __, ...metrics }: TrialResult): Record<string, unknown> {
   return metrics;
 }

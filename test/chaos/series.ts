@@ -1,6 +1,6 @@
 /**
- * Rounds of one kind, a few in each trial: what most commands are made of. The places (networks, disks) are
- * opened for each trial and closed after it, whatever happens.
+ * Runs rounds of one kind, a few per trial, as most commands do. Networks are opened for each trial, and
+ * always closed after it.
  */
 import { Networks } from './places/networks.ts';
 import { type CommandContext, reportTrial } from './report.ts';
@@ -10,16 +10,16 @@ import { runTrial, type Trial, type TrialOptions, type TrialResult } from './tri
 export interface SeriesOptions {
   readonly rounds: number;
   readonly roundsPerTrial: number;
-  /** Every process in a network namespace of its own. */
+  /** If true, every process runs in its own network namespace. */
   readonly inNetworks?: boolean;
   readonly trial?: Partial<Pick<TrialOptions, 'cluster' | 'power' | 'writers' | 'readers'>>;
-  /** Before the first round of each trial, and after its last. */
+  /** `prepare` runs before the first round of each trial, and `conclude` after its last. */
   readonly prepare?: (trial: Trial) => Promise<void>;
   readonly round: (trial: Trial, round: number, networks: Networks | null) => Promise<void>;
   readonly conclude?: (trial: Trial) => Promise<void>;
 }
 
-/** Ends early when a trial broke a rule. */
+/** Stops early if a trial broke a rule. */
 export async function runSeries(context: CommandContext, options: SeriesOptions): Promise<TrialResult[]> {
   const trials: TrialResult[] = [];
   for (let first = 0; first < options.rounds; first += options.roundsPerTrial) {

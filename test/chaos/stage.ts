@@ -1,24 +1,24 @@
 /**
- * A real cluster and what was done to it: which processes are killed or paused, whose disk lost its power,
- * and how all of it is undone. Faults are its methods; mayhem.ts and the commands choose among them. It keeps
- * the story, and counts.
+ * A real cluster and its current faults: which processes are killed or paused, which disks lost power, and
+ * how to undo it all. Each fault is a method, which mayhem.ts and the commands choose from. The stage also
+ * keeps an event log (`story`) and counts.
  *
- * Invariant: a process is at most one of killed and paused; `heal` leaves none of either.
+ * Invariant: a process is never both killed and paused, and after `heal` none is either.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { azOf, type RealCluster, STORAGE_NODES, type StorageNodeName } from '../support/real-cluster.ts';
 import type { PowerSupply } from './places/power.ts';
 
 export const COMPUTE_NODES = ['compute-1', 'compute-2'] as const;
-/** Only in trials that ask for it. */
+/** Only trials that request it have a third compute node. */
 export const THIRD_COMPUTE_NODE = 'compute-3';
 export type ComputeNodeName = (typeof COMPUTE_NODES)[number] | typeof THIRD_COMPUTE_NODE;
 export type ProcessName = StorageNodeName | ComputeNodeName;
 export const ALL: readonly ProcessName[] = [...STORAGE_NODES, ...COMPUTE_NODES];
 
-/** A compute node cannot start while too few storage nodes answer. */
+/** A compute node cannot start while too few storage nodes respond, so starts are retried. */
 const START_ATTEMPTS = 10;
-/** For the last commits, with or without a quorum (`commitTimeoutMs` of the trial), and the rest. */
+/** Time for the last commits, with or without a quorum (the trial's `commitTimeoutMs`), and for shutdown. */
 const STOP_LIMIT_MS = 15_000;
 
 const SLOW_START_MS = 3_000;
@@ -38,15 +38,15 @@ export class Stage {
   readonly #killed = new Set<ProcessName>();
   readonly #paused = new Set<ProcessName>();
   readonly #startedMs = performance.now();
-  /** What was done, in order. */
+  /** The event log: what was done, in order. */
   readonly story: string[] = [];
-  /** SIGKILLs of running processes. */
+  /** The number of SIGKILLs of running processes. */
   kills = 0;
   pauses = 0;
   stops = 0;
-  /** How long processes took until they were ready. */
+  /** How long each process took to become ready. */
   readonly startsMs: number[] = [];
-  /** Moments at which power was cut; each cuts one disk or more. */
+  /** The number of power cuts, each of one or more disks. */
   powerCuts = 0;
 
   constructor(options: StageOptions) {
@@ -90,7 +90,7 @@ export class Stage {
     );
   }
 
-  /** As an operator does it: it hardens what it has and hands its lease back. */
+  /** Stops a process as an operator does. It makes its pending writes durable and returns its lease. */
   async stop(name: ProcessName): Promise<void> {
     if (!this.isUp(name)) return;
     this.tell(`stop ${name}`);
@@ -120,8 +120,8 @@ export class Stage {
   }
 
   /**
-   * The power of these machines fails: what was not synced is gone, and so are the processes. `notices`: the
-   * processes live a moment longer than their disks, and see their writes fail.
+   * Cuts the power of these machines, which loses unsynced data and ends the processes. With `notices`, the
+   * processes briefly outlive their disks and see their writes fail.
    */
   async cutPower(names: readonly StorageNodeName[], options: { readonly notices: boolean }): Promise<void> {
     if (this.#power === null) throw new Error('this cluster has no power supply of its own');
@@ -142,7 +142,9 @@ export class Stage {
     if (!options.notices) await this.#power.cut(names);
   }
 
-  /** The power of these machines is back for so long, while their processes start, and fails again. */
+  /**
+   * Restores the power of these machines, starts their processes, and cuts the power again after `afterMs`.
+   */
   async cutPowerOfStarting(names: readonly StorageNodeName[], afterMs: number): Promise<void> {
     this.tell(`start ${names.join(' ')} for ${afterMs} ms`);
     await Promise.all(names.map((name) => this.#power?.restore(name)));
@@ -152,7 +154,10 @@ export class Stage {
     await Promise.all(starts);
   }
 
-  /** `act` may make the process end, which it must do by itself then. Resolves to what became of it. */
+  /**
+   * Runs `act`. If it returns true, the process must end by itself within `limitMs`. Resolves to what
+   * happened.
+   */
   async mayEnd(
     name: ProcessName,
     limitMs: number,
@@ -197,7 +202,7 @@ export class Stage {
     if (tookMs > SLOW_START_MS) this.tell(`${name} took ${tookMs} ms to start`);
   }
 
-  /** Everything runs again. */
+  /** Resumes or restarts every process. */
   async heal(): Promise<void> {
     for (const name of [...this.#paused]) await this.resume(name);
     const killed = [...this.#killed];
@@ -205,7 +210,7 @@ export class Stage {
     await Promise.all(killed.filter(isCompute).map((name) => this.start(name)));
   }
 
-  /** Adds to the story. */
+  /** Adds an event to the log. */
   tell(what: string): void {
     this.story.push(`${((performance.now() - this.#startedMs) / 1_000).toFixed(2)} s: ${what}`);
   }

@@ -1,7 +1,7 @@
 /**
- * One strong read after the other, each one statement, at whichever compute node serves: the longest time
- * between two answers is how long nobody could have read. (The clients of the load also wait in transactions,
- * and for things that are not reads.)
+ * Runs single-statement strong reads, one after another, on whichever compute node works. The longest gap
+ * between two responses is how long reads were unavailable. (The load's clients cannot measure this, because
+ * they also wait for transactions and writes.)
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from './workload/connection.ts';

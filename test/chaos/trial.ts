@@ -1,7 +1,7 @@
 /**
- * One trial: a real cluster of six storage nodes and two or three compute nodes, a load, what a scenario does
- * to them, and at the end a look at everything. Whatever happens, processes, mounts and directories go away;
- * only the directory of a trial that broke a rule stays.
+ * One trial: a real cluster of six storage nodes and two or three compute nodes, a load, a scenario of
+ * faults, and a final read of everything. Processes, mounts and directories are always removed, except for
+ * the directory of a trial that broke a rule.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,10 +12,10 @@ import { type Judgement, Load } from './load.ts';
 import type { PowerSupply } from './places/power.ts';
 import { COMPUTE_NODES, type ComputeNodeName, Stage } from './stage.ts';
 
-/** From the last repair until writes must be acknowledged again. */
+/** The time after the last repair within which writes must be acknowledged again. */
 const RECOVERY_LIMIT_MS = 40_000;
 const MAX_VIOLATIONS = 100;
-/** In the directory that stays, when the clients' history breaks a rule. */
+/** Written to the trial's directory if the clients' history breaks a rule. */
 const HISTORY_FILE = 'history.json';
 
 export interface Trial {
@@ -25,13 +25,13 @@ export interface Trial {
   readonly urls: readonly string[];
   report(violation: string): void;
   /**
-   * Milliseconds until one client, or each, had a transaction acknowledged that began after the call; null
-   * when that takes too long.
+   * Returns the milliseconds until one client, or each, has had a transaction acknowledged that began after
+   * this call. Returns null after a timeout.
    */
   served(who: 'one' | 'all'): Promise<number | null>;
   /**
-   * Everything was repaired just now: waits for the first transaction that begins and is acknowledged after
-   * it, and notes how long that took.
+   * Call this when everything has just been repaired. It waits until a new transaction is acknowledged, and
+   * records how long that took.
    */
   recovered(): Promise<number>;
 }
@@ -45,7 +45,7 @@ export interface TrialOptions {
   readonly readers?: number;
   /** See LoadOptions. */
   readonly eagerReaders?: number;
-  /** Absent: COMPUTE_NODES. */
+  /** Defaults to COMPUTE_NODES. */
   readonly computeNodes?: readonly ComputeNodeName[];
   readonly scenario: (trial: Trial) => Promise<void>;
 }
@@ -56,19 +56,19 @@ export interface TrialResult extends Judgement {
   readonly pauses: number;
   readonly stops: number;
   readonly powerCuts: number;
-  /** From each complete repair until a transaction that began after it was acknowledged. */
+  /** The time from each complete repair until a transaction that began after it was acknowledged. */
   readonly recoveriesMs: readonly number[];
-  /** Of processes, until they were ready. */
+  /** How long each process took to become ready. */
   readonly startsMs: readonly number[];
-  /** From the last repair until every client was served. */
+  /** The time from the last repair until every client was served. */
   readonly allServedMs: number;
   readonly takeOvers: number;
   readonly durationMs: number;
   readonly violations: readonly string[];
   readonly story: readonly string[];
-  /** What processes logged as errors, counted. */
+  /** Counts of the errors that processes logged. */
   readonly complaints: Readonly<Record<string, number>>;
-  /** Where the data and logs are, when something was broken; removed otherwise. */
+  /** The directory with data and logs. It is kept only if a rule was broken. */
   readonly directory: string;
 }
 
@@ -117,11 +117,11 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
       },
     });
     await stage.heal();
-    stage.tell('all runs again');
+    stage.tell('all processes are running again');
     const allServedMs = await served('all');
     if (allServedMs === null)
       report(`not every client could write ${RECOVERY_LIMIT_MS} ms after everything was repaired`);
-    stage.tell('all are served again');
+    stage.tell('all clients are served again');
     const judgement = await load.judge();
     for (const crash of cluster.crashes) report(`a process ended by itself: ${crash}`);
     const result = {
@@ -151,8 +151,8 @@ export async function runTrial(options: TrialOptions): Promise<TrialResult> {
 }
 
 /**
- * Every seed has its own sizes: small caches have pages read from storage all the time, a short window has
- * history collected, a small ring wraps.
+ * Draws sizes from the seed. Small caches force constant reads from storage, a short history window causes
+ * garbage collection, and a small ring wraps.
  */
 function variety(random: SeededRandom, { cluster, power }: TrialOptions): RealClusterOptions {
   return {
@@ -178,7 +178,7 @@ function serviceOf(load: Load, signal: AbortSignal): (who: 'one' | 'all') => Pro
   return async (who) => {
     const startMs = performance.now();
     const before = load.acknowledged();
-    // Of a client's next two, the second began after now.
+    // The second of a client's next two transactions must have begun after this call.
     const isServed = (count: number, client: number): boolean => count >= (before[client] ?? 0) + 2;
     for (;;) {
       const now = load.acknowledged();

@@ -1,8 +1,8 @@
 /**
- * The bank: whoever looks at all accounts at once finds all the money, at every isolation. A strong look also
- * finds, in each account, all that was certainly done before it began, and nothing that cannot have been done
- * before it ended. At the end, when the fate of every transaction is known (each also appends to a list),
- * this leaves one balance only.
+ * The bank checker. At every isolation level, a read of all accounts must find all the money. In each
+ * account, a strong read must also include every transfer that certainly happened before it began, and none
+ * that cannot have happened before it ended. At the end the fate of every transaction is known (each also
+ * appends to a list), so only one balance is possible.
  */
 import type { Transaction } from './history.ts';
 import type { HistoryIndex } from './history-index.ts';
@@ -42,7 +42,7 @@ export function checkBank(index: HistoryIndex): Violation[] {
   return violations;
 }
 
-/** Changes of one account, summed up to a moment. */
+/** Sums the changes of one account up to a given time. */
 class RunningSum {
   readonly #times: number[] = [];
   readonly #sums: number[] = [];
@@ -75,7 +75,7 @@ class RunningSum {
   }
 }
 
-/** What a look at one account may find. */
+/** The range of balances that a read of one account may find. */
 class BalanceLimits {
   readonly #opening: number;
   readonly #certainGains: RunningSum;

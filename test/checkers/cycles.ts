@@ -1,16 +1,17 @@
 /**
- * Cycles of dependencies: transactions each of which must come before itself, so that no serial order exists.
- * Named after Adya's phenomena (Generalized Isolation Level Definitions, ICDE 2000), by the weakest
- * dependencies that suffice:
+ * Finds dependency cycles: transactions that must each come before themselves, so that no serial order
+ * exists. A cycle is named after Adya's phenomena (Generalized Isolation Level Definitions, ICDE 2000), by
+ * the weakest dependencies that form it:
  *
- * - `G0`: writes alone; `G1c`: writes, and reads of what was written; `G-single`: one anti-dependency (read
- *   skew, a lost update);
- * - `long-fork`: two and more, never next to each other: snapshot isolation would not have it either; `G2`:
- *   the rest, write skew.
+ * - `G0`: only write dependencies.
+ * - `G1c`: write and read dependencies.
+ * - `G-single`: one anti-dependency (read skew, a lost update).
+ * - `long-fork`: two or more anti-dependencies, never adjacent. Snapshot isolation forbids this too.
+ * - `G2`: all others (write skew).
  *
- * `-session` and `-real-time` are added when the order within a session, or in time, closes the cycle. With
- * them come reads that no cycle shows: `G1a` of a rejected transaction, `G1b` of what its writer had not
- * finished.
+ * The suffix `-session` or `-real-time` means that session order or real-time order closes the cycle. This
+ * file also finds two anomalies without a cycle: `G1a`, a read of a rejected transaction, and `G1b`, a read
+ * of an intermediate state.
  */
 import { dependenciesOf } from './dependencies.ts';
 import {
@@ -26,7 +27,7 @@ import {
 import type { HistoryIndex } from './history-index.ts';
 import type { Violation } from './violation.ts';
 
-/** Where everything is wrong, more cycles tell nothing more. */
+/** If everything is wrong, more cycles add no information. */
 const CYCLES_REPORTED = 10;
 
 export function checkCycles(index: HistoryIndex): Violation[] {
@@ -71,7 +72,7 @@ interface Phenomenon {
   readonly isSpaced?: boolean;
 }
 
-/** The weakest first. */
+/** The weakest phenomenon comes first. */
 const PHENOMENA: readonly Phenomenon[] = [
   { rule: 'G0', first: WRITE_WRITE, along: WRITE_WRITE },
   { rule: 'G1c', first: WRITE_READ, along: WRITE_WRITE | WRITE_READ },
@@ -91,7 +92,7 @@ function violationOf(index: HistoryIndex, graph: DependencyGraph, knot: readonly
       if (cycle !== null) return reported(index, `${rule}${suffix}`, cycle);
     }
   }
-  // Only a search that ran out of its budget comes here.
+  // This is reached only if the search ran out of its budget.
   const members = knot.filter((node) => node < index.transactions.length);
   const message = `${members.length} transactions depend on each other`;
   return { rule: 'cycle', message, transactions: members.slice(0, CYCLES_REPORTED) };
@@ -105,7 +106,7 @@ const WORDS = new Map([
   [REAL_TIME, 'ended before the start of'],
 ]);
 
-/** Helping nodes are left out: the reason that led into one leads on to the transaction behind it. */
+/** Omits auxiliary nodes. The reason of the edge into one also applies to the transaction after it. */
 function reported({ transactions }: HistoryIndex, rule: string, cycle: readonly Edge[]): Violation {
   const isTransaction = (node: number): boolean => node < transactions.length;
   const start = cycle.findIndex(({ from }) => isTransaction(from));

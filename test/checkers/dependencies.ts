@@ -1,14 +1,14 @@
 /**
- * Which transaction must come before which, and why: Adya's dependencies, read off the lists and registers as
- * Elle does, with the order within sessions and in real time where the isolation promises it. Every level of
- * Tidemark shows a state that one serial order of all transactions went through; the levels differ in how new
- * it must be:
+ * Computes which transaction must come before which, and why. These are Adya's dependencies, inferred from
+ * lists and registers as in Elle, plus session and real-time order where the isolation level promises them.
+ * Every level of Tidemark shows a state of one serial order of all transactions. The levels differ in how
+ * recent that state must be:
  *
- * - `strong`, and everything that writes, comes after what had ended before it began.
- * - `session` comes after what its own session had ended.
- * - `snapshot` comes anywhere.
+ * - `strong` transactions, and all that write, come after everything that ended before they began.
+ * - `session` transactions come after everything that their own session has finished.
+ * - `snapshot` transactions can come anywhere.
  *
- * What a rejected transaction read counts: its reads were answered. What it wrote does not exist.
+ * A rejected transaction's reads count, because it got their results. Its writes do not exist.
  */
 import {
   DependencyGraph,
@@ -41,7 +41,7 @@ function addList(graph: DependencyGraph, { lists, fates }: HistoryIndex, list: L
     const [before, after] = [writers[place - 1], writers[place]];
     if (before != null && after != null) graph.addEdge(before, after, WRITE_WRITE);
   }
-  // What happened and nobody read stands behind all that was read.
+  // Appends that happened but were never read come after all that were read.
   const unread = list.appends.filter(
     ({ element, transaction }) => !list.places.has(element) && fates[transaction]?.happened === 'yes',
   );
@@ -55,7 +55,7 @@ function addList(graph: DependencyGraph, { lists, fates }: HistoryIndex, list: L
     const next = writers[elements.length];
     if (next != null) graph.addEdge(transaction, next, READ_WRITE);
     else if (behind !== null && elements.length === writers.length) {
-      // It may have appended one of those itself: it does not come before itself.
+      // The reader may have made one of those appends itself, and must not get a path to itself.
       if (!unread.some((append) => append.transaction === transaction))
         graph.addEdge(transaction, behind, READ_WRITE);
       else
@@ -65,7 +65,7 @@ function addList(graph: DependencyGraph, { lists, fates }: HistoryIndex, list: L
   }
 }
 
-/** The order of a register's values is known only where a transaction found one and left the next. */
+/** The order of a register's values is known only where a transaction read one and wrote the next. */
 function addRegister(graph: DependencyGraph, { fates }: HistoryIndex, { parts, writers }: Register): void {
   const next = new Map<number | null, number[]>();
   for (const { transaction, found, left } of parts) {
@@ -87,21 +87,19 @@ function mustBeNew({ isolation, operations }: Transaction): boolean {
   return isolation === 'strong' || operations.some(isWrite);
 }
 
-/**
- * It changed nothing and saw nothing: there is no moment at which it happened, and nothing comes before or
- * after it.
- */
+/** True if the transaction changed nothing and read nothing, so that it has no place in the order. */
 function isNothing(transaction: Transaction, fate: Fate | undefined): boolean {
   return fate?.happened === 'no' && transaction.operations.every(isWrite);
 }
 
 /**
- * A node for every moment at which something begins that must come after what ended since the moment before.
+ * Adds an auxiliary node for each time at which a transaction begins after others have ended since the
+ * previous such time.
  */
 function addRealTime(graph: DependencyGraph, { transactions, fates }: HistoryIndex): void {
   const ended = transactions
     .map(({ outcome, completedAt }, node) => ({ node, outcome, completedAt }))
-    // An unknown one may still happen after its client gave up.
+    // A transaction with an unknown outcome may still take effect after its client gave up.
     .filter(({ node, outcome }) => outcome !== 'unknown' || fates[node]?.happened === 'no')
     .filter(({ node }) => !isNothing(transactions[node] as Transaction, fates[node]))
     .sort((a, b) => a.completedAt - b.completedAt);

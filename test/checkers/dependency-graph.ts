@@ -1,17 +1,17 @@
 /**
- * A directed graph whose edges say why one transaction must come before another, and the search for cycles in
- * it. Nodes are small integers; some stand for no transaction but for a moment, so that "everything before t
- * comes before everything after t" costs two edges per transaction and not the square.
+ * A directed graph whose edges say why one transaction must come before another, with a search for cycles.
+ * Nodes are small integers. Auxiliary nodes stand for times, so that "everything before t comes before
+ * everything after t" costs two edges per transaction instead of a quadratic number.
  */
 
-/** Reasons, as bits, so that a search can be held to some of them. */
+/** Reasons are bits, so that a search can be restricted to some of them. */
 export const WRITE_WRITE = 1;
 export const WRITE_READ = 2;
 /** An anti-dependency: what was read is older than what was written. */
 export const READ_WRITE = 4;
 export const SESSION = 8;
 export const REAL_TIME = 16;
-/** From a helping node on: the reason is that of the edge that led there. */
+/** An edge out of an auxiliary node. Its reason is that of the edge into the node. */
 export const ONWARD = 32;
 
 export type Reason = number;
@@ -23,8 +23,8 @@ export interface Edge {
 }
 
 /**
- * Work that one search for a cycle may cost, in edges: what it is bounded for are histories where everything
- * is wrong.
+ * The number of edges that one cycle search may visit. It bounds the work on histories where everything is
+ * wrong.
  */
 const SEARCH_BUDGET = 2_000_000;
 
@@ -33,7 +33,7 @@ export class DependencyGraph {
   readonly #to: number[] = [];
   readonly #reason: Reason[] = [];
   #nodes: number;
-  /** Built when the first question comes: edges by their origin. */
+  /** The edges indexed by their origin, built at the first query. */
   #starts = new Int32Array(0);
   #order = new Int32Array(0);
 
@@ -41,7 +41,7 @@ export class DependencyGraph {
     this.#nodes = nodes;
   }
 
-  /** A node that stands for no transaction. */
+  /** Adds an auxiliary node, which stands for no transaction. */
   addNode(): number {
     this.#nodes += 1;
     return this.#nodes - 1;
@@ -54,7 +54,7 @@ export class DependencyGraph {
     this.#reason.push(reason);
   }
 
-  /** Groups of nodes that lie on cycles together (Tarjan's components of more than one node). */
+  /** Returns the strongly connected components with more than one node (Tarjan's algorithm). */
   knots(): number[][] {
     this.#sortEdges();
     const index = new Int32Array(this.#nodes).fill(-1);
@@ -102,9 +102,9 @@ export class DependencyGraph {
   }
 
   /**
-   * A short cycle among `nodes` whose edges have the reasons `along`, and which starts with an edge of the
-   * reasons `first`. With `isSpaced`, no two edges of `first` follow each other (apart from edges of other
-   * reasons between them), nor the last one the first.
+   * Finds a short cycle among `nodes` that starts with an edge of a reason in `first` and continues along
+   * reasons in `along`. With `isSpaced`, no two edges of `first` are adjacent, including the last and the
+   * first edge.
    */
   findCycle(options: {
     readonly nodes: readonly number[];
@@ -129,8 +129,8 @@ export class DependencyGraph {
   }
 
   /**
-   * Breadth first from the end of `first` to its start. With `spaced`, a state is a node and whether an edge
-   * of that reason led to it.
+   * Searches breadth-first from the end of the edge `first` to its start. With `spaced`, a state is a node
+   * together with whether an edge of that reason led to it.
    */
   #pathBack(
     first: number,

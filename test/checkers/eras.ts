@@ -1,12 +1,12 @@
 /**
- * Histories of volumes that go back in time and branch, cut into ones that never do. An *era* is what a
- * volume shows between two changes of its timeline: runs that each go on from the end of the one before.
- * Within an era time goes one way, so every checker holds; what an era begins with are the writes on its path
- * through earlier eras, of the volume itself and of those it was cloned from.
+ * Splits the histories of volumes with backtracks and clones into linear ones. An *era* is what a volume
+ * shows between two changes of its timeline: runs that each continue from the end of the previous one. Time
+ * only moves forward within an era, so every checker applies. An era starts with the writes on its path
+ * through earlier eras, of the volume itself and of its ancestors.
  *
- * What was done in an era, or to the volume and cannot be placed, belongs to the history of it. Of earlier
- * eras only what wrote, and lies at or below where the path leaves them, belongs to it: whatever else is seen
- * was invented.
+ * An era's history has its own transactions, and those of the volume whose position is unknown. From earlier
+ * eras it has only the writes at or below the point where its path leaves them. Anything else that a read
+ * shows was invented.
  */
 import type { Lsn, VolumeId } from '../../src/log/lsn.ts';
 import type { Run } from '../../src/log/run.ts';
@@ -20,17 +20,15 @@ export interface BranchingVolume {
 
 export interface EraHistory {
   readonly volume: VolumeId;
-  /** Its first LSN is the one after. */
+  /** The era's first LSN is the one after this. */
   readonly from: Lsn;
-  /** Nothing came after it, so that it has a last look, if the history has. */
+  /** True if no era follows. Only then does the era have the history's final read. */
   readonly isLast: boolean;
   readonly history: History;
 }
 
 interface Era {
-  /**
-   * What its first run's records come after; LSNs up to where the next era begins belong to it, cut ones too.
-   */
+  /** The LSN before the era's first record. All LSNs up to the next era belong to it, including cut ones. */
   readonly from: number;
   readonly until: number;
   readonly runs: readonly Run[];
@@ -42,7 +40,7 @@ interface Stretch {
   readonly through: number;
 }
 
-/** Eras in which nothing was done are left out. */
+/** Omits eras without a successful transaction. */
 export function splitByEra(volumes: readonly BranchingVolume[]): EraHistory[] {
   const byId = new Map(volumes.map((each) => [each.volume, { ...each, eras: erasOf(each) }]));
   const lookUp = (volume: VolumeId) => byId.get(volume);
@@ -89,7 +87,7 @@ function erasOf({ volume, runs }: BranchingVolume): Era[] {
   }));
 }
 
-/** What the era shows of earlier ones. */
+/** Returns the ranges of earlier eras that this era shows. */
 function pathBefore(
   volume: VolumeId,
   { runs }: Era,
@@ -108,7 +106,7 @@ function pathBefore(
   return path;
 }
 
-/** Done while the volume showed this era, or never done as far as anybody knows. */
+/** True if the transaction ran in this era, or if its LSN is unknown. */
 function isOf({ from, until }: Era, { lsn }: Transaction): boolean {
   return lsn === null || (lsn >= from && lsn < until);
 }

@@ -1,10 +1,10 @@
 /**
- * What became of each transaction that wrote. For acknowledged and rejected ones the client was told; for an
- * unknown one it is what others saw: if anybody saw something of it, all of it happened, and not later than
- * that look ended; if a last look misses something of it, it did not happen. What cannot be told stays open.
+ * Determines the fate of each transaction that wrote. The client knows it for acknowledged and rejected
+ * transactions. For an unknown outcome it follows from reads. If any read saw part of the transaction, all of
+ * it happened before that read ended. If a final read lacks part of it, it did not happen. Otherwise its fate
+ * stays open.
  *
- * A register that an unknown transaction wrote may have been written over since: a last look that misses its
- * value says nothing.
+ * A register may have been overwritten since, so a final read that lacks a register value proves nothing.
  */
 import type { Transaction } from './history.ts';
 import type { ListIndex } from './list-index.ts';
@@ -13,8 +13,8 @@ import type { RegisterIndex } from './register-index.ts';
 export interface Fate {
   readonly happened: 'yes' | 'no' | 'open';
   /**
-   * Happened, if at all, not later: its answer, or the end of the first look that saw it; Infinity: not
-   * known.
+   * The latest time at which it can have happened: its response, or the end of the first read that saw it.
+   * Infinity if unknown.
    */
   readonly before: number;
 }

@@ -1,10 +1,9 @@
 /**
- * A history, looked up: who wrote what, which reads saw it, in which order elements came to stand in their
- * lists, and what became of the transactions whose clients were told nothing. Built once; every checker reads
- * it.
+ * An index of a history: which transaction wrote what, which reads saw it, the order of each list, and the
+ * fate of transactions with unknown outcomes. It is built once and shared by all checkers.
  *
- * The order of a list is what its longest read shows: elements are never moved, so every other read must be a
- * prefix of it. What was certainly appended and is not in it comes after it.
+ * A list's order is that of its longest read. Elements never move, so every other read must be a prefix of
+ * it. Elements that were certainly appended but are not in that read come after it.
  */
 import { type Fate, fatesOf } from './fates.ts';
 import type { History, Transaction } from './history.ts';
@@ -16,7 +15,7 @@ export interface HistoryIndex {
   readonly transactions: readonly Transaction[];
   readonly lists: ListIndex;
   readonly registers: RegisterIndex;
-  /** By place in `transactions`. */
+  /** Indexed like `transactions`. */
   readonly fates: readonly Fate[];
 }
 

@@ -1,24 +1,25 @@
 /**
- * What clients of one volume did and saw, in a form that every checker reads, whether a simulation or real
- * processes made it.
+ * What the clients of one volume did and saw, in the form that all checkers read, whether it comes from a
+ * simulation or from real processes.
  *
- * The volume holds three kinds of objects: lists that only grow (`append`), registers (`write`), and accounts
- * of one bank (`transfer`). Everything a client does is a transaction over them; an autocommit statement is a
- * transaction of one operation. What keeps a history judgeable, and is asserted where it is indexed:
+ * The volume has three kinds of objects: lists that only grow (`append`), registers (`write`), and the
+ * accounts of one bank (`transfer`). Everything that a client does is a transaction on them, and an
+ * autocommit statement is a transaction of one operation. A history must follow these rules, some of which
+ * indexing asserts:
  *
- * 1. No element is appended twice in a history, and no value is written twice to one register: what is read
- *    names its writer.
+ * 1. No element is appended twice, and no value is written twice to one register, so every read identifies
+ *    its writer.
  * 2. A process does one thing at a time. A session belongs to one process and may outlive its connections.
- * 3. Times come from one clock (virtual, or one process's monotonic one), in any unit.
- * 4. Operations are those that were performed, in order. A read that was not answered is left out; a write
- *    that may have been sent is not.
- * 5. `failed` means: certainly not done, now or ever. Whoever is not certain says `unknown`.
- * 6. The operations of one transaction are one atomic look and change. Statements with read points of their
- *    own are transactions of their own.
- * 7. When all that was under way has ended, unknown or not, the history is settled. From then on nothing is
- *    written, and strong transactions look at every list, register and account once more: the last look.
+ * 3. All times come from one clock (virtual, or one process's monotonic clock), in any unit.
+ * 4. Operations are recorded in the order performed. A read without a response is omitted, but a write that
+ *    may have been sent is included.
+ * 5. `failed` means that the transaction certainly has no effect, now or later. Otherwise use `unknown`.
+ * 6. The operations of one transaction read and write atomically. Statements with their own read points are
+ *    separate transactions.
+ * 7. The history is settled when everything in flight has ended, even with an unknown outcome. After that
+ *    nothing is written, and strong transactions read every list, register and account: the final read.
  *
- * The micro-operations, and much of what is checked, follow Elle (Kingsbury and Alvaro, VLDB 2020).
+ * The micro-operations and many of the checks follow Elle (Kingsbury and Alvaro, VLDB 2020).
  */
 
 export type Isolation = 'strong' | 'session' | 'snapshot';
@@ -29,10 +30,10 @@ export type MicroOperation =
   | { readonly kind: 'append'; readonly key: string; readonly element: number }
   | { readonly kind: 'read-list'; readonly key: string; readonly elements: readonly number[] }
   | { readonly kind: 'write'; readonly key: string; readonly value: number }
-  /** Null: never written. */
+  /** The value is null if the register was never written. */
   | { readonly kind: 'read-register'; readonly key: string; readonly value: number | null }
   | { readonly kind: 'transfer'; readonly from: string; readonly to: string; readonly amount: number }
-  /** Of all accounts, at once. */
+  /** An atomic read of all accounts. */
   | { readonly kind: 'read-accounts'; readonly balances: Readonly<Record<string, number>> };
 
 export interface Transaction {
@@ -40,22 +41,22 @@ export interface Transaction {
   readonly session: string;
   readonly isolation: Isolation;
   readonly invokedAt: number;
-  /** When the answer came, or when the client stopped to wait; Infinity when it still waits. */
+  /** When the response arrived or the client stopped waiting. Infinity if it is still waiting. */
   readonly completedAt: number;
   readonly outcome: Outcome;
   readonly operations: readonly MicroOperation[];
   /**
-   * The CPL of its MTR for one that wrote (`unknown` ones too, where the recorder can know it); else the LSN
-   * that its reads were made at. Null: not known.
+   * For a write, the CPL of its MTR (even with an `unknown` outcome, if the recorder knows it). Otherwise the
+   * LSN of its reads. Null if unknown.
    */
   readonly lsn: number | null;
 }
 
 export interface History {
   readonly transactions: readonly Transaction[];
-  /** Account → balance before the first transaction. Lists start empty, registers unwritten. */
+  /** Each account's balance before the first transaction. Lists start empty, and registers unwritten. */
   readonly openingBalances: Readonly<Record<string, number>>;
-  /** Nothing that began before can still take effect; Infinity: that moment never came. */
+  /** The time after which no earlier transaction can take effect. Infinity if the history never settled. */
   readonly settledAt: number;
 }
 
@@ -71,8 +72,8 @@ export interface TransactionStart {
 }
 
 /**
- * A transaction under way. Its operations are noted as they are performed, so that one that never ends has
- * them, too.
+ * A transaction in flight. Operations are recorded as they are performed, so one that never ends has them
+ * too.
  */
 export class OpenTransaction {
   readonly #start: TransactionStart;
@@ -88,7 +89,9 @@ export class OpenTransaction {
     this.#operations.push(operation);
   }
 
-  /** May be told before the end: what is handed over has an LSN, whether or not an answer ever comes. */
+  /**
+   * May be called before the end, because a submitted commit has an LSN whether or not a response arrives.
+   */
   at(lsn: number): void {
     this.#lsn = lsn;
   }
@@ -98,7 +101,7 @@ export class OpenTransaction {
     this.#end = { outcome, completedAt };
   }
 
-  /** As things stand; one that has not ended is `unknown`. */
+  /** Returns the current state. A transaction that has not ended is `unknown`. */
   record(): Transaction {
     const { outcome, completedAt } = this.#end ?? {
       outcome: 'unknown',
@@ -124,7 +127,7 @@ export class HistoryRecorder {
     return transaction;
   }
 
-  /** What is begun from now on belongs to the last look. */
+  /** Transactions that begin from this time on belong to the final read. */
   settle(at: number): void {
     this.#settledAt = at;
   }

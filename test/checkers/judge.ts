@@ -1,4 +1,4 @@
-/** All checkers over one history. */
+/** Runs all checkers on one history. */
 import { checkBank } from './bank.ts';
 import { checkCycles } from './cycles.ts';
 import type { History, Outcome } from './history.ts';
@@ -11,11 +11,11 @@ import type { Violation } from './violation.ts';
 
 export interface Report {
   readonly violations: readonly Violation[];
-  /** Transactions by outcome. */
+  /** The number of transactions with each outcome. */
   readonly counts: Readonly<Record<Outcome, number>>;
 }
 
-/** By the name that their violations are told under. */
+/** The checkers, by the name that prefixes their violations. */
 const CHECKERS: Readonly<Record<string, (index: HistoryIndex) => readonly Violation[]>> = {
   ledger: checkLedger,
   cycles: checkCycles,

@@ -1,7 +1,7 @@
 /**
- * The ledger: every acknowledged transaction is there exactly once, a rejected one never, an unknown one at
- * most once, whole, and once seen for good. Judged over lists, whose elements name their transactions: what a
- * look misses, and what it should not have found.
+ * The ledger checker. Every acknowledged transaction must appear exactly once, a rejected one never, and an
+ * unknown one at most once, in full, and permanently once seen. It checks the lists, whose elements identify
+ * their transactions, for what a read lacks and what it should not have found.
  */
 import type { HistoryIndex } from './history-index.ts';
 import type { List, ListRead } from './list-index.ts';
@@ -15,14 +15,14 @@ export function checkLedger(index: HistoryIndex): Violation[] {
   return violations;
 }
 
-/** Elements nobody appended, or whose transaction was rejected. */
+/** Finds elements that no transaction appended, or whose transaction was rejected. */
 function strangers({ lists, transactions }: HistoryIndex, { key, reads }: List): Violation[] {
   const found = new Map<number, Violation>();
   for (const { elements, transaction } of reads) {
     for (const element of elements) {
       const append = lists.appends.get(element);
       if (append === undefined || append.key !== key) {
-        const message = `transaction ${transaction} read ${element} in ${key}, which nobody appended there`;
+        const message = `transaction ${transaction} read ${element} in ${key}, which no transaction appended there`;
         found.set(element, { rule: 'invented', message, transactions: [transaction] });
       } else if (
         transactions[append.transaction]?.outcome === 'failed' &&
@@ -36,12 +36,12 @@ function strangers({ lists, transactions }: HistoryIndex, { key, reads }: List):
   return [...found.values()];
 }
 
-/** Elements of transactions that happened and that the last look does not find. */
+/** Finds elements of transactions that happened, but that the final read lacks. */
 function losses({ fates, transactions }: HistoryIndex, { key, appends, lastLook }: List): Violation[] {
   if (lastLook === null) {
     const acknowledged = appends.find(({ transaction }) => transactions[transaction]?.outcome === 'ok');
     if (acknowledged === undefined) return [];
-    const message = `nobody looked at ${key} at the end`;
+    const message = `${key} has no final read`;
     return [{ rule: 'not-looked-at', message, transactions: [acknowledged.transaction] }];
   }
   const there = new Set(lastLook.elements);
@@ -58,8 +58,8 @@ function losses({ fates, transactions }: HistoryIndex, { key, appends, lastLook 
 }
 
 /**
- * Strong reads that miss what was acknowledged, or seen by others, before they began. Reads are prefixes of
- * one order, so it is enough to compare lengths: the least length that a read may have only grows.
+ * Finds strong reads that lack something that was acknowledged or read before they began. Reads are prefixes
+ * of one order, so comparing lengths is enough: the minimum allowed length only grows.
  */
 function lapses({ transactions }: HistoryIndex, list: List): Violation[] {
   const known: { readonly at: number; readonly length: number; readonly by: number; readonly how: string }[] =

@@ -1,4 +1,4 @@
-/** Appends and reads of lists, by key, and each list's order. */
+/** Indexes the appends and reads of lists by key, and derives each list's order. */
 import type { Transaction } from './history.ts';
 import type { Violation } from './violation.ts';
 
@@ -6,14 +6,16 @@ export interface Append {
   readonly transaction: number;
   readonly key: string;
   readonly element: number;
-  /** Its transaction's last append to this list: what others may see as a list's end. */
+  /**
+   * True if this is its transaction's last append to the list, so that others may see it as the list's end.
+   */
   isLast: boolean;
 }
 
 export interface ListRead {
   readonly transaction: number;
   readonly key: string;
-  /** Without what the reader itself had appended before. */
+  /** The elements without the reader's own earlier appends. */
   readonly elements: readonly number[];
 }
 
@@ -21,21 +23,21 @@ export interface List {
   readonly key: string;
   readonly appends: Append[];
   readonly reads: ListRead[];
-  /** As the longest read shows it. */
+  /** The elements in the order of the longest read. */
   order: readonly number[];
-  /** Element → place in `order`. */
+  /** Each element's index in `order`. */
   readonly places: Map<number, number>;
-  /** The shortest, of several; what is not in it is not there. Null: nobody looked. */
+  /** The shortest final read, or null if there is none. An element that it lacks counts as absent. */
   lastLook: ListRead | null;
 }
 
 export interface ListIndex {
   readonly lists: ReadonlyMap<string, List>;
-  /** Element → its append. */
+  /** Each element's append. */
   readonly appends: ReadonlyMap<number, Append>;
-  /** Elements that some transaction, other than its own, has read. */
+  /** The elements that a transaction other than their writer has read. */
   readonly seen: ReadonlySet<number>;
-  /** Of transactions that contradict themselves, and of reads that contradict each other. */
+  /** Transactions that contradict themselves, and reads that contradict each other. */
   readonly violations: readonly Violation[];
 }
 
@@ -73,7 +75,7 @@ export function indexLists(transactions: readonly Transaction[], settledAt: numb
         const read = { transaction: index, key, elements: external };
         list.reads.push(read);
         if (external.length > list.order.length) list.order = external;
-        // What an acknowledged transaction saw of itself is as good as what others see.
+        // An acknowledged transaction's view of its own appends counts like any other read.
         if (outcome === 'ok' && elements.length > list.order.length) list.order = elements;
         const isLastLook = isolation === 'strong' && outcome === 'ok' && invokedAt >= settledAt;
         if (isLastLook && (list.lastLook === null || external.length < list.lastLook.elements.length))

@@ -1,30 +1,32 @@
 /**
- * Writes and reads of registers, by key. What is said of each transaction is its part in one register: what
- * it found, what it left.
+ * Indexes the writes and reads of registers by key. A transaction's part in one register is the value that it
+ * found and the value that it left.
  */
 import type { Transaction } from './history.ts';
 import type { Violation } from './violation.ts';
 
 export interface RegisterPart {
   readonly transaction: number;
-  /** What it found, before it wrote; undefined: it did not look. Null: never written. */
+  /**
+   * The value that it read before writing: undefined if it did not read, null if the register was unwritten.
+   */
   found: number | null | undefined;
-  /** What it left; undefined: it did not write. */
+  /** The last value that it wrote, or undefined if it did not write. */
   left: number | undefined;
 }
 
 export interface Register {
   readonly key: string;
   readonly parts: RegisterPart[];
-  /** Value → its writer, which may have written over it itself. */
+  /** Each value's writer, which may have overwritten the value itself. */
   readonly writers: Map<number, RegisterPart>;
-  /** Values found by others than their writers. */
+  /** The values that a transaction other than their writer has read. */
   readonly seen: Set<number>;
 }
 
 export interface RegisterIndex {
   readonly registers: ReadonlyMap<string, Register>;
-  /** Of transactions that contradict themselves. */
+  /** Transactions that contradict themselves. */
   readonly violations: readonly Violation[];
 }
 

@@ -1,14 +1,14 @@
 /**
- * Linearizability of each register, over what strong transactions found and all transactions left. A
- * transaction's part in one register is an atomic read, write, or both (strict serializability of the whole
- * implies this of every register).
+ * Checks that each register is linearizable, using the reads of strong transactions and the writes of all. A
+ * transaction's part in one register is an atomic read, write or both. (Strict serializability of the whole
+ * history implies this for every register.)
  *
- * Because no value is written twice, no search is needed (Gibbons and Korach, Testing Shared Memories, 1997).
- * A value and its readers occupy an unbroken stretch of any order; a transaction that found one value and
- * left the next joins both into one longer stretch, a *chain*. Let `ends` be the earliest end among a chain's
- * members and `starts` the latest start. Two chains contradict each other exactly when each has a member that
- * ended before one of the other's started: ends(A) < starts(B) and ends(B) < starts(A). What has no such
- * pair, and no contradiction inside a chain, is linearizable. A dumb twin that tries all orders agrees
+ * No value is written twice, so no search is needed (Gibbons and Korach, Testing Shared Memories, 1997). A
+ * value and its readers form a contiguous span of any valid order. A transaction that read one value and
+ * wrote the next joins both spans into a *chain*. Let `ends` be the earliest end among a chain's members, and
+ * `starts` the latest start. Two chains conflict exactly when each has a member that ended before one of the
+ * other's started: ends(A) < starts(B) and ends(B) < starts(A). A history without such a pair, and without a
+ * conflict inside a chain, is linearizable. A brute-force implementation that tries all orders agrees
  * (test/unit/checkers).
  */
 import type { HistoryIndex } from './history-index.ts';
@@ -22,7 +22,7 @@ interface Interval {
 }
 
 interface Chain {
-  /** In the only order they can have; those of one step in any. */
+  /** The steps in their only possible order. The members of one step can be in any order. */
   readonly steps: readonly (readonly Interval[])[];
   readonly firstValue: number | null;
   readonly starts: Interval;
@@ -48,25 +48,26 @@ function checkRegister(index: HistoryIndex, register: Register): Violation[] {
     violations.push(...disorder(register.key, chain));
   }
   for (const [value, { writer }] of steps) {
-    // Its writer found something that leads to no beginning, or a lost update, told above, has torn it off.
+    // No chain reached this value: its writer's reads form a cycle, or a lost update (reported above)
+    // detached it.
     if (walked.has(value) || violations.length > 0) continue;
-    const message = `what stood in ${register.key} before ${value} came of ${value} itself`;
+    const message = `the value of ${register.key} before ${value} depends on ${value} itself`;
     violations.push({ rule: 'circular', message, transactions: writer === null ? [] : [writer.transaction] });
   }
   return [...violations, ...contradictions(register.key, chains)];
 }
 
 interface Step {
-  /** Null: unwritten from the beginning. */
+  /** Null for the initial, unwritten state. */
   readonly writer: Interval | null;
   readonly readers: Interval[];
-  /** The value that its writer found. */
+  /** The value that its writer read. */
   readonly before: number | null | undefined;
-  /** Left by one that found this value. */
+  /** The value written by a transaction that read this one. */
   after: number | undefined;
 }
 
-/** By value. Values that were never seen and need not have been written are left out. */
+/** Returns the steps by value. Omits values that were never read and may not have been written. */
 function stepsOf(
   { transactions, fates }: HistoryIndex,
   { key, parts, seen }: Register,
@@ -92,7 +93,7 @@ function stepsOf(
     const { transaction, found } = part;
     const step = steps.get(found);
     if (step === undefined) {
-      const message = `transaction ${transaction} found ${found} in ${key}, which nobody left there`;
+      const message = `transaction ${transaction} found ${found} in ${key}, which no transaction wrote there`;
       violations.push({ rule: 'invented', message, transactions: [transaction] });
       continue;
     }
@@ -112,7 +113,7 @@ function stepsOf(
   return { steps, violations };
 }
 
-/** Null: nobody took part in it. */
+/** Returns null if no transaction takes part in the chain. */
 function chainFrom(
   firstValue: number | null,
   values: ReadonlyMap<number | null, Step>,
@@ -134,14 +135,14 @@ function chainFrom(
   return { steps, firstValue, starts, ends };
 }
 
-/** Who left the register unwritten. */
+/** The imaginary writer of the initial, unwritten state. */
 const BEGINNING: Interval = {
   transaction: -1,
   start: Number.NEGATIVE_INFINITY,
   end: Number.NEGATIVE_INFINITY,
 };
 
-/** Inside a chain: a member that ended before one of an earlier step began. */
+/** Finds members of a chain that ended before a member of an earlier step began. */
 function disorder(key: string, { steps }: Chain): Violation[] {
   const violations: Violation[] = [];
   let latest = BEGINNING;
@@ -157,8 +158,8 @@ function disorder(key: string, { steps }: Chain): Violation[] {
 }
 
 /**
- * Between chains. Those with ends < starts fill that span and no two of them may overlap; the others fit
- * anywhere in their span [starts, ends], which therefore must not lie within a filled one.
+ * Finds conflicts between chains. A chain with ends < starts fills that span, and no two such spans may
+ * overlap. Any other chain fits anywhere in [starts, ends], so that span must not lie within a filled one.
  */
 function contradictions(key: string, chains: readonly Chain[]): Violation[] {
   const filled = chains
@@ -174,7 +175,7 @@ function contradictions(key: string, chains: readonly Chain[]): Violation[] {
     });
   };
   let widest: Chain | null = null;
-  /** For each of `filled`: the one, of it and those before it, that reaches furthest. */
+  /** Element i is the chain that reaches furthest among the first i + 1 of `filled`. */
   const reach: Chain[] = [];
   for (const chain of filled) {
     if (widest !== null && chain.ends.end < widest.starts.start) report(widest, chain);
@@ -183,7 +184,7 @@ function contradictions(key: string, chains: readonly Chain[]): Violation[] {
   }
   for (const chain of chains) {
     if (chain.ends.end < chain.starts.start) continue;
-    // The last filled span that begins before this one's latest start.
+    // Find the last filled span that begins before this chain's latest start.
     let [low, high] = [0, filled.length];
     while (low < high) {
       const middle = (low + high) >> 1;

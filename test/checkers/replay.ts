@@ -1,11 +1,10 @@
 /**
- * The replay oracle: a read at LSN L is what a plain replay shows of all MTRs up to L, in the order of their
- * LSNs. A transaction that wrote read the state just before its own MTR. And LSNs follow real time: what
- * begins after an answer has, or sees, no lower one.
+ * The replay checker. A read at LSN L must equal a plain replay of all MTRs up to L, in LSN order. A
+ * transaction that wrote must have read the state just before its own MTR. LSNs must also follow real time: a
+ * transaction that begins after a response neither gets nor sees a lower LSN.
  *
- * Transactions whose LSN nobody learned (an unknown outcome that others saw) have no place in the replay:
- * their elements and values are passed over, and with unplaced transfers balances are left to the bank's own
- * checker.
+ * Transactions with an unknown LSN (an unknown outcome that others saw) have no place in the replay. Their
+ * elements and values are skipped, and if any of them is a transfer, balances are left to the bank checker.
  */
 import { isWrite, type Transaction } from './history.ts';
 import type { HistoryIndex } from './history-index.ts';
@@ -15,7 +14,7 @@ interface Placed {
   readonly index: number;
   readonly transaction: Transaction;
   readonly lsn: number;
-  /** It has an MTR of its own at `lsn`, or tried to. */
+  /** True if it has its own MTR at `lsn`, or tried to commit one. */
   readonly isWriter: boolean;
 }
 
@@ -31,7 +30,7 @@ export function checkReplay(index: HistoryIndex): Violation[] {
       isWriter: outcome !== 'failed' && operations.some(isWrite),
     });
   }
-  // At one LSN the writer comes first.
+  // At the same LSN, the writer comes before the readers.
   const inOrder = [...placed].sort((a, b) => a.lsn - b.lsn || Number(b.isWriter) - Number(a.isWriter));
   return [...sharedLsns(inOrder), ...againstTime(placed), ...new Replay(index).run(inOrder)];
 }
@@ -76,7 +75,7 @@ class Replay {
   readonly #registers = new Map<string, number>();
   readonly #balances: Map<string, number>;
   readonly #unplacedElements = new Set<number>();
-  /** `key value`. */
+  /** The entries have the form `key value`. */
   readonly #unplacedValues = new Set<string>();
   readonly #knowsBalances: boolean;
   readonly #violations: Violation[] = [];
@@ -147,7 +146,7 @@ class Replay {
           const { key } = operation;
           const own = ownElements.get(key) ?? [];
           const replayed = this.#lists.get(key) ?? [];
-          // A transaction knows its own elements, placed or not.
+          // A transaction sees its own elements, whether or not its LSN is known.
           const theirs = operation.elements.slice(0, operation.elements.length - own.length);
           const found =
             this.#unplacedElements.size === 0

@@ -1,6 +1,6 @@
 /**
- * Monotone sessions: at `session` and `strong`, a session's reads never go back, and contain what the session
- * itself was acknowledged. Judged by the places in lists, and by LSNs where they are known.
+ * Checks that sessions are monotonic. At `session` and `strong`, a session's reads never go back, and include
+ * its own acknowledged writes. It compares positions in lists, and LSNs where they are known.
  */
 import { isWrite } from './history.ts';
 import type { HistoryIndex } from './history-index.ts';

@@ -1,10 +1,10 @@
-/** What a checker found broken. */
+/** A broken rule that a checker found. */
 
 export interface Violation {
-  /** Which promise, as a short fixed name: `lost`, `G-single`, `total`. */
+  /** The rule's short, fixed name, such as `lost`, `G-single` or `total`. */
   readonly rule: string;
-  /** What was seen, for a reader who has only this line. */
+  /** A description that is understandable on its own. */
   readonly message: string;
-  /** Places in the history's transactions: the evidence. */
+  /** The evidence, as indexes into the history's transactions. */
   readonly transactions: readonly number[];
 }

@@ -5,7 +5,7 @@ import { fuzz } from './run.ts';
 
 const INPUTS = 20_000;
 
-it('takes whatever comes: no crash, no stall, no memory that grows', { timeout: 400_000 }, async () => {
+it('handles any input without a crash, a stall or growing memory', { timeout: 400_000 }, async () => {
   const seed = commitSeed();
   const { reports, findings } = await fuzz({ inputs: INPUTS, seed, only: null, at: null });
   expect(findings, `npm run fuzz -- --seed ${seed}`).toEqual([]);

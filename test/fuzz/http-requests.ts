@@ -1,10 +1,13 @@
-/** Makes HTTP requests for every route of a compute node, from well-formed to broken in several ways at once. */
+/**
+ * Generates HTTP requests for every route of a compute node, from well-formed to broken in several ways at
+ * once.
+ */
 import { gzipSync } from 'node:zlib';
 import type { RouteEntry } from '../../src/access/needs.ts';
 import { ALL_ROUTES } from '../support/routes.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 
-/** What a client may put into its requests. */
+/** The values that a client may put into its requests. */
 export interface Vocabulary {
   readonly authorization: string | null;
   readonly volumes: readonly string[];
@@ -15,13 +18,13 @@ export interface Vocabulary {
 export interface FuzzedRequest {
   readonly head: string;
   readonly body: Buffer;
-  /** What the route takes; null if the method or the path was changed. */
+  /** The roles that the route requires, or null if the method or the path was changed. */
   readonly need: RouteEntry | null;
   /** False if the server may wait for more bytes. */
   readonly isFramed: boolean;
 }
 
-/** They have the most code behind them. */
+/** The SQL routes are chosen more often, because they have the most code behind them. */
 const SQL_ROUTES = ALL_ROUTES.filter(([route, need]) => route.includes('/VOLUME/') && 'volume' in need);
 /** The role check and the route both read the volume from the query or the body. */
 const NAMING_ROUTES = ALL_ROUTES.filter(([, need]) => 'query' in need || 'body' in need);

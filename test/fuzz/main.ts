@@ -1,6 +1,6 @@
 /**
- * `npm run fuzz -- --inputs N [--seed S] [--target NAME] [--at NUMBER] [--json FILE]`: one line per target,
- * one at the end; exits non-zero on any finding.
+ * `npm run fuzz -- --inputs N [--seed S] [--target NAME] [--at NUMBER] [--json FILE]`. Prints one line per
+ * target and a summary, and exits non-zero on any finding.
  */
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';

@@ -1,10 +1,9 @@
 /**
- * Ways in which bytes and JSON go wrong: what a bad disk, a bad network, another version or a hostile client
- * may send.
+ * Mutates bytes and JSON into what a bad disk, a bad network, another version or a hostile client may send.
  */
 import type { SeededRandom } from '../support/seeded-random.ts';
 
-/** Lengths and numbers at which codecs have their edges. */
+/** Lengths and numbers at the boundaries of codecs. */
 const EDGES = [0, 1, 2, 0x7f, 0x80, 0xff, 0x100, 0xfff, 0x1000, 0x7fff, 0x8000, 0xffff, 0x10000] as const;
 const EDGE_NUMBERS = [
   0,
@@ -34,7 +33,7 @@ const TEXTS = [
   'null',
 ] as const;
 
-/** One to a few changes; sometimes none, so that what is sound is seen to be taken. */
+/** Makes one to four changes. Sometimes it makes none, so that valid input is tested too. */
 export function mutateBytes(random: SeededRandom, bytes: Uint8Array): Uint8Array {
   if (random.chance(0.05)) return bytes;
   let mutated: Uint8Array = new Uint8Array(bytes);
@@ -59,7 +58,7 @@ function changeBytes(random: SeededRandom, bytes: Uint8Array): Uint8Array {
     case 6: // noise put in
       return joined(bytes.subarray(0, at), noise(random, random.below(16)), bytes.subarray(at));
     case 7: {
-      // an edge number over what stands there
+      // a boundary value overwrites existing bytes
       const edge = random.pick(EDGES);
       const wide = Uint8Array.of(edge & 0xff, edge >>> 8, edge >>> 16, 0);
       if (random.chance(0.5)) wide.reverse();
@@ -78,7 +77,7 @@ export function noise(random: SeededRandom, length: number): Uint8Array {
   return Uint8Array.from({ length }, () => random.below(256));
 }
 
-/** The same value with something in it exchanged, left out or added. */
+/** Returns the value with some parts replaced, removed or added. */
 export function mutateJson(random: SeededRandom, value: unknown): unknown {
   if (random.chance(0.1)) return value;
   let mutated = value;

@@ -1,6 +1,6 @@
 /**
- * Requests to a storage node: sound ones of a writer that is at work, and what becomes of them when a field
- * or the bytes go wrong.
+ * Generates requests to a storage node: valid ones of an active writer, and variants with corrupted fields or
+ * bytes.
  */
 import { TidemarkError } from '../../src/base/errors.ts';
 import { methodDefinition, STORAGE_NODE_METHODS } from '../../src/adapters/grpc/wire.ts';
@@ -40,7 +40,7 @@ const KEYS = [
 
 type Body<M extends StorageNodeMethod> = StorageNodeMethods[M]['request'];
 
-/** As bytes of the wire. Sometimes sound, mostly not. */
+/** Returns an encoded request, which is usually invalid. */
 export function wireRequest(random: SeededRandom, volume: TestVolume): WireRequest {
   const method = random.pick(STORAGE_NODE_METHODS);
   let body: unknown = soundRequest(random, method, volume);
@@ -49,7 +49,7 @@ export function wireRequest(random: SeededRandom, volume: TestVolume): WireReque
   return { method, bytes: random.chance(0.4) ? mutateBytes(random, bytes) : bytes };
 }
 
-/** What the server makes of the bytes: null when it turns them away. */
+/** Decodes the bytes as the server does. Returns null if it rejects them. */
 export function received({ method, bytes }: WireRequest): object | null {
   const decoded = methodDefinition(method).requestDeserialize(Buffer.from(bytes));
   return decoded instanceof TidemarkError ? null : decoded;
@@ -181,8 +181,8 @@ function memoryItems(
 }
 
 /**
- * Methods that need nothing but their place, and those that are newer than this file: what they do not know
- * of they leave out.
+ * A generic request for methods that need only a segment, and for those newer than this file. Serialization
+ * drops the fields that a method does not have.
  */
 function emptyRequest(random: SeededRandom, volume: TestVolume): object {
   const { volume: id, epoch } = volume;

@@ -1,10 +1,9 @@
 /**
- * Gives inputs to targets and looks for what must not be: an exception, a stall of the event loop, memory
- * that grows without end.
+ * Feeds inputs to targets and watches for exceptions, event loop stalls and unbounded memory growth.
  *
- * Every input is made from (seed, target, number) alone, so that a finding can be given again: `--target NAME
- * --seed S --at NUMBER`. Targets with a state of their own also depend on what came before; their finding
- * names the number at which it showed.
+ * Every input depends only on (seed, target, number), so `--target NAME --seed S --at NUMBER` reproduces a
+ * finding. Stateful targets also depend on earlier inputs, and their findings give the number at which the
+ * problem appeared.
  */
 import { MIB } from '../../src/base/limits.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -18,11 +17,11 @@ import type { OpenTarget, Target } from './target.ts';
 
 export const TARGETS: readonly Target[] = [codecs, journal, core, grpc, hranaHttp, hranaWs, httpSurface];
 
-/** An input may keep the event loop from others for so long. */
+/** The longest time that an input may block the event loop. */
 const STALL_MS = 100;
-/** What a target may hold on to, whatever the number of inputs. */
+/** The memory that a target may retain, whatever the number of inputs. */
 const MAX_GROWTH_BYTES = 96 * MIB;
-/** Inputs between two looks at memory. */
+/** The number of inputs between two memory checks. */
 const INPUTS_PER_LOOK = 20_000;
 
 export interface Finding {
@@ -49,7 +48,7 @@ export interface FuzzOptions {
   readonly inputs: number;
   readonly seed: number;
   readonly only: string | null;
-  /** null: all of them; else this one alone. */
+  /** The number of the only input to run, or null for all. */
   readonly at: number | null;
   readonly onProgress?: (report: TargetReport) => void;
 }
@@ -87,7 +86,7 @@ class TargetRun {
     const startedAt = performance.now();
     const open = await this.target.open();
     let given = 0;
-    // What escapes into a timer or an unawaited promise is a crash too.
+    // An error that escapes into a timer or an unawaited promise is a crash too.
     const onCrash = (error: Error): void => this.find('crash', first + given, describe(error));
     process.on('uncaughtException', onCrash);
     const watch = this.target.concurrency > 1 ? new LoopWatch(() => first + given, this) : null;
@@ -146,10 +145,7 @@ class TargetRun {
     if (tookMs > STALL_MS && this.isSlowAgain(open, at)) this.find('stall', at, `${Math.round(tookMs)} ms`);
   }
 
-  /**
-   * The machine may have been busy with something else: only the same input, slow again and again, is a
-   * stall.
-   */
+  /** The machine may have been busy, so an input counts as a stall only if it is slow repeatedly. */
   private isSlowAgain(open: OpenTarget, at: number): boolean {
     for (let again = 0; again < 3; again += 1) {
       const startedAt = performance.now();
@@ -179,7 +175,7 @@ class TargetRun {
   }
 
   noteLag(lagMs: number, cpuMs: number, at: number): void {
-    // Until the first input is through, what takes time is loading and compiling the product.
+    // During the first input, the time goes to loading and compiling the product.
     if (at === 0) return;
     this.longestMs = Math.max(this.longestMs, Math.min(lagMs, cpuMs));
     if (lagMs > STALL_MS && cpuMs > STALL_MS) {
@@ -202,10 +198,7 @@ class TargetRun {
   }
 }
 
-/**
- * How late a timer comes, and whether this process itself was at work meanwhile (not the machine's other
- * tenants).
- */
+/** Measures how late a timer fires, and whether this process itself used the CPU in that time. */
 class LoopWatch {
   private readonly timer: NodeJS.Timeout;
   private before = performance.now();
@@ -227,7 +220,7 @@ class LoopWatch {
   }
 }
 
-/** After a collection where that can be asked for (`node --expose-gc`). */
+/** Measures memory after a garbage collection, if one can be forced (`node --expose-gc`). */
 function heldBytes(): number {
   (globalThis as { gc?: () => void }).gc?.();
   const { heapUsed, arrayBuffers, external } = process.memoryUsage();

@@ -1,4 +1,4 @@
-/** Sound values of every format, made from a random source: what mutation starts from. */
+/** Valid random values of every format, which mutations start from. */
 import { nodeCrc32 } from '../../src/adapters/crc32.ts';
 import { encodeBoxcar, recordContext, checksumRecord } from '../../src/log/codec.ts';
 import type { Epoch } from '../../src/log/epoch.ts';

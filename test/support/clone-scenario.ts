@@ -109,7 +109,7 @@ export class CloneScenario {
     const doubt = this.cluster.logs.find(
       ({ level, message }) => level === 'error' && message === 'found suspect pages',
     );
-    if (!this.damagesTables) assert.equal(doubt, undefined, 'pages came in doubt without damage');
+    if (!this.damagesTables) assert.equal(doubt, undefined, 'pages became suspect without damage');
   }
 
   private pick(count: number): number {

@@ -114,7 +114,7 @@ export class FloorScenario {
     }
     const { floor, windowMs } = decodeRetention(this.#register);
     if (floor < this.#vdlAt(this.#nowMs - 2 * windowMs - 120_000))
-      this.faults.push(`the floor stays at ${floor}`);
+      this.faults.push(`the GC horizon stays at ${floor}`);
   }
 
   get #now() {
@@ -198,7 +198,7 @@ export class FloorScenario {
           this.#install = null;
           const { floor, pins } = decodeRetention(this.#register);
           if (!isRetained(RUNS, { floor, pins }, { volume: VOLUME, run: 0 as RunId, lsn }))
-            this.faults.push(`went back to ${lsn}, and the floor is ${floor}`);
+            this.faults.push(`went back to ${lsn}, and the GC horizon is ${floor}`);
           return { leftAtLsn: this.#vdl };
         },
       },
@@ -227,7 +227,9 @@ export class FloorScenario {
     this.#sequence += 1;
     const reported = this.#keeper.retentionFor(node, this.#sequence);
     if (reported.length > 0 && !this.#committed.has(textOf(reported)))
-      this.faults.push(`a node was told of floor ${decodeRetention(reported).floor}, which is not committed`);
+      this.faults.push(
+        `a node received GC horizon ${decodeRetention(reported).floor}, which is not committed`,
+      );
     if (this.#random.chance(0.7)) this.#keeper.onHeartbeatResponse(node, this.#sequence);
   }
 
@@ -260,14 +262,15 @@ export class FloorScenario {
   #judge(before: RetentionValue, next: RetentionValue): void {
     const { floor } = next;
     if (textOf(encodeRetention({ ...next, floor: before.floor })) !== textOf(encodeRetention(before)))
-      this.faults.push('raising the floor undid what somebody else had changed');
-    if (floor <= before.floor) this.faults.push(`floor ${floor} after ${before.floor}`);
+      this.faults.push('raising the GC horizon undid a concurrent change');
+    if (floor <= before.floor) this.faults.push(`GC horizon ${floor} after ${before.floor}`);
     const windowStart = this.#vdlAt(this.#nowMs - next.windowMs);
-    if (floor > windowStart) this.faults.push(`floor ${floor} in a window from ${windowStart} on`);
+    if (floor > windowStart) this.faults.push(`GC horizon ${floor} in a window from ${windowStart} on`);
     if (floor > this.#engineLowest)
-      this.faults.push(`floor ${floor} above the engine, which reads at ${this.#engineLowest}`);
+      this.faults.push(`GC horizon ${floor} above the engine, which reads at ${this.#engineLowest}`);
     for (const [name, { lsn, untilMs }] of this.#readers)
-      if (untilMs > this.#nowMs && floor > lsn) this.faults.push(`floor ${floor} above ${name} at ${lsn}`);
+      if (untilMs > this.#nowMs && floor > lsn)
+        this.faults.push(`GC horizon ${floor} above ${name} at ${lsn}`);
   }
 }
 

@@ -261,7 +261,7 @@ export class ForgetfulScenario {
     this.cluster.restart(node);
     this.cluster.pump();
     if (wasWhole === false && this.cluster.core(node)?.isIntact === true)
-      this.fault(node, 'forgot that it had forgotten');
+      this.fault(node, 'stopped being suspect after a restart');
   }
 
   /** Checks everything that the node must not have forgotten. */
@@ -269,7 +269,7 @@ export class ForgetfulScenario {
     const reported = this.toldBy(node);
     const scenario = incarnationCounter(this.cluster.core(node)?.incarnation ?? '');
     if (scenario < reported.incarnation)
-      this.fault(node, `goes by life ${scenario} after ${reported.incarnation}`);
+      this.fault(node, `uses incarnation ${scenario} after ${reported.incarnation}`);
     const old = { number: reported.promised.number - 1, writerId: 'old' };
     const reply =
       reported.promised.number === 0 ? null : this.cluster.call(node, 'fence', this.volume.fence(0, old));
@@ -301,7 +301,7 @@ export class ForgetfulScenario {
       if (this.cluster.nodeIds.every((node) => this.cluster.core(node)?.isIntact)) break;
     }
     for (const node of this.cluster.nodeIds) {
-      if (this.cluster.core(node)?.isIntact !== true) this.fault(node, 'is not whole again');
+      if (this.cluster.core(node)?.isIntact !== true) this.fault(node, 'was not repaired');
     }
     this.settle();
   }

@@ -223,7 +223,7 @@ export class PageScenario {
       }
       this.cluster.pump();
     }
-    assert.ok(isHeld, 'nobody takes a write');
+    assert.ok(isHeld, 'no node accepts a write');
     if (this.chance() < 0.8) this.vdl = this.volume.lastLsn;
   }
 

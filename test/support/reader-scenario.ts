@@ -162,7 +162,7 @@ export class ReaderScenario {
     const begun = this.#transactions.get(connection) ?? -1;
     const readPoint = begun >= 0 ? begun : (this.#readPoint ?? output.lsn);
     assert.equal(rows.map(([, v]) => v).join(), this.#contentAt(readPoint), `at LSN ${readPoint}`);
-    assert.ok(output.lsn >= this.#commitAt(readPoint), 'the client was told an LSN from before what it saw');
+    assert.ok(output.lsn >= this.#commitAt(readPoint), 'the client got an LSN older than what it read');
     assert.ok(rows.every(([, , length, pad]) => Number(length) === PADDING.length && pad === PADDING));
     if (this.#transactions.has(connection)) this.#transactions.set(connection, readPoint);
   }

@@ -157,7 +157,8 @@ export class RegisterScenario {
   async #commitLate(writer: Writer): Promise<void> {
     const moveTo = this.#random.chance(0.5) ? this.#newPlace(writer.place) : null;
     const outcome = await this.#propose(writer, ++this.#serials, moveTo);
-    if (outcome === 'committed') this.faults.push(`epoch ${writer.epoch.number} commits after its term`);
+    if (outcome === 'committed')
+      this.faults.push(`epoch ${writer.epoch.number} commits after it was deposed`);
     this.#deposed = null;
   }
 

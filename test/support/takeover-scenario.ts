@@ -105,7 +105,7 @@ export class TakeOverScenario {
     }
     const [writer] = this.#writers;
     if (writer === undefined || this.takeOvers === before) {
-      this.faults.push('the volume opens no more');
+      this.faults.push('the volume no longer opens');
       return;
     }
     writer.write(LAL);
@@ -118,7 +118,7 @@ export class TakeOverScenario {
         }),
       );
     if (!this.#sim.runUntil(isSettled, CALM_MS)) {
-      this.faults.push('the nodes do not come to agree');
+      this.faults.push('the nodes do not converge');
       return;
     }
     this.#judge(writer, 'at the end');

@@ -60,7 +60,7 @@ export class Ledger {
   }
 
   note(record: RedoRecord, birthEpoch: Epoch): void {
-    if (this.sent.has(record.lsn)) throw new Error(`LSN ${record.lsn} was given out twice`);
+    if (this.sent.has(record.lsn)) throw new Error(`LSN ${record.lsn} was allocated twice`);
     this.sent.set(record.lsn, { record, birthEpoch });
   }
 

@@ -1,14 +1,16 @@
 // @ts-check
 /**
- * Prints what programs may rely on of a build: node test/surface/print.mjs ROOT, where ROOT holds `dist` and `.env.example`.
+ * Prints the public surface of a build: node test/surface/print.mjs ROOT, where ROOT contains `dist` and
+ * `.env.example`.
  *
- * A subject a line, then what belongs to it; lines that begin with a space go on with the one before. Each word is a promise of its own: a later release
- * may have more of them.
+ * Each line has a subject and its words; a line that begins with a space continues the previous one. Each
+ * word is a separate promise, and a later release may add more.
  *
- *   command   takes-N: so many arguments; --flag=V: with a value; /NAME: the environment variable beside it; leave-out-all: no option has to be given
- *   answer    what is at PATH of an answer's JSON, and its type; [] any element
+ *   command   takes-N: accepts N arguments; --flag=V: takes a value; /NAME: its environment variable;
+ *             leave-out-all: no option is required
+ *   answer    a PATH in a response's JSON, and its type; [] stands for any element
  *
- * With --types it prints the declarations of the package instead.
+ * With --types it prints the package's declarations instead.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -60,7 +62,7 @@ async function packageExports() {
 
 /** @typedef {{ name(): string, commands: Command[], options: any[], registeredArguments: any[] }} Command */
 
-/** The tree of commands, as `main.js` builds it before it looks at its arguments. @returns {Promise<Command>} */
+/** Returns the command tree, as `main.js` builds it before it looks at its arguments. @returns {Promise<Command>} */
 async function commandTree() {
   const { Command } = createRequire(main)('commander');
   process.exit = /** @type {any} */ (() => {});
@@ -112,7 +114,7 @@ async function run(...args) {
   return { code, out };
 }
 
-// What is answered
+// Responses
 
 /** @param {unknown} value @param {string} path @returns {string[]} */
 function pathsOf(value, path) {
@@ -122,11 +124,11 @@ function pathsOf(value, path) {
       pathsOf(each, path === '' ? key : `${path}.${key}`),
     );
   }
-  // Null says nothing of the type that it may have.
+  // A null does not reveal the field's type.
   return [value === null ? path : `${path}:${typeof value}`];
 }
 
-/** One JSON value, or one a line. @param {string} text */
+/** Parses one JSON value, or one per line. @param {string} text */
 function jsonPaths(text) {
   try {
     return pathsOf(JSON.parse(text), '');
@@ -135,7 +137,7 @@ function jsonPaths(text) {
   }
 }
 
-/** Of the protocol: `{"type": "execute", …}` each. */
+/** Hrana stream requests, such as `{"type": "execute", …}`. */
 const STREAM_REQUESTS = [
   { type: 'execute', stmt: { sql: "SELECT 1 AS a, 2.5, 'x', x'00', NULL", want_rows: true } },
   { type: 'batch', batch: { steps: [{ stmt: { sql: 'SELECT 1' } }, { stmt: { sql: 'SELECT nothing' } }] } },
@@ -146,7 +148,7 @@ const STREAM_REQUESTS = [
   { type: 'execute', stmt: { sql: 'SELECT nothing' } },
 ];
 
-/** In their order: what one makes the next may need. @type {readonly (readonly [string, string, unknown?])[]} */
+/** The order matters: a request may need what an earlier one created. @type {readonly (readonly [string, string, unknown?])[]} */
 const REQUESTS = [
   ...['/health', '/livez', '/readyz', '/version', '/', '/v1', '/v2', '/v3'].map(
     (path) => /** @type {const} */ (['GET', path]),
@@ -341,7 +343,7 @@ async function withCluster() {
 function table() {
   let text = '';
   for (const [subject, all] of surface) {
-    // What was null once and had a type another time has that type.
+    // If a field was null once and had a type another time, keep only the type.
     const words = [...all].filter((word) => ![...all].some((other) => other.startsWith(`${word}:`)));
     let line = `${subject}:`;
     for (const word of words) {

@@ -1,8 +1,8 @@
 /**
- * What programs written for a released build rely on is there: commands and their options, settings, routes
- * and the fields of their answers, exit codes, error codes, exports. Each release has a list, which print.mjs
- * made from its build. Later releases may add to it and take nothing away. types.ts checks the types of the
- * package.
+ * Checks that everything that applications of a released build rely on still exists: commands and their
+ * options, settings, routes and their response fields, exit codes, error codes and exports. Each release has
+ * a list that print.mjs made from its build. Later releases may add to it but remove nothing. types.ts checks
+ * the package's types.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { beforeAll, expect, it } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Subject → its words. */
+/** Maps each subject to its words. */
 function parse(table: string): ReadonlyMap<string, readonly string[]> {
   const subjects = table.trimEnd().split(/\n(?! )/);
   return new Map(
@@ -23,7 +23,7 @@ function parse(table: string): ReadonlyMap<string, readonly string[]> {
   );
 }
 
-/** A field that may be null is told with its type at one time and without it at another. */
+/** A nullable field is listed sometimes with its type and sometimes without it. */
 function has(words: readonly string[], promised: string): boolean {
   const [field = ''] = promised.split(':');
   return words.some((word) => word === promised || word === field || word.startsWith(`${promised}:`));
@@ -35,7 +35,7 @@ beforeAll(async () => {
   today = parse((await print).stdout);
 }, 600_000);
 
-it.each(['first-release', 'second-release'])('nothing is gone that the %s had', (release) => {
+it.each(['first-release', 'second-release'])('keeps everything that the %s had', (release) => {
   const promised = parse(readFileSync(join(import.meta.dirname, `${release}.txt`), 'utf8'));
   expect(promised.size).toBeGreaterThan(80);
   const gone = [...promised].flatMap(([subject, words]) =>

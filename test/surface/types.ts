@@ -1,7 +1,6 @@
 /**
- * Programs that were written against the types of a release compile: what they hand over is taken,
- * and what they get is what it was. There is nothing to run: `npm run typecheck` fails where this does not
- * hold.
+ * Checks that applications written against a release's types still compile: their arguments are accepted, and
+ * their results keep their types. Nothing runs here; `npm run typecheck` fails if this does not hold.
  */
 import type * as today from '../../client/open.ts';
 import type * as first from './first-release.d.ts';
@@ -10,12 +9,12 @@ import type * as second from './second-release.d.ts';
 /** Does not compile unless every Given is a Wanted. */
 type Fits<Given extends Wanted, Wanted> = [Given, Wanted];
 
-/** Of what programs hand over. */
+/** The types that applications pass in. */
 export type Taken = [
   Fits<first.OpenConfig, today.OpenConfig>,
   Fits<first.StorageNodeAddress, today.StorageNodeAddress>,
   Fits<first.VolumeOptions, today.VolumeOptions>,
-  // A field that is gone would be taken, and do nothing.
+  // A removed field would still be accepted, but do nothing, so compare the keys too.
   Fits<keyof first.OpenConfig, keyof today.OpenConfig>,
   Fits<keyof first.StorageNodeAddress, keyof today.StorageNodeAddress>,
   Fits<keyof first.VolumeOptions, keyof today.VolumeOptions>,
@@ -26,7 +25,7 @@ export type Taken = [
   Fits<first.TransactionMode, today.TransactionMode>,
 ];
 
-/** Of what they get. */
+/** The types that applications receive. */
 export type Given = [
   Fits<today.Client, first.Client>,
   Fits<today.Transaction, first.Transaction>,

@@ -1,10 +1,10 @@
 /**
- * A small storage node stopped in the middle of its work: its real files (journal, guard, LevelDB with tables
- * and a write-ahead log), the disks of its five peers as they were then, and the truth about all that it had
- * acknowledged.
+ * An image of a small storage node that was stopped while busy: its real files (journal, hard state, and
+ * LevelDB with tables and a write-ahead log), the disks of its five peers at that time, and a record of
+ * everything that it had acknowledged.
  *
- * The node's core runs in a cluster in memory, and what it gives to its disk goes through the real journal
- * and the real store as well. The files are copied while these are open, as a SIGKILL leaves them.
+ * The node's core runs in an in-memory cluster, and its disk writes are also applied to the real journal and
+ * store. The files are copied while open, as a SIGKILL would leave them.
  */
 import { cp, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -39,7 +39,7 @@ export const LIMITS: Partial<CoreLimits> = {
   collectIntervalMs: 200,
 };
 const RING_BYTES = 96 * KIB;
-/** Persists that share a journal entry. */
+/** The number of persists that share a journal entry. */
 const PERSISTS_PER_ENTRY = 5;
 
 type DiskEffect = Extract<CoreEffect, { kind: 'persist' | 'write' }>;
@@ -53,20 +53,20 @@ export interface SegmentTruth {
 
 export interface NodeImage {
   readonly directory: string;
-  /** Below the directory. */
+  /** The files, with paths relative to the directory. */
   readonly files: readonly { readonly path: string; readonly sizeBytes: number }[];
   readonly peers: ReadonlyMap<NodeId, TestDisk>;
   readonly volume: TestVolume;
-  /** Read points that must be served, and hold. */
+  /** The read points that the node must serve correctly. */
   readonly points: readonly ReadPoint[];
-  /** Of those the one below the floor. */
+  /** The one of those that is below the GC horizon. */
   readonly pinned: ReadPoint;
   readonly segments: readonly SegmentTruth[];
-  /** Ballot that was promised and accepted at every key. */
+  /** The ballot that was promised and accepted for each key. */
   readonly registers: ReadonlyMap<string, Epoch>;
 }
 
-/** A guard file is replaced twice at the most once nothing is appended any more. */
+/** Once appends have stopped, a hard-state file is replaced at most twice. */
 const COPY_ATTEMPTS = 4;
 
 export async function makeImage(root: string): Promise<NodeImage> {
@@ -95,8 +95,8 @@ export async function makeImage(root: string): Promise<NodeImage> {
 }
 
 /**
- * A life with a bit of everything: rounds, images, a take-over, a raised floor with a pin, collection,
- * registers; some records not in page form yet.
+ * Builds a varied history: rounds, images, a takeover, a raised GC horizon with a pin, garbage collection,
+ * registers, and some records that are not in page form yet.
  */
 function live(cluster: StorageCluster, volume: TestVolume) {
   const everywhere = (what: (node: NodeId) => void): void => cluster.nodeIds.forEach(what);
@@ -158,7 +158,7 @@ function clusterValue(): Uint8Array {
   });
 }
 
-/** The same through the real journal and store, which are then copied as they stand. */
+/** Applies the effects to the real journal and store, and copies their files while they are open. */
 async function writeFiles(live: string, copy: string, effects: readonly DiskEffect[]): Promise<void> {
   const { journalPath, storePath } = await openDataDirectory(live, NODE);
   const store = await LevelStore.open(storePath, { writeBufferBytes: 64 * KIB });
@@ -201,8 +201,8 @@ async function writeFiles(live: string, copy: string, effects: readonly DiskEffe
 }
 
 /**
- * The journal may still be replacing a guard file in the background: its name under way can go between the
- * listing and the copy. Nothing else is written by now, so another copy is as good.
+ * The journal may still be replacing a hard-state file in the background, so its temporary name can disappear
+ * between the listing and the copy. Nothing else is being written, so a retry is equivalent.
  */
 async function copyOfRunning(live: string, copy: string): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {

@@ -1,10 +1,9 @@
 /**
- * One flipped bit in a file of a stopped node, over and over: the node starts from it and must be right from
- * its first moment, and whole before long.
+ * Flips one bit at a time in the files of a stopped node. The node must start, serve nothing wrong at any
+ * time, and soon be repaired.
  *
- * The start itself, from the files, is done for every flip. What follows (a cluster in memory, trial.ts)
- * depends on nothing but what the start found, so that each finding is tried once; most flips of one block
- * are one finding.
+ * The start from the files runs for every flip. The rest (an in-memory cluster, trial.ts) depends only on
+ * what the start found, so it runs once per distinct finding. Most flips in one block give the same finding.
  */
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +15,7 @@ import { type TrialOutcome, tryStart } from './trial.ts';
 
 export interface BitrotOptions {
   readonly seed: number;
-  /** Flips to try, spread over all bytes; null: one bit of every byte. */
+  /** The number of flips, spread over all bytes, or null for one bit of every byte. */
   readonly flips: number | null;
   readonly signal?: AbortSignal;
   readonly onProgress?: (done: number, total: number) => void;
@@ -26,9 +25,9 @@ export interface FileResult {
   readonly path: string;
   readonly sizeBytes: number;
   readonly flips: number;
-  /** The start found exactly what it finds without the flip. */
+  /** The flips after which the start found exactly the same as without a flip. */
   readonly harmless: number;
-  /** Found at the start, or refused until it was repaired. */
+  /** The flips that were detected at the start, or caused refusals until they were repaired. */
   readonly repaired: number;
 }
 
@@ -51,7 +50,7 @@ export async function flipBits(options: BitrotOptions): Promise<BitrotResult> {
   }
 }
 
-/** Memory where there is some: thousands of copies of small files. */
+/** Prefers a RAM disk, because the run makes thousands of copies of small files. */
 async function fastDirectory(): Promise<string> {
   return readFile('/proc/mounts', 'utf8').then(
     (mounts) => (mounts.includes(' /dev/shm tmpfs ') ? '/dev/shm' : tmpdir()),

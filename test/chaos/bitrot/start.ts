@@ -1,6 +1,6 @@
 /**
- * The start of a node from its files, as far as its core: directory, check and mending of the store, LevelDB,
- * journal.
+ * Starts a node from its files, up to but excluding its core: the directory, the check and repair of the
+ * store, LevelDB and the journal.
  */
 import { createHash } from 'node:crypto';
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
@@ -17,11 +17,11 @@ import { NODE } from './image.ts';
 export interface Started {
   readonly found: FoundDisk;
   readonly findings: readonly string[];
-  /** Two starts with one name found the same. */
+  /** A hash of what the start found. */
   readonly name: string;
 }
 
-/** Rejects when the node would not start. */
+/** Rejects if the node would not start. */
 export async function startFromFiles(directory: string): Promise<Started> {
   const { journalPath, storePath } = await openDataDirectory(directory, NODE);
   const disk = await FileJournalDisk.open(journalPath, 0);

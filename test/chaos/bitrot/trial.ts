@@ -1,6 +1,6 @@
 /**
- * What becomes of a node that starts from damaged files, with five intact peers: from its first moment it
- * must not say anything wrong, and before long it must be whole again.
+ * Runs a node that starts from damaged files beside five intact peers. It must never give a wrong response,
+ * and must soon be repaired.
  */
 import { NO_EPOCH, compareEpochs, formatEpoch } from '../../../src/log/epoch.ts';
 import { NO_LSN, type PgIndex } from '../../../src/log/lsn.ts';
@@ -9,16 +9,16 @@ import { headRun, runById } from '../../../src/timeline/visibility.ts';
 import { type FoundDisk, StorageCluster, TEST_CLUSTER } from '../../support/storage-cluster.ts';
 import { LIMITS, NODE, type NodeImage, PAGES_PER_PG, PG_COUNT } from './image.ts';
 
-/** Virtual time for peers to be asked, gaps to be filled, pages to be copied. */
+/** The virtual time allowed for querying peers, filling gaps and copying pages. */
 const HEALING_MS = 20_000;
 const STEP_MS = 100;
 
 export interface TrialOutcome {
-  /** Empty: all is well. */
+  /** Empty if the trial passed. */
   readonly violations: readonly string[];
-  /** Virtual time until nothing was in doubt any more. */
+  /** The virtual time until nothing was suspect. */
   readonly healedMs: number;
-  /** Something was refused meanwhile. */
+  /** True if the node refused a request in the meantime. */
   readonly wasNoticed: boolean;
 }
 
@@ -64,7 +64,7 @@ class Trial {
       this.cluster.advance(STEP_MS);
       if (passedMs % 500 === 0) this.checkSaid();
     }
-    this.violations.push(`not whole after ${HEALING_MS} ms: ${this.stateText()}`);
+    this.violations.push(`not repaired after ${HEALING_MS} ms: ${this.stateText()}`);
     return HEALING_MS;
   }
 
@@ -73,9 +73,7 @@ class Trial {
     this.heal();
   }
 
-  /**
-   * Nothing wrong: no other bytes than those of the read point, no vouching for less than was acknowledged.
-   */
+  /** Checks that the node serves no wrong bytes, and never vouches for less than it acknowledged. */
   private checkSaid(): void {
     this.checkReads(true);
     this.checkCommits(true);
@@ -91,7 +89,7 @@ class Trial {
       const segment = this.cluster.core(NODE)?.segments.get(this.image.volume.volume, pg) ?? null;
       if (segment === null || segment.scl < scl || compareEpochs(segment.promised, promised) < 0) {
         this.violations.push(
-          `PG ${pg} is not whole: SCL ${segment?.scl} of ${scl}, promised ${segment && formatEpoch(segment.promised)}`,
+          `PG ${pg} is not repaired: SCL ${segment?.scl} of ${scl}, promised ${segment && formatEpoch(segment.promised)}`,
         );
       }
     }
@@ -126,7 +124,7 @@ class Trial {
     }
   }
 
-  /** Which commit a moment names: the newest of the PG at or below it. */
+  /** Checks that a point in time resolves to the PG's newest commit at or below it. */
   private checkCommits(mayRefuse: boolean): void {
     const { volume, points, pinned } = this.image;
     for (const { run, lsn } of points.filter((point) => point !== pinned)) {
@@ -156,9 +154,7 @@ class Trial {
     }
   }
 
-  /**
-   * What a take-over would be told now. It asks with the epoch that was promised, so that nothing changes.
-   */
+  /** Checks what a takeover would learn now. The fence uses the promised epoch, so it changes nothing. */
   private checkClaims(): void {
     const { volume, segments } = this.image;
     for (const { pg, scl, promised } of segments) {
@@ -178,7 +174,7 @@ class Trial {
     }
   }
 
-  /** An acceptor promises nothing below what it had promised. */
+  /** Checks that an acceptor reports no older ballot than it had accepted. */
   private checkRegisters(): void {
     for (const [key, ballot] of this.image.registers) {
       const reply = this.cluster.call(NODE, 'registerPrepare', {
@@ -201,7 +197,7 @@ class Trial {
     const segments = [...(core?.segments.all() ?? [])].map(
       ({ name, scl, watermark, quarantine, doubts, manifest, coalesced }) =>
         `${name} SCL ${scl} of ${watermark}, in page form ${coalesced}, ${quarantine?.kind ?? 'no quarantine'}, ` +
-        `${doubts.intervals.length} intervals in doubt, head ${manifest === null ? 'none' : headRun(manifest.value.runs).id}`,
+        `${doubts.intervals.length} suspect intervals, head ${manifest === null ? 'none' : headRun(manifest.value.runs).id}`,
     );
     const lines = this.cluster.logs
       .filter(({ node }) => node === NODE)

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- az --rounds N`: a zone goes away (killed, stopped, or its cables pulled) and writes go
- * on; one more node goes away and reads go on, writes wait; that one returns and writes go on. Every step is
- * timed, for the client that waited longest.
+ * `npm run chaos -- az --rounds N`: a zone is lost (killed, stopped or unplugged), and writes continue. One
+ * more node is lost, so reads continue and writes wait. That node returns, and writes resume. Every step is
+ * timed for the client that waited longest.
  */
 import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
 import { Networks } from '../places/networks.ts';
@@ -17,11 +17,11 @@ import { runSeries, violationsOf } from '../series.ts';
 import { type Stage, zoneOf } from '../stage.ts';
 import { SteadyReader } from '../steady-reader.ts';
 
-/** Without a zone every client must be served again within it. */
+/** After a zone is lost, every client must be served again within this time. */
 const ZONE_LIMIT_MS = 2_000;
-/** After this, a write acknowledged with three nodes alone would be a lie. */
+/** After this time, no write may be acknowledged while only three nodes are left. */
 const SETTLE_MS = 300;
-/** With three nodes left reads go on. */
+/** The longest allowed gap between reads while only three nodes are left. */
 const READ_GAP_LIMIT_MS = 2_000;
 const ROUNDS_PER_TRIAL = 6;
 
@@ -61,7 +61,7 @@ export async function runZones(context: CommandContext, rounds: number): Promise
       const { longestGapMs } = await reader.finish();
       readGapsMs.push(longestGapMs);
       if (longestGapMs > READ_GAP_LIMIT_MS)
-        report(`with three nodes alive nobody could read for ${longestGapMs} ms`);
+        report(`with three nodes alive no read succeeded for ${longestGapMs} ms`);
 
       stage.tell(`repair ${one}`);
       if (stage.paused.includes(one)) await stage.resume(one);

@@ -1,7 +1,8 @@
 /**
- * `npm run chaos -- backup`: volumes are written, cloned, taken back and dropped while processes are killed and
- * the store is cut off. In each round a random instant is exported from the cluster. At the end the cluster is
- * destroyed, and each instant is restored from the backup alone: the files must be the same, byte for byte.
+ * `npm run chaos -- backup`: volumes are written, cloned, backtracked and dropped while processes are killed
+ * and the store is cut off. Each round exports a random point in time from the cluster. At the end the
+ * cluster is destroyed, and each point in time is restored from the backup alone. The files must be
+ * identical.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
@@ -47,7 +48,7 @@ export async function runBackups(context: CommandContext, rounds: number): Promi
       );
     }
     const different = new Set(instants.map(({ file }) => file.toString('latin1'))).size;
-    const summary = `${instants.length} instants restored without their cluster, ${different} different databases`;
+    const summary = `${instants.length} points in time restored without their cluster, ${different} different databases`;
     return {
       command: 'backup',
       summary,
@@ -104,7 +105,7 @@ class BackupStory {
     await sleep(300);
     await this.#act(act, volume, round, new Date(fromMs).toISOString());
     await sleep(300);
-    // Every other one just before the act, where what was in memory is at stake.
+    // Half of the points in time are just before the action, where data that was only in memory is at risk.
     const atMs = fromMs + this.#random.below(this.#random.chance(0.5) ? 300 : Date.now() - fromMs);
     const pointInTime = `${volume}@${new Date(atMs).toISOString()}`;
     this.#instants.push({

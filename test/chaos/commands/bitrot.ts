@@ -1,13 +1,13 @@
 /**
- * `npm run chaos -- bitrot`: one flipped bit in every byte (`--exhaustive`), or in so many, of a stopped
- * node's files (bitrot/).
+ * `npm run chaos -- bitrot`: flips one bit in every byte (`--exhaustive`), or in N bytes, of a stopped node's
+ * files (bitrot/).
  */
 import { type BitrotResult, flipBits } from '../bitrot/run.ts';
 import type { CommandContext, Report } from '../report.ts';
 
 const REPORT_EVERY_MS = 5_000;
 
-/** `flips` null: one bit of every byte. */
+/** If `flips` is null, flips one bit of every byte. */
 export async function runBitrot(context: CommandContext, flips: number | null): Promise<Report> {
   const startedMs = performance.now();
   let reportedMs = startedMs;
@@ -48,6 +48,6 @@ function summaryOf({ flips, files, trials, slowestHealingMs, violations }: Bitro
   return (
     `${flips} bits flipped in ${files.length} files of ${bytes} bytes: ${sum((file) => file.harmless)} harmless, ` +
     `${sum((file) => file.repaired) - violations.length} found and repaired (${trials} different findings, ` +
-    `whole again within ${slowestHealingMs} ms)`
+    `repaired within ${slowestHealingMs} ms)`
   );
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run chaos -- cut-off --rounds N`: a holder that lives and reaches nobody. Its cable is pulled, or, every
- * other time, only clients still reach it, and go on asking. Timed: until the other compute node has written.
+ * `npm run chaos -- cut-off --rounds N`: a live primary can reach no other node. It is unplugged, or in every
+ * other round only clients can reach it and keep sending requests. Measures the time until the other compute
+ * node has written.
  */
 import { Histogram } from '../../../bench/histogram.ts';
 import { writerOf } from '../operator.ts';
@@ -14,7 +15,7 @@ import { connect } from '../workload/connection.ts';
 
 const ROUNDS_PER_TRIAL = 10;
 const STANDSTILL_MS = 30_000;
-/** For the beacon to find the new holder: from then on the old one has something to be wrong about. */
+/** Time for the beacon to reach the new primary. Only then can the old one return stale data. */
 const AFTERWARDS_MS = 2_500;
 const QUESTION_PAUSE_MS = 200;
 
@@ -44,19 +45,19 @@ export async function runCutOff(context: CommandContext, rounds: number): Promis
   return {
     command,
     summary:
-      `${pauses.count} holders cut off from seed ${context.seed}, the next write after ${pauseMs.p50} ms, ${pauseMs.longest} at most; ` +
-      `${answers.asked} questions to them: ${answers.staleReads} stale, ${answers.lostWrites} lost; ${outcomeText(trials)}`,
+      `${pauses.count} primaries cut off from seed ${context.seed}, the next write after ${pauseMs.p50} ms, ${pauseMs.longest} at most; ` +
+      `${answers.asked} requests to them: ${answers.staleReads} stale, ${answers.lostWrites} lost; ${outcomeText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
     figures: { ...totals(trials), pauseMs, answers, trials: trials.map(trialMetrics) },
   };
 }
 
-/** Resolves to the pause. */
+/** Resolves to the time without writes. */
 async function cutOff(trial: Trial, probe: Probe, networks: Networks, isUnplugged: boolean): Promise<number> {
   const { stage, urls } = trial;
   const { name, url } = await writerOf(urls);
-  stage.tell(isUnplugged ? `${name} is unplugged` : `${name} reaches nobody but clients`);
+  stage.tell(isUnplugged ? `${name} is unplugged` : `${name} reaches only clients`);
   const cutAtMs = performance.now();
   if (isUnplugged) await networks.unplug(name);
   else await Promise.all(ALL.filter((other) => other !== name).map((other) => networks.cut(name, other)));
@@ -80,11 +81,11 @@ async function writeAt({ stage, report }: Trial, url: string): Promise<void> {
       await db.execute('INSERT INTO probe SELECT min(0, coalesce(min(id), 0)) - 1 FROM probe');
       return;
     } catch {
-      // It went to the old holder, and nobody knows what came of it.
+      // The write went to the old primary, and its outcome is unknown.
       await stage.sleep(10);
     } finally {
       db.close();
     }
   }
-  report(`nothing could be written for ${STANDSTILL_MS} ms after the holder was cut off`);
+  report(`nothing could be written for ${STANDSTILL_MS} ms after the primary was cut off`);
 }

@@ -1,8 +1,8 @@
 /**
- * `npm run chaos -- disks --rounds N`: disks that are full (one, three, all, one that is restarted so) and
- * disks whose writes and syncs fail. A full disk stops writes with a clear code where it takes the quorum,
- * reads go on, another writer can take over, and all is well once there is room. A failed write or sync ends
- * the process: nothing is tried again, nothing is acknowledged.
+ * `npm run chaos -- disks --rounds N`: full disks (one, three or all, also across a restart), and disks whose
+ * writes and syncs fail. If full disks cost the quorum, writes fail with a clear code, reads continue, and
+ * another writer can take over. Everything recovers once there is free space. A failed write or sync ends the
+ * process without a retry or an acknowledgement.
  */
 import { readdir, readlink } from 'node:fs/promises';
 import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
@@ -22,12 +22,12 @@ import { SteadyReader } from '../steady-reader.ts';
 import type { Trial, TrialResult } from '../trial.ts';
 
 const ROUNDS_PER_TRIAL = 7;
-/** A node looks at its disk every two seconds (gauges.ts). */
+/** A node checks its disk every two seconds (gauges.ts). */
 const NOTICE_MS = 2_500;
-/** From the failed call to the end of the process. */
+/** The time allowed from the failed call to the end of the process. */
 const END_LIMIT_MS = 5_000;
 
-/** Syncs are rare. */
+/** The wait for a call to fail is long, because syncs are rare. */
 const STRIKE_LIMIT_MS = 6_000;
 
 type Scene = (trial: Trial, disks: SmallDisks) => Promise<void>;
@@ -88,7 +88,7 @@ async function oneFull(trial: Trial, disks: SmallDisks): Promise<void> {
   const node = random.pick(STORAGE_NODES);
   await fill(trial, disks, [node]);
   if ((await trial.served('all')) === null) report(`clients were not served with the disk of ${node} full`);
-  // Restarted with a full disk: it reads, fences and collects as before.
+  // After a restart with a full disk, the node must still read, fence and collect garbage.
   await stage.kill([node]);
   await stage.start(node);
   if ((await trial.served('all')) === null)
@@ -101,7 +101,7 @@ async function threeFull(trial: Trial, disks: SmallDisks): Promise<void> {
   const nodes = [...STORAGE_NODES].sort(() => random.next() - 0.5).slice(0, 3);
   await fill(trial, disks, nodes);
   await withoutWrites(trial);
-  // Fencing and installing need no room: another writer can take over.
+  // Fencing and installing need no free space, so another writer can take over.
   await stage.kill([random.pick(COMPUTE_NODES)]);
   await withoutWrites(trial);
   await empty(trial, disks, nodes);
@@ -126,7 +126,7 @@ function journalFull(trial: Trial): Promise<void> {
   return failing(trial, { calls: 'pwrite64', error: 'ENOSPC' });
 }
 
-/** LevelDB's log; other writes of the process are its sockets'. */
+/** Fails only writes to LevelDB's log, because the process's other writes go to sockets. */
 function storeWriteFails(trial: Trial): Promise<void> {
   return failing(trial, { calls: 'write', error: 'EIO', in: /\/store\/.*\.log$/ });
 }
@@ -142,12 +142,12 @@ async function fill({ stage }: Trial, disks: SmallDisks, nodes: readonly Storage
 }
 
 async function empty({ stage }: Trial, disks: SmallDisks, nodes: readonly StorageNodeName[]): Promise<void> {
-  stage.tell('room again');
+  stage.tell('the disks have free space again');
   for (const node of nodes) await disks.empty(node);
   await stage.sleep(NOTICE_MS);
 }
 
-/** Nothing is acknowledged, and strong reads are answered, for a while. */
+/** Checks for a while that no write is acknowledged and that strong reads succeed. */
 async function withoutWrites({ stage, load, urls, report }: Trial): Promise<void> {
   await stage.sleep(3_500);
   const acknowledged = sum(load.acknowledged());

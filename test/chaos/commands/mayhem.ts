@@ -1,6 +1,6 @@
 /**
- * `npm run chaos -- --kills N --powercuts N`: rounds of random faults under load until that many processes
- * were killed and that often power was cut.
+ * `npm run chaos -- --kills N --powercuts N`: runs rounds of random faults under load until the given numbers
+ * of kills and power cuts are reached.
  */
 import { mayhem } from '../mayhem.ts';
 import { PowerSupply } from '../places/power.ts';
@@ -15,16 +15,16 @@ import {
 } from '../report.ts';
 import { runTrial, type TrialResult } from '../trial.ts';
 
-/** A round ends here, so that many seeds, and clusters made anew, have their turn. */
+/** Rounds are limited to this time, so that many seeds and fresh clusters are tried. */
 const ROUND_MS = 30_000;
-/** Among power cuts there are kills and pauses, too. */
+/** Rounds with power cuts also have kills and pauses. */
 const POWER_SHARE = 0.6;
 
 export interface MayhemGoals {
   readonly kills: number;
   readonly powerCuts: number;
   readonly roundMs?: number;
-  /** At most. */
+  /** The maximum number of rounds. */
   readonly rounds?: number;
 }
 

@@ -1,8 +1,8 @@
 /**
- * `npm run chaos -- members --rounds N`: storage nodes are replaced and emptied under load, forth and back
- * between two nodes of a zone and a spare one, while the newcomer, the one that leaves, another, or the
- * writer is killed or stopped in the middle, or the operator changes their mind. A move that failed is asked
- * for again until it is done. Nothing is lost, and in the end the one that left holds nothing.
+ * `npm run chaos -- members --rounds N`: replaces and drains storage nodes under load, back and forth between
+ * a zone's two nodes and a spare. During a move, the newcomer, the leaving node, another node or the writer
+ * is killed or stopped, or the operator reverts the move. A failed move is retried until it finishes. Nothing
+ * may be lost, and the node that left must end up empty.
  */
 import type { StorageNodeName } from '../../support/real-cluster.ts';
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
@@ -24,7 +24,7 @@ const ATTEMPTS = 10;
 const EMPTY_LIMIT_MS = 30_000;
 const ZONES = ['az1', 'az2', 'az3'] as const;
 
-/** One PG, so that a zone has two nodes with a segment and one without; or many, spread over all three. */
+/** With one PG, a zone has two nodes with a segment and one without. Many PGs spread over all three. */
 const PG_PAGES = { one: 2_621_440, many: 64 } as const;
 
 const DISTURBANCES = [
@@ -58,7 +58,7 @@ export async function runMembers(context: CommandContext, rounds: number): Promi
           const disturbance = DISTURBANCES[(first + round) % DISTURBANCES.length] as Disturbance;
           counts[disturbance] = (counts[disturbance] ?? 0) + 1;
           const nodes = zones.get(trial.random.pick(ZONES)) as StorageNodeName[];
-          // With one PG the last one has no segment; with many, any may have some.
+          // With one PG the last node has no segment. With many, any node may have some.
           const [leaver, newcomer] =
             spread === 'one'
               ? [nodes[trial.random.below(2)] as StorageNodeName, nodes[2] as StorageNodeName]
@@ -96,13 +96,13 @@ async function addSpares({ stage, urls, report }: Trial): Promise<void> {
 
 interface Move {
   readonly leaver: StorageNodeName;
-  /** Where there are many PGs: one of two that take them. */
+  /** With many PGs, this is one of the two nodes that receive them. */
   readonly newcomer: StorageNodeName;
   readonly way: 'drain' | 'replace';
   readonly disturbance: Disturbance;
 }
 
-/** Resolves to how long it took. */
+/** Resolves to the duration of the move. */
 async function move(trial: Trial, what: Move): Promise<number> {
   const { stage, random, urls, report } = trial;
   const { leaver, newcomer, way, disturbance } = what;
@@ -134,7 +134,7 @@ async function move(trial: Trial, what: Move): Promise<number> {
   const tookMs = Math.round(performance.now() - startMs);
   await stage.heal();
   await becomesEmpty(trial, leaver);
-  // It may take segments again.
+  // Allow the node to receive segments again.
   await request('drain', leaver, '--cancel');
   return tookMs;
 }
@@ -152,7 +152,7 @@ async function disturb(
       await stage.sleep(random.below(1_500));
       return stage.start(newcomer);
     case 'leaver killed':
-      // It stays away until the move is done without it.
+      // The node stays down until the move has finished without it.
       return stage.kill([leaver]);
     case 'other killed': {
       const other = random.pick(STORAGE_NODES.filter((node) => node !== leaver && node !== newcomer));
@@ -173,7 +173,7 @@ async function disturb(
   }
 }
 
-/** It deletes what it holds in the background. */
+/** Waits until the node has deleted its segments, which it does in the background. */
 async function becomesEmpty({ stage, urls, report }: Trial, node: StorageNodeName): Promise<void> {
   const endMs = performance.now() + EMPTY_LIMIT_MS;
   let segments: number | null = null;

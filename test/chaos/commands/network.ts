@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- network --rounds N`: under load, cables are pulled and ways are cut, one direction or
- * both: of a node, a zone, the writer, between the writer and some nodes, among the nodes, or at random. Then
- * all is well again, and clients must soon be served.
+ * `npm run chaos -- network --rounds N`: unplugs links and cuts routes in one or both directions, under load.
+ * The cuts affect a node, a zone, the writer, the writer and some nodes, all storage nodes, or random pairs.
+ * Then the network is restored, and clients must soon be served.
  */
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
@@ -18,7 +18,7 @@ import { runSeries, violationsOf } from '../series.ts';
 import { ALL, COMPUTE_NODES, type ProcessName, type Stage, zoneOf } from '../stage.ts';
 
 const ROUNDS_PER_TRIAL = 8;
-/** Before anybody notices; before keepalives do; after. */
+/** Cuts last too briefly to be noticed, less than the keepalive timeout, or longer than it. */
 const CUTS_MS = [300, 2_000, 8_000];
 
 export async function runNetwork(context: CommandContext, rounds: number): Promise<Report> {
@@ -36,10 +36,10 @@ export async function runNetwork(context: CommandContext, rounds: number): Promi
             counts[scene.name] = (counts[scene.name] ?? 0) + 1;
             stage.tell(`${scene.name}:`);
             await scene({ stage, random, networks: networks as Networks });
-            // Now and then a process dies while it is cut off.
+            // Sometimes a process also dies during the cut.
             if (random.chance(0.25)) await stage.kill([random.pick(ALL)]);
             await stage.sleep(random.pick(CUTS_MS));
-            stage.tell('all cables and ways are whole');
+            stage.tell('all links and routes are restored');
           },
         });
   return {
@@ -93,7 +93,7 @@ function unplugZone(scenery: Scenery): Promise<void> {
   return unplug(scenery, zoneOf(scenery.random.pick(STORAGE_NODES)));
 }
 
-/** Clients go to the other one. */
+/** Clients move to the other compute node. */
 function unplugCompute(scenery: Scenery): Promise<void> {
   return unplug(scenery, [scenery.random.pick(COMPUTE_NODES)]);
 }
@@ -103,12 +103,12 @@ function nodesDeafToCompute(scenery: Scenery): Promise<void> {
   return cut(scenery, [scenery.random.pick(COMPUTE_NODES)], some(scenery.random));
 }
 
-/** Appends arrive and are stored; their acknowledgements do not. */
+/** Appends arrive and are stored, but their acknowledgements are lost. */
 function computeDeafToNodes(scenery: Scenery): Promise<void> {
   return cut(scenery, some(scenery.random), [scenery.random.pick(COMPUTE_NODES)]);
 }
 
-/** Each compute node sees one half, and neither a quorum; or one of them does. */
+/** Each compute node reaches one part of the storage nodes. At most one of them has a quorum. */
 async function split(scenery: Scenery): Promise<void> {
   const [left, right] = [some(scenery.random), [] as ProcessName[]];
   right.push(...STORAGE_NODES.filter((node) => !left.includes(node)));
@@ -117,7 +117,7 @@ async function split(scenery: Scenery): Promise<void> {
   await cut(scenery, [...right, b], [...left, a]);
 }
 
-/** Nodes do not reach each other; the writer reaches all. */
+/** Storage nodes cannot reach each other, but the writer reaches all of them. */
 function gossipCut(scenery: Scenery): Promise<void> {
   return cut(scenery, STORAGE_NODES, STORAGE_NODES);
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- reads --reads N`: clients read at three compute nodes, now here, now there, while others
- * write; every read is part of the history that the checkers judge. In the second half of each trial processes
- * are killed, the holder most often.
+ * `npm run chaos -- reads --reads N`: clients read from three compute nodes at random while others write, and
+ * the checkers verify every read. In the second half of each trial processes are killed, most often the
+ * primary.
  */
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
 import { writerOf } from '../operator.ts';
@@ -18,10 +18,10 @@ import { COMPUTE_NODES, THIRD_COMPUTE_NODE } from '../stage.ts';
 import { runTrial, type Trial, type TrialResult } from '../trial.ts';
 
 const COMPUTES = [...COMPUTE_NODES, THIRD_COMPUTE_NODE] as const;
-/** A history is judged in memory. */
+/** This is limited because a history is checked in memory. */
 const READS_PER_TRIAL = 250_000;
 const EAGER_READERS = 48;
-/** Without a read answered, while nothing is broken. */
+/** The longest time allowed without a successful read while nothing is broken. */
 const STANDSTILL_MS = 40_000;
 
 export async function runReads(context: CommandContext, reads: number): Promise<Report> {
@@ -37,7 +37,7 @@ export async function runReads(context: CommandContext, reads: number): Promise<
       seed,
       signal: context.signal,
       computeNodes: COMPUTES,
-      // Stale reads come of what a follower keeps: its cache is to hold everything.
+      // Stale reads come from a read replica's cache, so the cache should hold everything.
       cluster: { environment: { TIDEMARK_PAGE_CACHE_BYTES: '256MiB' } },
       writers: 2,
       readers: 3,
@@ -54,7 +54,7 @@ export async function runReads(context: CommandContext, reads: number): Promise<
   const all = totals(trials);
   return {
     command: 'reads',
-    summary: `${inPeace} reads from three compute nodes in peace, ${all.reads - inPeace} under ${all.kills} kills, from seed ${context.seed}; ${outcomeText(trials)}`,
+    summary: `${inPeace} reads from three compute nodes without faults, ${all.reads - inPeace} under ${all.kills} kills, from seed ${context.seed}; ${outcomeText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
     figures: { ...all, inPeace, rounds: trials.map(trialMetrics) },
@@ -85,6 +85,7 @@ async function killOne(trial: Trial): Promise<void> {
   await stage.sleep(random.below(2_000));
   await stage.heal();
   await trial.recovered();
-  // Until the others follow again, and have pages that the next failover could leave stale.
+  // Wait until the others are read replicas again, with cached pages that the next failover could leave
+  // stale.
   await stage.sleep(3_000 + random.below(6_000));
 }

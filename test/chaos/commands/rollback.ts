@@ -1,8 +1,8 @@
 /**
- * `npm run chaos -- rollback --rounds N`: one node, or two, come back with the disk they had seconds ago, as
- * after a restore from an old snapshot, and at once everything depends on them: all are restarted, or others
- * are gone, or a new writer takes over. They must be found out before their first vote, and be whole again
- * soon.
+ * `npm run chaos -- rollback --rounds N`: one or two nodes restart with their disks of seconds ago, as after
+ * a restore from an old snapshot. The quorum then depends on them immediately: all nodes restart, other nodes
+ * are down, or a new writer takes over. The rollback must be detected before their first vote, and they must
+ * soon be repaired.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, rm } from 'node:fs/promises';
@@ -26,8 +26,8 @@ const run = promisify(execFile);
 
 const ROUNDS_PER_TRIAL = 4;
 /**
- * What was acknowledged since is what the old image lacks: more than the lag of the peers' memory (1 s)
- * before the end.
+ * The age of the old image, which lacks everything acknowledged since. It exceeds the lag of peer memory (1
+ * s).
  */
 const AGE_MS = 2_500;
 
@@ -64,13 +64,13 @@ export async function runRollbacks(context: CommandContext, rounds: number): Pro
       await stage.heal();
       await trial.recovered();
       healingMs.push(await areWhole(trial, victims));
-      // Now those that were rolled back are needed: for every quorum, and for every read.
+      // Make every quorum and every read depend on the nodes that were rolled back.
       await depend(trial, victims);
     },
   });
   return {
     command: 'rollback',
-    summary: `${rounds} rounds from seed ${context.seed} ${JSON.stringify(counts)}, whole again after p50 ${percentile(healingMs, 0.5)} ms, max ${Math.max(0, ...healingMs)} ms; ${outcomeText(trials)}; ${recoveryText(trials)}`,
+    summary: `${rounds} rounds from seed ${context.seed} ${JSON.stringify(counts)}, repaired after p50 ${percentile(healingMs, 0.5)} ms, max ${Math.max(0, ...healingMs)} ms; ${outcomeText(trials)}; ${recoveryText(trials)}`,
     skipped: [],
     violations: violationsOf(trials),
     figures: { ...totals(trials), moments: counts, healingMs, trials: trials.map(trialMetrics) },
@@ -101,8 +101,8 @@ async function withAllRestarted({ stage }: Trial, victims: readonly StorageNodeN
 }
 
 /**
- * Waits until they have made good what they had lost: until then they are two of six that are down, and no
- * more may be. Their logs tell, because a register that was rolled back shows in no status.
+ * Waits until the nodes have recovered what they lost. Until then they count as down, and no more than two of
+ * six may be. It reads their logs, because no status shows a register that was rolled back.
  */
 async function areWhole({ stage, report }: Trial, victims: readonly StorageNodeName[]): Promise<number> {
   const startMs = performance.now();
@@ -111,14 +111,14 @@ async function areWhole({ stage, report }: Trial, victims: readonly StorageNodeN
     const tookMs = Math.round(performance.now() - startMs);
     if (logs.every((log) => log.lastIndexOf(REPAIRED) >= log.lastIndexOf(FORGOTTEN))) return tookMs;
     if (tookMs > HEALING_LIMIT_MS) {
-      report(`${victims.join(' and ')} have not made good within ${tookMs} ms what they had lost`);
+      report(`${victims.join(' and ')} have not recovered their lost state within ${tookMs} ms`);
       return tookMs;
     }
     await stage.sleep(50);
   }
 }
 
-/** One that was rolled back must find three peers, two must find four. */
+/** One rolled-back node must reach three peers, and two must reach four. */
 async function withOthersGone({ stage, random }: Trial, victims: readonly StorageNodeName[]): Promise<void> {
   const others = othersThan(victims);
   const gone = victims.length === 1 ? others.sort(() => random.next() - 0.5).slice(0, 2) : [];
@@ -129,9 +129,9 @@ async function withOthersGone({ stage, random }: Trial, victims: readonly Storag
 }
 
 /**
- * The sharpest: two of the others were stopped all the while, so that what was acknowledged is on those that
- * were rolled back and on two or three more, which are killed now (of three, two). Whoever trusted the disks
- * alone would find four nodes that agree on a past.
+ * The hardest case. Two other nodes were stopped all along, so the acknowledged data is only on the
+ * rolled-back nodes and on two or three more, of which two are now killed. A writer that trusted the disks
+ * alone would find four nodes that agree on an old state.
  */
 async function withLaggards({ stage }: Trial, victims: readonly StorageNodeName[]): Promise<void> {
   const [slow, slower, ...rest] = othersThan(victims) as [StorageNodeName, StorageNodeName];
@@ -142,7 +142,7 @@ async function withLaggards({ stage }: Trial, victims: readonly StorageNodeName[
   await Promise.all(victims.map((node) => stage.start(node)));
   const started = Promise.all(COMPUTE_NODES.map((name) => stage.start(name)));
   await stage.sleep(3_000);
-  // Two that were rolled back are found out with four peers.
+  // Detecting two rolled-back nodes takes four peers.
   if (victims.length === 2) for (const node of gone) await stage.start(node);
   await started;
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run chaos -- slow --nodes N --minutes M`: full load with all nodes well, then with N of them stopped,
- * then with the same N crawling (stopped nine tenths of the time). What commits take, and what the compute
- * node needs of memory, side by side in one run.
+ * `npm run chaos -- slow --nodes N --minutes M`: runs full load with all nodes healthy, then with N stopped,
+ * then with the same N very slow (stopped 90% of the time). Compares commit latency and the compute node's
+ * memory across the phases of one run.
  */
 import { readFile } from 'node:fs/promises';
 import { STORAGE_NODES, type StorageNodeName } from '../../support/real-cluster.ts';
@@ -12,7 +12,7 @@ import { runTrial } from '../trial.ts';
 
 const CLIENTS = 16;
 const WARM_UP_MS = 5_000;
-/** All caught up again before the next figures are taken. */
+/** Time for all nodes to catch up before the next phase is measured. */
 const CALM_MS = 3_000;
 const CRAWL_RUNS_MS = 30;
 const CRAWL_STOPS_MS = 270;

@@ -1,8 +1,9 @@
 /**
- * `npm run chaos -- upgrade --rounds N`: from this release to the next while the cluster works, one process after
- * the other in any order, as operators do it: told to stop, and started as the next release. Some go back and
- * come again; now and then another process is killed meanwhile. The level is raised last, under load, and must
- * not be raised before every process knows it. The next release is today's build, which knows one level more.
+ * `npm run chaos -- upgrade --rounds N`: upgrades a working cluster to the next release, one process at a
+ * time and in random order. As an operator would, it stops each process and starts it with the next release.
+ * Some are downgraded and upgraded again, and sometimes another process is killed meanwhile. The level is
+ * raised last, under load, and must not rise before every process supports it. The next release is the
+ * current build with one more level.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -34,7 +35,7 @@ export async function runUpgrades(context: CommandContext, rounds: number): Prom
     const pausesMs: number[] = [];
     const trials = await runSeries(context, {
       rounds,
-      // Nobody goes back from the next level.
+      // Each round needs a new cluster, because the level cannot be lowered.
       roundsPerTrial: 1,
       trial: { cluster: { releaseOf: (name) => (upgraded.has(name as ProcessName) ? next : MAIN) } },
       round: async (trial) => {
@@ -47,7 +48,7 @@ export async function runUpgrades(context: CommandContext, rounds: number): Prom
     return {
       command: 'upgrade',
       summary:
-        `${trials.length} upgrades from seed ${context.seed}, ${pauses.count} processes exchanged, ` +
+        `${trials.length} upgrades from seed ${context.seed}, ${pauses.count} processes replaced, ` +
         `writes again after p50 ${pauses.p50Ms} ms, max ${pauses.maxMs} ms; ${outcomeText(trials)}; ${recoveryText(trials)}`,
       skipped: [],
       violations: violationsOf(trials),
@@ -58,7 +59,7 @@ export async function runUpgrades(context: CommandContext, rounds: number): Prom
   }
 }
 
-/** `pausesMs`: from each process told to stop until somebody was served who came after that. */
+/** `pausesMs` collects the time from each stop signal until a later transaction was acknowledged. */
 async function exchangeAll(trial: Trial, upgraded: Set<ProcessName>, pausesMs: number[]): Promise<void> {
   const { stage, random, served } = trial;
   const missing = (): ProcessName[] => ALL.filter((name) => !upgraded.has(name));
@@ -73,7 +74,7 @@ async function exchangeAll(trial: Trial, upgraded: Set<ProcessName>, pausesMs: n
     if (random.chance(KILLS)) await stage.kill([random.pick(ALL.filter((other) => other !== name))]);
     await stage.heal();
     const tookMs = await pause;
-    if (tookMs === null) trial.report(`nobody could write while ${name} was exchanged`);
+    if (tookMs === null) trial.report(`no client could write while ${name} was replaced`);
     else pausesMs.push(tookMs);
     await stage.sleep(random.below(500));
   }

@@ -1,12 +1,12 @@
 /**
- * `npm run chaos -- zombie --rounds N`: writers that were deposed and do not know it. Questions lie in their
- * sockets when they wake up; none may be answered from the past, none may be acknowledged in vain.
+ * `npm run chaos -- zombie --rounds N`: tests writers that were deposed and do not know it. Requests are
+ * waiting in their sockets when they resume. No read may be stale, and no acknowledged write may be lost.
  *
- * - sleeper: the writer is stopped, another takes over or just does not, and it wakes up.
- * - succeeded: the writer lives and hands its volume to the other on an operator's word, back and forth; now
- *   and then one of the two stands still in the middle of it.
- * - revenant: the writer is stopped, another takes over and dies; the first wakes up and finds nobody there.
- * - deaf (in network namespaces): the writer's messages arrive, the answers do not.
+ * - sleeper: the writer is stopped, and resumes just before or after another takes over.
+ * - succeeded: the writer performs planned failovers, back and forth. Sometimes one of the two nodes is
+ *   stopped during one.
+ * - revenant: the writer is stopped, another takes over and dies, and the first resumes alone.
+ * - deaf (in network namespaces): the writer's messages arrive, but the responses do not.
  */
 
 import { STORAGE_NODES } from '../../support/real-cluster.ts';
@@ -18,7 +18,7 @@ import { runSeries, violationsOf } from '../series.ts';
 import { COMPUTE_NODES, type ComputeNodeName } from '../stage.ts';
 import type { Trial } from '../trial.ts';
 
-/** Around the lease term, around the age at which a holder counts as gone, and far beyond. */
+/** The pauses are near the lease term, near the age at which a primary counts as gone, and far beyond. */
 const SLEEPS_MS = [200, 450, 600, 1_200, 1_700, 2_500, 4_000];
 const QUESTIONS = 20;
 const PLANNED_FAILOVERS = 3;
@@ -60,7 +60,7 @@ export async function runZombies(context: CommandContext, rounds: number): Promi
   return {
     command: 'zombie',
     summary:
-      `${rounds} rounds from seed ${context.seed}, ${totals(trials).takeOvers} take-overs; ${answers.asked} questions to old writers: ` +
+      `${rounds} rounds from seed ${context.seed}, ${totals(trials).takeOvers} takeovers; ${answers.asked} requests to old writers: ` +
       `${answers.answered} reads answered, ${answers.staleReads} stale, ${answers.acknowledgedWrites} writes acknowledged, ` +
       `${answers.lostWrites} lost, ${answers.refused} refused; ${outcomeText(trials)}`,
     skipped: missing === null ? [] : [`deaf writers: ${missing}`],
@@ -74,7 +74,7 @@ async function sleeper({ stage, random, urls }: Trial, probe: Probe): Promise<vo
   probe.ask(url, 2);
   await stage.pause([name]);
   const sleepMs = random.pick(SLEEPS_MS);
-  // Most are asked once the other has taken over, and knows more.
+  // Most requests are sent after the other node has taken over and has newer data.
   await stage.sleep(sleepMs * 0.2);
   probe.ask(url, 3);
   await stage.sleep(sleepMs * 0.8);
@@ -89,7 +89,7 @@ async function succeeded({ stage, random, urls }: Trial, probe: Probe): Promise<
   for (let i = 0; i < PLANNED_FAILOVERS; i += 1) {
     const { name, url } = await writerOf(urls);
     probe.ask(url, 2);
-    stage.tell(`${name} hands over`);
+    stage.tell(`${name} starts a planned failover`);
     const handedOver = failOver(url);
     if (random.chance(0.5)) {
       await stage.sleep(random.below(60));
@@ -99,7 +99,7 @@ async function succeeded({ stage, random, urls }: Trial, probe: Probe): Promise<
       await stage.sleep(random.pick(SLEEPS_MS));
       await stage.resume(still);
     }
-    stage.tell(`handed over: ${await handedOver}`);
+    stage.tell(`planned failover: ${await handedOver}`);
     probe.ask(url, QUESTIONS);
   }
   await stage.sleep(300);
@@ -110,7 +110,7 @@ async function revenant({ stage, random, urls }: Trial, probe: Probe): Promise<v
   const other = otherThan(name);
   await stage.pause([name]);
   const before = probe.acknowledged;
-  // Until the other has taken over and was served.
+  // Wait until the other node has taken over and acknowledged a write.
   for (let i = 0; i < 100 && probe.acknowledged === before; i += 1) await stage.sleep(50);
   await stage.sleep(random.below(300));
   probe.ask(url, QUESTIONS);
@@ -123,7 +123,7 @@ async function revenant({ stage, random, urls }: Trial, probe: Probe): Promise<v
 
 async function deaf({ stage, random, urls }: Trial, probe: Probe, networks: Networks | null): Promise<void> {
   const { name, url } = await writerOf(urls);
-  // Four nodes or all: no quorum is heard, or nobody at all; now and then the other compute node as well.
+  // Cut four storage nodes or all six, so that the writer hears no quorum or no storage node at all.
   const nodes = random.chance(0.5) ? STORAGE_NODES : STORAGE_NODES.slice(0, 4);
   stage.tell(`${name} does not hear ${nodes.join(' ')}`);
   for (const node of nodes) await networks?.cut(node, name);
@@ -134,7 +134,7 @@ async function deaf({ stage, random, urls }: Trial, probe: Probe, networks: Netw
     await stage.sleep(100);
     silentMs = Math.max(silentMs, Math.round(probe.silentMs));
   }
-  stage.tell(`meanwhile nobody could write for ${silentMs} ms`);
+  stage.tell(`meanwhile no client could write for ${silentMs} ms`);
   stage.tell(`${name} hears again`);
   await networks?.heal();
   probe.ask(url, QUESTIONS);

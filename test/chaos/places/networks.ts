@@ -1,9 +1,9 @@
 /**
- * A network for a cluster: one namespace per process, all on a bridge in a namespace of its own that this
- * process reaches, too. Cables can be pulled, and the way from one process to another can be taken away while
- * the way back stays: a blackhole route where the packets start. He who sends sees new connections fail at
- * once; he who is sent to hears nothing at all.
- * Needs root and iproute2; `Networks.missing` says what is in the way.
+ * A network for a cluster. Each process has its own namespace, and all are connected to a bridge in another
+ * namespace that this process can reach too. A process can be unplugged, and one direction between two
+ * processes can be cut with a blackhole route at the sender. The sender then sees new connections fail
+ * immediately, and the receiver gets nothing. Needs root and iproute2; `Networks.missing` reports what is
+ * lacking.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -18,7 +18,7 @@ export class Networks {
   readonly #cuts = new Set<string>();
   readonly #unplugged = new Set<string>();
 
-  /** Why there can be no namespaces here; null when there can. Tries it. */
+  /** Tries to create namespaces. Returns the reason why that fails, or null if it works. */
   static async missing(): Promise<string | null> {
     if (process.getuid?.() !== 0) return 'it takes root to make network namespaces';
     let networks: Networks | null = null;
@@ -49,7 +49,7 @@ export class Networks {
 
   private constructor(names: readonly string[]) {
     this.#names = names;
-    // Names of devices have at most 15 characters.
+    // Device names have at most 15 characters.
     this.#prefix = `tm${process.pid % 1_000_000}`;
     this.#net = `10.${200 + (process.pid % 50)}.${Math.floor(process.pid / 50) % 250}`;
   }
@@ -61,7 +61,7 @@ export class Networks {
     };
   }
 
-  /** Packets from one to the other are lost from now on. */
+  /** Drops all packets from `from` to `to`. */
   async cut(from: string, to: string): Promise<void> {
     const key = `${from} ${to}`;
     if (this.#cuts.has(key)) return;
@@ -74,7 +74,7 @@ export class Networks {
     await run('ip', ['-n', this.#hub, 'link', 'set', this.#cableOf(name), 'down']);
   }
 
-  /** Everyone reaches everyone. */
+  /** Restores all routes and links. */
   async heal(): Promise<void> {
     for (const key of [...this.#cuts]) {
       const [from, to] = key.split(' ') as [string, string];
@@ -131,7 +131,7 @@ export class Networks {
     return `${this.#net}.${10 + this.#names.indexOf(name)}`;
   }
 
-  /** Tries a connection to a port that nobody listens on: refused means reached. */
+  /** Connects to a closed port. A refusal means that the host was reached. */
   async #canReach(from: string, to: string): Promise<boolean> {
     const script =
       `require('net').connect({ host: '${this.#hostOf(to)}', port: 9 })` +

@@ -1,8 +1,8 @@
 /**
- * Disks whose power can be cut: one ext4 file system per storage node, in an image of its own on a loop
- * device, and ext4's shutdown ioctl, which stops the file system where it stands. What was synced is in the
- * image; what was not, in data or in ext4's journal, is gone. Needs root and a kernel that mounts;
- * `PowerSupply.missing` says what is in the way.
+ * Disks whose power can be cut. Each storage node has an ext4 image on a loop device, and ext4's shutdown
+ * ioctl stops the file system immediately. Synced data is in the image; unsynced data and unsynced ext4
+ * journal entries are lost. Needs root and a kernel that allows mounts; `PowerSupply.missing` reports what is
+ * lacking.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, statfs, truncate, writeFile } from 'node:fs/promises';
@@ -15,12 +15,12 @@ const run = promisify(execFile);
 
 /** Images are sparse. */
 const IMAGE_BYTES = 384 * 1024 * 1024;
-/** Memory, where images are cheap to sync, when it has room for all. */
+/** Images go on a RAM disk, where syncs are cheap, if it has space for all of them. */
 const SHARED_MEMORY = '/dev/shm';
 
 /**
- * EXT4_IOC_SHUTDOWN (_IOR('X', 125, __u32)), for all mount points given, one right after the other. 2: the
- * journal of the file system is not flushed either. Node has no ioctl; perl is part of every Debian.
+ * Sends EXT4_IOC_SHUTDOWN (_IOR('X', 125, __u32)) to all given mount points in quick succession. Flag 2 also
+ * skips flushing the file system's journal. Node has no ioctl, and every Debian system has perl.
  */
 const CUT = `
   my @open = map { open(my $d, "<", $_) or die "$_: $!"; $d } @ARGV;
@@ -32,7 +32,7 @@ export class PowerSupply {
   readonly #off = new Set<StorageNodeName>();
   readonly #mounted = new Set<StorageNodeName>();
 
-  /** Why no power can be cut here; null when it can. Tries it. */
+  /** Tries a power cut. Returns the reason why that fails, or null if it works. */
   static async missing(): Promise<string | null> {
     if (process.getuid?.() !== 0) return 'it takes root to mount file systems';
     let supply: PowerSupply | null = null;
@@ -88,7 +88,7 @@ export class PowerSupply {
     if (on.length > 0) await run('perl', ['-e', CUT, ...on.map((node) => this.directoryOf(node))]);
   }
 
-  /** Nobody may use the disk any more. Without effect when the power is on. */
+  /** Remounts the disk, which no process may still be using. Does nothing if the power is on. */
   async restore(node: StorageNodeName): Promise<void> {
     if (!this.#off.has(node)) return;
     await this.#unmount(node);

@@ -1,6 +1,6 @@
 /**
- * Small disks in memory (tmpfs), one per storage node, that can be filled up and emptied again. Needs root;
- * `SmallDisks.missing` says what is in the way.
+ * Small in-memory disks (tmpfs), one per storage node, that can be filled and emptied. Needs root;
+ * `SmallDisks.missing` reports what is lacking.
  */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, rm, statfs } from 'node:fs/promises';
@@ -13,8 +13,8 @@ const run = promisify(execFile);
 
 const SIZE_BYTES = 128 * 1024 * 1024;
 /**
- * Below the half at which a node refuses appends (storage-node/driver/gauges.ts), and enough for what goes on
- * without them.
+ * The free space that is left: below the threshold at which a node refuses appends
+ * (storage-node/driver/gauges.ts), and enough for its other work.
  */
 const LEFT_BYTES = 4 * 1024 * 1024;
 
@@ -22,7 +22,7 @@ export class SmallDisks {
   readonly #directory: string;
   readonly #mounted: StorageNodeName[] = [];
 
-  /** Why there can be none here; null when there can. Tries it. */
+  /** Tries to mount a disk. Returns the reason why that fails, or null if it works. */
   static async missing(): Promise<string | null> {
     if (process.getuid?.() !== 0) return 'it takes root to mount file systems';
     try {
@@ -56,7 +56,7 @@ export class SmallDisks {
     return join(this.#mountOf(node), 'data');
   }
 
-  /** Somebody else's file takes what is left, nearly. */
+  /** Fills nearly all free space with an unrelated file. */
   async fill(node: StorageNodeName): Promise<void> {
     const { bavail, bsize } = await statfs(this.#mountOf(node));
     const bytes = bavail * bsize - LEFT_BYTES;

@@ -1,6 +1,6 @@
 /**
- * System calls of a running process that fail, by strace. From the call on that it strikes the disk counts as
- * broken: every later one of the kind fails as well. `FailingCalls.missing` says what is in the way.
+ * Makes system calls of a running process fail, using strace. After the first failure the disk counts as
+ * broken, so every later call of that kind fails too. `FailingCalls.missing` reports what is lacking.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,12 +13,12 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 
 export interface Fault {
-  /** One, or several with commas between. */
+  /** A comma-separated list of system calls. */
   readonly calls: string;
   readonly error: 'EIO' | 'ENOSPC';
-  /** The first that fails, counted from now in each thread. */
+  /** The number of the first call that fails, counted from now in each thread. */
   readonly first: number;
-  /** Only calls on these. */
+  /** If set, only calls on these files fail. */
   readonly files?: readonly string[];
 }
 
@@ -28,8 +28,7 @@ export class FailingCalls {
 
   static async missing(): Promise<string | null> {
     try {
-      // Attaching may be forbidden even where strace is installed: the exit code tells whether the fault was
-      // felt.
+      // Tracing may be forbidden even if strace is installed. The exit code shows whether injection works.
       await run('strace', ['-o', '/dev/null', '-e', 'inject=chdir:error=EIO', 'true']);
     } catch (error) {
       return (error as Error).message.trim();
@@ -50,7 +49,7 @@ export class FailingCalls {
     }
   }
 
-  /** Resolves when strace watches all threads. */
+  /** Resolves when strace has attached to all threads. */
   static async inject(pid: number, fault: Fault): Promise<FailingCalls> {
     const directory = await mkdtemp(join(tmpdir(), 'tidemark-strace-'));
     const { calls, error, first, files = [] } = fault;
@@ -78,12 +77,12 @@ export class FailingCalls {
     this.#directory = directory;
   }
 
-  /** Whether any call has failed so far. */
+  /** True if any call has failed so far. */
   async hasStruck(): Promise<boolean> {
     return (await readFile(join(this.#directory, 'calls'), 'utf8').catch(() => '')).includes('(INJECTED)');
   }
 
-  /** The process, when it still runs, goes on without faults. */
+  /** Detaches strace. If the process is still running, it continues without faults. */
   async stop(): Promise<void> {
     if (this.#strace.exitCode === null && this.#strace.signalCode === null) {
       const exited = once(this.#strace, 'exit');

@@ -1,9 +1,9 @@
 /**
- * A client of the workload: one process and one session, that does one transaction after the other at
- * whichever compute node serves it, and notes in the history what it did and what it was told.
+ * A workload client: one process and one session. It runs one transaction after another on whichever compute
+ * node works, and records its requests and responses in the history.
  *
- * 1. What may have been sent is noted before it is sent; what was read, when the answer is there.
- * 2. Before a commit is sent nothing can have happened; after that only a refusal says so.
+ * 1. Every write that may have been sent is recorded. A read is recorded when its response arrives.
+ * 2. A transaction has certainly failed if no commit was sent. After that, only a refusal proves it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { InStatement, ResultSet, Transaction } from '@libsql/client';
@@ -14,24 +14,26 @@ import { Connection, codeOf, isRefusal } from './connection.ts';
 import { answered, IMPOSSIBLE, statementsOf, type PlannedRequest } from './objects.ts';
 import { type Numbers, RequestPlanner } from './wishes.ts';
 
-/** Longer than a paused process or a missing quorum explains. */
+/** Longer than a paused process or a missing quorum can explain. */
 const SLOW_MS = 7_000;
 
-/** Share of transactions before which a client goes to the other compute node: either answers. */
+/**
+ * The fraction of transactions before which a client moves to the next compute node. Any node can serve it.
+ */
 const HOPS = 0.2;
 
 export interface ClientOptions {
   readonly name: string;
-  /** Of the compute nodes. */
+  /** The URLs of the compute nodes. */
   readonly urls: readonly string[];
   readonly usesSockets: boolean;
   readonly random: SeededRandom;
   readonly numbers: Numbers;
   readonly recorder: HistoryRecorder;
-  /** For the trial's story. */
+  /** Adds an event to the trial's log. */
   readonly tell: (event: string) => void;
   readonly countCode: (code: string) => void;
-  /** A rule was broken. */
+  /** Reports a broken rule. */
   readonly report: (violation: string) => void;
   readonly isOver: () => boolean;
 }
@@ -41,9 +43,9 @@ abstract class WorkloadClient {
   protected readonly wishes: RequestPlanner;
   readonly #connections: readonly Connection[];
   #turn: number;
-  /** Highest LSN it was told: its session's token. */
+  /** The session's token: the highest LSN that the client has received. */
   #token = 0;
-  /** Acknowledged so far. */
+  /** The number of transactions acknowledged so far. */
   acknowledged = 0;
 
   constructor(options: ClientOptions) {
@@ -75,7 +77,7 @@ abstract class WorkloadClient {
     return this.#connections[this.#turn % this.#connections.length] as Connection;
   }
 
-  /** One transaction: `perform` does it. */
+  /** Runs one transaction with `perform`, and records it. */
   protected async transaction(
     isolation: Isolation,
     perform: (noted: OpenTransaction, connection: Connection) => Promise<Outcome>,
@@ -97,7 +99,8 @@ abstract class WorkloadClient {
     noted.end(outcome, performance.now());
     if (connection.lsn !== null) {
       this.#token = Math.max(this.#token, connection.lsn);
-      // An unknown one has seen something, but where its own MTR lies nobody was told.
+      // If the outcome is unknown, this LSN is only what the transaction saw, not the position of its own
+      // MTR.
       if (outcome !== 'unknown') noted.at(connection.lsn);
     }
     if (outcome === 'ok') this.acknowledged += 1;
@@ -107,7 +110,7 @@ abstract class WorkloadClient {
     await sleep(20 + this.options.random.below(100));
   }
 
-  /** All in one request. */
+  /** Sends all statements in one request. */
   protected async inBatch(
     planner: readonly PlannedRequest[],
     mode: 'read' | 'write',
@@ -131,7 +134,7 @@ abstract class WorkloadClient {
     return 'ok';
   }
 
-  /** One statement after the other, each in a request of its own. */
+  /** Sends the statements one after another, each in its own request. */
   protected async stepByStep(
     planner: readonly PlannedRequest[],
     mode: 'read' | 'write' | 'deferred',
@@ -165,7 +168,7 @@ abstract class WorkloadClient {
   }
 }
 
-/** The error came before a commit was sent. */
+/** Wraps an error that occurred before a commit was sent. */
 class NotCommitted extends Error {
   readonly code: string;
 
@@ -190,7 +193,7 @@ export class Writer extends WorkloadClient {
     if (random.chance(0.1)) await sleep(random.below(50));
   }
 
-  /** Breaks a constraint after everything else was done. */
+  /** Runs a transaction whose last statement breaks a constraint. */
   async #impossible(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
     const outcome = await this.inBatch(this.wishes.changes(), 'write', {
       noted,
@@ -203,7 +206,7 @@ export class Writer extends WorkloadClient {
     return outcome;
   }
 
-  /** Without a transaction around it. */
+  /** Runs one statement in autocommit mode. */
   async #alone(noted: OpenTransaction, connection: Connection): Promise<Outcome> {
     const planned = this.wishes.change();
     noted.did(planned.operation);
@@ -216,7 +219,7 @@ export class Reader extends WorkloadClient {
   protected async act(): Promise<void> {
     const { random } = this.options;
     const kind = random.below(10);
-    // Mostly strong, because that promises most.
+    // Most reads are strong, because that level guarantees the most.
     const isolation =
       this.connection.knowsLevels && random.chance(0.3)
         ? random.pick(['session', 'snapshot'] as const)
@@ -238,8 +241,8 @@ export class Reader extends WorkloadClient {
 }
 
 /**
- * Never rests, and asks only what followers answer themselves, at the level that promises most. It speaks by
- * the benchmarks' lean driver: the client library would take more of the machine than the cluster does.
+ * A reader that never pauses, and sends only strong reads that read replicas serve themselves. It uses the
+ * benchmarks' lean driver, because the client library would use more CPU than the cluster.
  */
 export class EagerReader extends WorkloadClient {
   readonly #sockets = new Map<string, WsConnection>();
@@ -262,7 +265,7 @@ export class EagerReader extends WorkloadClient {
     const socket =
       this.#sockets.get(httpOrigin) ??
       (await WsConnection.open({ httpOrigin, volume: 'main', authToken: null }));
-    // One that fails, or does not answer, is not used again.
+    // A socket that fails or does not respond is not reused.
     this.#sockets.delete(httpOrigin);
     const { sql, args = [] } = typeof statement === 'string' ? { sql: statement } : statement;
     const stmt = {

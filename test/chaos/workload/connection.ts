@@ -1,20 +1,20 @@
 /**
- * A client's way to one compute node, through the outside client library: with a limit to every wait (a
- * paused process never answers), and, over HTTP, with consistency levels and the LSNs of results, of which
- * the library knows nothing.
+ * A client's connection to one compute node through the third-party client library. It adds a timeout to
+ * every wait, because a paused process never responds. Over HTTP it also adds consistency levels and result
+ * LSNs, which the library does not support.
  */
 import { type Client, createClient, LibsqlError } from '@libsql/client';
 import type { Isolation } from '../../checkers/history.ts';
 
 const REQUEST_TIMEOUT_MS = 12_000;
 
-/** Nothing was answered within the limit. */
+/** No response arrived within the timeout. */
 export class NoResponseError extends Error {
   override readonly name = 'TimeoutError';
 }
 
 export interface ConnectionOptions {
-  /** `http:` or `ws:`. */
+  /** An `http:` or `ws:` URL. */
   readonly url: string;
   readonly timeoutMs?: number;
 }
@@ -22,11 +22,11 @@ export interface ConnectionOptions {
 export class Connection {
   readonly #options: ConnectionOptions;
   #client: Client;
-  /** Of the requests from now on; over HTTP only. */
+  /** The level of subsequent requests. It applies only over HTTP. */
   isolation: Isolation = 'strong';
-  /** `session`: at least this. */
+  /** The minimum LSN for requests at level `session`. */
   minLsn = 0;
-  /** Highest LSN that came with an answer since it was last set to null. Always null over WebSockets. */
+  /** The highest LSN in a response since this was last set to null. It is always null over WebSockets. */
   lsn: number | null = null;
 
   constructor(options: ConnectionOptions) {
@@ -46,7 +46,10 @@ export class Connection {
     return this.#options.url.startsWith('http');
   }
 
-  /** Waits for an answer as long as the limit says. What hangs on the connection afterwards goes with it. */
+  /**
+   * Waits for `call` until the timeout. After a timeout it reopens the connection, which drops pending
+   * requests.
+   */
   async within<T>(call: Promise<T>): Promise<T> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
@@ -56,7 +59,7 @@ export class Connection {
     try {
       return await Promise.race([call, late]);
     } catch (error) {
-      // The loser of the race is nobody's any more.
+      // Ignore a later rejection of the call that lost the race.
       call.catch(() => undefined);
       if (error instanceof NoResponseError) this.#reopen();
       throw error;
@@ -92,7 +95,7 @@ export class Connection {
   }
 }
 
-/** The plain client, for those who keep no history. */
+/** Returns a plain client, for callers that record no history. */
 export function connect(url: string, timeoutMs?: number): Client {
   return new Connection({ url, ...(timeoutMs === undefined ? {} : { timeoutMs }) }).db;
 }
@@ -106,9 +109,7 @@ export function codeOf(error: unknown): string {
   return 'NETWORK';
 }
 
-/**
- * What a client may conclude from an error that met its commit: with these codes nothing can have happened.
- */
+/** If a commit fails with one of these codes, the client knows that it had no effect. */
 const REFUSALS = new Set([
   'CONNECTION_REFUSED',
   'NO_QUORUM',

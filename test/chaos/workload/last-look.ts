@@ -1,13 +1,13 @@
 /**
- * The look at everything when the clients have ended: one strong transaction, in the history like any other,
- * and SQLite's own check.
+ * The final read after the clients have stopped: one strong transaction that reads everything and joins the
+ * history, and SQLite's integrity check.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { HistoryRecorder } from '../../checkers/history.ts';
 import { Connection } from './connection.ts';
 import { brokenBodies, LAST_LOOK, lastLookOperations } from './objects.ts';
 
-/** At the compute nodes in turn: a while after the last fault, one of them serves. */
+/** The attempts go to the compute nodes in turn. One of them works soon after the last fault. */
 const ATTEMPTS = 60;
 const RETRY_MS = 250;
 const TIMEOUT_MS = 60_000;
@@ -15,7 +15,7 @@ const TIMEOUT_MS = 60_000;
 export interface LookOptions {
   readonly urls: readonly string[];
   readonly recorder: HistoryRecorder;
-  /** Keys of all lists and registers that clients named. */
+  /** The keys of all lists and registers that clients used. */
   readonly touched: { readonly lists: Iterable<string>; readonly registers: Iterable<string> };
   readonly report: (violation: string) => void;
 }
@@ -48,7 +48,7 @@ async function lookThrough(
   if (connection.lsn !== null) noted.at(connection.lsn);
   noted.end('ok', performance.now());
   const broken = brokenBodies(results);
-  if (broken > 0) report(`${broken} rows have another body than was written with them`);
+  if (broken > 0) report(`${broken} rows have a body that differs from what was written`);
   const { rows } = await connection.within(connection.db.execute('PRAGMA integrity_check'));
   for (const row of rows) if (row.integrity_check !== 'ok') report(`integrity: ${row.integrity_check}`);
 }

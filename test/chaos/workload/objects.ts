@@ -1,7 +1,7 @@
 /**
- * Lists, registers and accounts as SQL tables: the statement for each operation, and what its answer means.
- * Lists are kept in two ways, as rows (many pages, an index) and as one growing text (overflow pages); the
- * key says which.
+ * Lists, registers and accounts as SQL tables: the statement for each operation, and how to read its result.
+ * Depending on its key, a list is stored as rows (many pages and an index) or as one growing text (overflow
+ * pages).
  */
 import type { InStatement, ResultSet } from '@libsql/client';
 import type { MicroOperation } from '../../checkers/history.ts';
@@ -12,7 +12,7 @@ export const OPENING_BALANCES: Readonly<Record<string, number>> = Object.fromEnt
   ACCOUNTS.map((id) => [id, OPENING_BALANCE]),
 );
 
-/** No constraint keeps duplicates out: if there is one, it is to be seen. */
+/** No constraint prevents duplicates, so that the checkers can see them. */
 export const SCHEMA: readonly string[] = [
   'CREATE TABLE entry(key TEXT NOT NULL, place INTEGER NOT NULL, element INTEGER NOT NULL, body BLOB NOT NULL)',
   'CREATE INDEX entry_place ON entry(key, place)',
@@ -24,7 +24,7 @@ export const SCHEMA: readonly string[] = [
   ...ACCOUNTS.map((id) => `INSERT INTO account VALUES (${id}, ${OPENING_BALANCE})`),
 ];
 
-/** Breaks a constraint, whatever the state. */
+/** A statement that breaks a constraint in every state. */
 export const IMPOSSIBLE: InStatement = `INSERT INTO account VALUES (${ACCOUNTS[0]}, 0)`;
 
 type PlannedWrite = Extract<MicroOperation, { kind: 'append' | 'write' | 'transfer' }>;
@@ -34,10 +34,7 @@ export type PlannedRead =
   | { readonly kind: 'read-register'; readonly key: string }
   | { readonly kind: 'read-accounts' };
 
-/**
- * An operation before it is performed. `none` changes what no checker looks at, but SQLite's integrity check
- * does.
- */
+/** A planned operation. `none` changes data that only SQLite's integrity check examines. */
 export type PlannedRequest =
   | { readonly kind: 'write'; readonly operation: PlannedWrite; readonly bodyBytes: number }
   | { readonly kind: 'read'; readonly wanted: PlannedRead }
@@ -94,7 +91,7 @@ function readStatement(wanted: PlannedRead): InStatement {
   }
 }
 
-/** The last of its statements' answers. */
+/** Converts the result of a read's last statement to an operation. */
 export function answered(wanted: PlannedRead, { rows }: ResultSet): MicroOperation {
   switch (wanted.kind) {
     case 'read-list':
@@ -114,10 +111,10 @@ function elementsIn(text: unknown): number[] {
   return typeof text === 'string' || typeof text === 'number' ? String(text).split(',').map(Number) : [];
 }
 
-/** Rows whose body is not what was written with them. */
+/** Counts the rows whose body differs from what was written. */
 const BROKEN_BODIES = `SELECT count(*) AS n FROM entry WHERE replace(hex(body), printf('%02X', element % 251), '') <> ''`;
 
-/** Everything at once, in one transaction. */
+/** The statements that read everything, in one transaction. */
 export const LAST_LOOK: readonly string[] = [
   'SELECT key, group_concat(element ORDER BY place) AS elements FROM entry GROUP BY key',
   'SELECT key, elements FROM text_list',
@@ -126,7 +123,7 @@ export const LAST_LOOK: readonly string[] = [
   BROKEN_BODIES,
 ];
 
-/** `keys`: of the lists and registers that were touched; those that are not in the answers are empty. */
+/** `keys` are the lists and registers that clients used. Those that the results lack are empty. */
 export function lastLookOperations(
   results: readonly ResultSet[],
   keys: { readonly lists: Iterable<string>; readonly registers: Iterable<string> },

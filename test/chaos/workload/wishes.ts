@@ -1,6 +1,6 @@
 /**
- * What clients want to do, drawn from chance. Keys live for a while, so that lists stay short; elements and
- * values are used once.
+ * Plans the clients' requests at random. Keys are used only for a while, so that lists stay short. Each
+ * element and value is used once.
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { ACCOUNTS, type PlannedRead, type PlannedRequest } from './objects.ts';
@@ -15,7 +15,7 @@ const SMALL_BODY_BYTES = 400;
 export type PlannedReading = Extract<PlannedRequest, { kind: 'read' }>;
 export type PlannedWriting = Extract<PlannedRequest, { kind: 'write' }>;
 
-/** Shared by the clients of one workload. */
+/** A source of unique numbers that the clients of one workload share. */
 export class Numbers {
   #last = 0;
 
@@ -24,7 +24,7 @@ export class Numbers {
     return this.#last;
   }
 
-  /** Of the lists in use now. */
+  /** The generation of the lists that are in use now. */
   get era(): number {
     return Math.floor(this.#last / (LISTS_ALIVE * ELEMENTS_PER_LIST));
   }
@@ -41,7 +41,7 @@ export class RequestPlanner {
     this.#client = client;
   }
 
-  /** A transaction that writes, and looks at some of what it changes. */
+  /** Plans a transaction that writes and also reads. */
   changes(): PlannedRequest[] {
     const random = this.#random;
     const planner: PlannedRequest[] = [];
@@ -55,7 +55,7 @@ export class RequestPlanner {
     return planner;
   }
 
-  /** One statement. */
+  /** Plans a write of one statement. */
   change(): PlannedWriting {
     return this.#random.chance(0.5) ? this.#append() : this.#write(this.#register());
   }
@@ -84,7 +84,7 @@ export class RequestPlanner {
     }
     const [from, to] = [random.pick(ACCOUNTS), random.pick(ACCOUNTS)];
     const operation = { kind: 'transfer', from, to, amount: 1 + random.below(20) } as const;
-    // What becomes of the transfer is told by the element.
+    // The appended element reveals whether the transfer happened.
     return [{ kind: 'write', operation, bodyBytes: 0 }, this.#append()];
   }
 

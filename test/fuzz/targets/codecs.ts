@@ -1,6 +1,7 @@
 /**
- * Everything that turns bytes into values of ours: each gives a value or a TidemarkError, whatever the bytes.
- * Checksums would turn all of it away at the door; so half of the inputs are mutated inside and sealed again.
+ * Fuzzes every decoder. Each must return a value or throw a TidemarkError, whatever the bytes. Checksums
+ * would reject almost every mutation early, so many inputs are mutated inside their envelope and get a new
+ * checksum.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -52,7 +53,10 @@ const keys = new SegmentKeys(SAMPLE_VOLUME, 0 as PgIndex);
 interface Codec {
   readonly sample: (random: SeededRandom) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => unknown;
-  /** Seed of the envelope's checksum (tag and version), where there is one; with the key it is bound to. */
+  /**
+   * The tag that seeds the envelope's checksum, if there is an envelope, and the key that the checksum
+   * covers.
+   */
   readonly seal?: { readonly tag: number; readonly key?: Uint8Array };
 }
 
@@ -181,7 +185,7 @@ function mutated(random: SeededRandom, { sample, seal }: Codec): Uint8Array {
   return sealed;
 }
 
-/** As the core does: a key of any bytes, and what follows from its kind. */
+/** Parses arbitrary bytes as a key, and then according to its kind, as the core does. */
 function parseAnyKey(key: Uint8Array): void {
   const parsed = parseKey(key);
   if (parsed === null || key.length < 14) return;

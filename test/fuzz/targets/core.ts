@@ -1,7 +1,6 @@
 /**
- * Six storage cores that talk to each other, under requests of any kind to any of them, with restarts
- * between: nothing but a refusal or an answer comes of them, every segment's invariants hold, and nobody goes
- * round in circles.
+ * Sends requests of every kind to six connected storage cores, with restarts in between. Every request must
+ * cause only a refusal or a response, every segment's invariants must hold, and no core may loop.
  */
 import type { NodeId } from '../../../src/log/lsn.ts';
 import type { CoreLimits } from '../../../storage-node/core/api/limits.ts';
@@ -12,7 +11,7 @@ import { received, wireRequest } from '../requests.ts';
 import type { Target } from '../target.ts';
 
 const PAGES = 6;
-/** A cluster and its volume live for so many inputs: then others with a history of their own take over. */
+/** After this many inputs, a new cluster and volume replace the old ones. */
 const INPUTS_PER_INSTANCE = 300;
 const LIMITS: Partial<CoreLimits> = {
   roundRecords: 12,

@@ -1,6 +1,6 @@
 /**
- * A storage node behind its real gRPC server, over disks in memory: mutated messages over real connections,
- * unary calls and streams.
+ * Fuzzes a storage node behind its real gRPC server, over in-memory disks. Mutated messages arrive over real
+ * connections, as unary calls and on streams.
  */
 import { Client, credentials } from '@grpc/grpc-js';
 import { nodeClock } from '../../../src/adapters/clock.ts';
@@ -22,7 +22,7 @@ import type { Target } from '../target.ts';
 
 const RING_BYTES = 4 * 1024 * 1024;
 const CALL_TIMEOUT_MS = 5_000;
-/** After so many the client makes another connection, and the volume another history. */
+/** After this many inputs, the client uses a new connection and a new volume. */
 const INPUTS_PER_CONNECTION = 1_000;
 
 const quiet: Logger = { log: () => {}, with: () => quiet };
@@ -117,7 +117,7 @@ function connect(address: string): Client {
   return new Client(address, credentials.createInsecure());
 }
 
-/** Ends with an answer, a refusal, or an error of the exchange; only silence is wrong. */
+/** A response, a refusal and a transport error are all acceptable. Only silence is a finding. */
 function exchange(client: Client, { method, bytes }: WireRequest, random: SeededRandom): Promise<void> {
   const { path } = methodDefinition(method);
   const message = Buffer.from(bytes);
@@ -132,7 +132,8 @@ function exchange(client: Client, { method, bytes }: WireRequest, random: Seeded
       return;
     }
     const stream = client.makeBidiStreamRequest(path, asIs, asIs, { deadline });
-    // An append's answer may be held for a lease; a client that goes away is a case of its own.
+    // An append's response may be delayed by a lease. Sometimes the client disconnects first, which is a
+    // separate case.
     const leave = random.chance(0.2);
     stream.on('data', () => stream.end());
     stream.on('error', () => resolve());

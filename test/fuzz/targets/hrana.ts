@@ -1,7 +1,6 @@
 /**
- * The client protocol's server, over HTTP and WebSocket, under requests that were sound before something in
- * them was changed: JSON, Protobuf, paths, headers. Every request has an answer, and the server goes on
- * serving.
+ * Fuzzes the Hrana server over HTTP and WebSocket with mutations of valid requests: JSON, Protobuf, paths and
+ * headers. Every request must get a response, and the server must keep serving.
  */
 import { createConnection } from 'node:net';
 import { WebSocket } from 'ws';
@@ -54,9 +53,9 @@ const PATHS = [
   '/../..',
 ] as const;
 
-/** A volume in memory keeps all its history: after so many inputs another takes its place. */
+/** An in-memory volume keeps all its history, so it is replaced after this many inputs. */
 const INPUTS_PER_VOLUME = 2_000;
-/** Beside this file where all is compiled, else the built one. */
+/** Uses the worker in the same tree if this file is compiled, and the built one otherwise. */
 const workerUrl = import.meta.url.endsWith('.ts')
   ? engineWorkerUrl
   : new URL('../../../compute-node/engine/worker/main.js', import.meta.url);
@@ -94,7 +93,7 @@ async function openServer(
   };
 }
 
-/** The real server, sessions and SQL engine; the volume beneath is in memory. */
+/** The real server, sessions and SQL engine over an in-memory volume. */
 class FuzzedServer {
   readonly errors: readonly string[];
   private engine: Engine;
@@ -188,7 +187,7 @@ function protobufOf(body: unknown, path: string): Buffer {
   return path.endsWith('/cursor') ? cursorBytes(body) : pipelineBytes(body);
 }
 
-/** Not even HTTP, or hardly. The server answers or hangs up. */
+/** Sends bytes that may not be valid HTTP. The server must respond or close the connection. */
 function rawExchange({ url }: FuzzedServer, random: SeededRandom): Promise<void> {
   const { hostname, port } = new URL(url);
   const body = JSON.stringify(soundBody(random, '/v2/pipeline'));
@@ -210,7 +209,7 @@ function rawExchange({ url }: FuzzedServer, random: SeededRandom): Promise<void>
   });
 }
 
-/** A conversation of a few messages on a connection of its own. */
+/** Sends a few messages on a new connection. */
 function wsExchange({ wsUrl }: FuzzedServer, random: SeededRandom): Promise<void> {
   const protocol = random.pick(['hrana1', 'hrana2', 'hrana3', 'hrana3-protobuf']);
   const messages = protocol === 'hrana3-protobuf' ? binaryConversation(random) : conversation(random);
@@ -325,6 +324,6 @@ async function serves({ url, errors }: FuzzedServer): Promise<void> {
     body: JSON.stringify({ requests: [{ type: 'execute', stmt: { sql: 'SELECT 7' } }, { type: 'close' }] }),
   });
   if (!(await response.text()).includes('"7"')) throw new Error('the server does not serve any more');
-  // What is logged as an error was nobody's plan.
+  // Anything logged as an error is unexpected.
   if (errors.length > 0) throw new Error(errors[0]);
 }

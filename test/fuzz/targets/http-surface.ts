@@ -1,6 +1,7 @@
 /**
- * Every route of two real compute nodes, directly and forwarded, with tokens of several roles. No request may end
- * a process, raise an exception, stay without a response, or show or change what its token has no role for.
+ * Fuzzes every route of two real compute nodes, directly and forwarded, with tokens of several roles. No
+ * request may end a process, raise an exception, go without a response, or show or change what its token has
+ * no role for.
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { connect } from 'node:net';
@@ -13,10 +14,10 @@ import type { OpenTarget, Target } from '../target.ts';
 
 const ADMINISTRATOR = 'the-administrator';
 const NODES = ['compute-1', 'compute-2'] as const;
-/** No fuzzed request has a role to change them. */
+/** No fuzzed request has a role that may change these volumes. */
 const PROTECTED = ['main', 'vault'];
 const OTHERS = ['mine', 'mine', 'scratch', 'nowhere', 'default'];
-/** Stored only where tenants may not read, and part of no request: a value, a column and a clone. */
+/** A value, a column and a clone name that appear in no request, and only where tenants may not read. */
 const SECRET = /pearl|crown_jewel|classified/;
 const READS = [
   'SELECT * FROM items',
@@ -32,7 +33,7 @@ const WRITES = [
   'CREATE SNAPSHOT taken OF main',
   "BACKTRACK vault TO 'lsn:1'",
 ];
-/** Only to end what hangs. */
+/** This only ends a hang. */
 const RESPONSE_TIMEOUT_MS = 90_000;
 const LAST_REQUEST_ID = 4242;
 
@@ -153,7 +154,10 @@ class Surface implements OpenTarget {
     );
   }
 
-  /** Of a stream at either node: the client's own, or one of the administrator's on a protected volume. */
+  /**
+   * Returns the baton of a stream on either node: the client's own, or the administrator's on a protected
+   * volume.
+   */
   async #baton(random: SeededRandom, { token, isValid }: Client): Promise<string> {
     const [volume, owner] = isValid && random.chance(0.7) ? ['mine', token] : ['vault', ADMINISTRATOR];
     return JSON.parse(
@@ -191,7 +195,7 @@ class Surface implements OpenTarget {
   }
 }
 
-/** Resolves with all that came back; null if a complete request got no response. */
+/** Resolves with everything received, or with null if a complete request got no response. */
 function exchange(
   url: string,
   { head, body, isFramed }: FuzzedRequest,
@@ -243,7 +247,7 @@ function exchange(
   });
 }
 
-/** As a client sends it, with a mask of zeros. */
+/** Builds a frame as a client sends it, with a mask of zeros. */
 function textFrame(message: object): Buffer {
   const payload = Buffer.from(JSON.stringify(message).padEnd(126));
   return Buffer.concat([

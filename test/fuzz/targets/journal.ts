@@ -1,6 +1,6 @@
 /**
- * A journal's files with anything done to them: recovery finds what is intact, says what is damaged, and
- * never fails.
+ * Fuzzes journal recovery with arbitrarily damaged files. It must find what is intact, report what is
+ * damaged, and never crash.
  */
 import { nodeCrc32 } from '../../../src/adapters/crc32.ts';
 import { isTidemarkError } from '../../../src/base/errors.ts';
@@ -83,7 +83,7 @@ function damagedImage(random: SeededRandom) {
   return { ring: image.ring, guards };
 }
 
-/** Mutated within sectors: a disk does not shift what lies behind. */
+/** Mutates bytes within sectors, because disk damage does not shift the data after it. */
 function damageSectors(random: SeededRandom, ring: Uint8Array): void {
   for (let count = 1 + random.below(3); count > 0; count -= 1) {
     const from = random.below(RING_SECTORS) * SECTOR_BYTES;
