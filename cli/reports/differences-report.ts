@@ -117,6 +117,7 @@ export function mergeText(
     .concat(
       merge.numbers.map((number) => `  ${numberText(number)}\n`),
       merge.conflictCount === 0 ? [] : [`Conflicts with ${into}:\n`, ...conflicts],
+      (merge.warnings ?? []).map((warning) => `${style.yellow('Warning:')} ${printableLine(warning)}\n`),
       outcomeText(merge, into, isDryRun, style),
     )
     .join('');
@@ -127,9 +128,11 @@ function outcomeText(merge: MergeJson, into: string, isDryRun: boolean, { green,
   if (merge.unsettled === 0 && isDryRun)
     return `Dry run: the changes would be merged into ${into}; nothing was changed.\n`;
   const hint =
-    merge.policy === 'abort'
+    merge.policy === 'abort' && merge.conflicts.every(({ reason }) => reason === undefined)
       ? `  --policy theirs takes the rows of the merged volume, --policy ours keeps those of ${into}.\n`
-      : '  No policy can resolve these conflicts; change the rows first.\n';
+      : merge.conflicts.some(({ droppedColumn }) => droppedColumn !== undefined) && merge.policy !== 'abort'
+        ? '  Only the policy of the side that dropped a column can discard its values.\n'
+        : '  No policy can resolve these conflicts; change the rows first.\n';
   return `${red(`Nothing was merged: ${plural(merge.unsettled, 'conflict')}.`)}\n${hint}`;
 }
 
@@ -144,6 +147,14 @@ function conflictText(conflict: ConflictJson, { policy }: MergeJson, { yellow, d
   }
   if (conflict.table === null) return `  ${yellow('some foreign keys would refer to missing rows')}\n`;
   const key = conflict.keyColumns.map((name, index) => `${name} ${valueText(conflict.key[index] ?? null)}`);
+  const row = yellow(printableLine(`${conflict.table} ${key.join(', ')}`));
+  if (conflict.reason !== undefined)
+    return `  ${row}  violates the new definition: ${printableLine(conflict.reason)}\n`;
+  if (conflict.droppedColumn !== undefined) {
+    const [writer, other] = conflict.ours === null ? ['source', 'target'] : ['target', 'source'];
+    const value = valueText((conflict.ours ?? conflict.theirs)?.[0] ?? null);
+    return `  ${row}  the ${writer} wrote ${value} to ${printableLine(conflict.droppedColumn)}, which the ${other} dropped\n`;
+  }
   const why = {
     changed: 'changed on both sides',
     gone: 'deleted in the target',
@@ -165,7 +176,7 @@ function conflictText(conflict: ConflictJson, { policy }: MergeJson, { yellow, d
         ? ', deleted by the merge'
         : ''
       : `: ${differing.join('; ')}`;
-  return `  ${yellow(printableLine(`${conflict.table} ${key.join(', ')}`))}  ${kind}${detail}${settled}\n`;
+  return `  ${row}  ${kind}${detail}${settled}\n`;
 }
 
 export function restoreText(restore: RestoreJson, isDryRun: boolean, { green, red, dim }: Style): string {

@@ -1,7 +1,7 @@
 /** Defines what merges and row restores need in order to read and compare points in time. */
 import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import type { DiffEvent } from './diff.ts';
+import type { DiffEvent, Projections } from './diff.ts';
 import type { EngineSide } from './engine-side.ts';
 import type { Lineage } from './lineage.ts';
 
@@ -15,6 +15,7 @@ export interface Comparer {
     left: ResolvedPoint,
     right: ResolvedPoint,
     table: string | null,
+    projections?: Projections,
   ): AsyncGenerator<DiffEvent>;
   openSide(point: ResolvedPoint): Promise<{ readonly side: EngineSide; readonly close: () => Promise<void> }>;
 }

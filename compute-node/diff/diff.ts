@@ -3,8 +3,6 @@
  * the size of the difference, because the search starts from the pages that changed (changed-keys.ts).
  */
 import type { SqlValue } from '../engine/api.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
-import { type Affinity, affinityOf } from '../engine/worker/sqlite/table-layout.ts';
 import {
   type ChangedKeys,
   type FindOptions,
@@ -13,6 +11,7 @@ import {
   type TreePair,
   findChangedKeys,
 } from './changed-keys.ts';
+import { defaultOf } from './defaults.ts';
 import { noSuchTable } from './missing-table.ts';
 import { type NumberChange, numberChanges } from './numbers.ts';
 import { PagePair, type SideIndex } from './pages.ts';
@@ -25,7 +24,7 @@ import {
   readSchema,
   schemaChanges,
 } from './schema.ts';
-import { type DiffSide, queryOne } from './side.ts';
+import type { DiffSide } from './side.ts';
 import type { Tree } from './trees.ts';
 
 export type DiffEvent =
@@ -52,7 +51,11 @@ export interface DiffRequest {
   readonly maxKeys?: number;
   /** The memory limit for rows that were found in changed pages and have not been queried yet. */
   readonly maxHeldBytes?: number;
+  readonly projections?: Projections;
 }
+
+/** Maps table names to another way of comparing their rows, or to null if their rows are to be skipped. */
+export type Projections = ReadonlyMap<string, ComparedTable | null>;
 
 export async function* diff({
   sides,
@@ -60,6 +63,7 @@ export async function* diff({
   table: only,
   maxKeys = MAX_CHANGED_KEYS,
   maxHeldBytes = MAX_HELD_BYTES,
+  projections,
 }: DiffRequest): AsyncGenerator<DiffEvent> {
   const pages = new PagePair(sides, changedPages);
   const comparedInFull: string[] = [];
@@ -75,9 +79,15 @@ export async function* diff({
     }
     const tables = await comparedTables(sides, left, right);
     const keys = await keysOf(sides, pages, [left, right], tables, { maxKeys, maxHeldBytes });
-    for (const [index, table] of tables.entries()) {
-      if (!wanted(table.name)) continue;
-      const changed = keys[index] ?? 'all';
+    for (const [index, plain] of tables.entries()) {
+      const projected = projections?.get(plain.name);
+      if (!wanted(plain.name) || projected === null) continue;
+      // A table whose key differs has two entries, and its projection replaces both.
+      if (projected !== undefined && plain.shapes[1] === null) continue;
+      const table = projected ?? plain;
+      const isScanned =
+        projected !== undefined && (plain.shapes[0] === null || projected.pairing !== 'pages');
+      const changed = isScanned ? 'all' : (keys[index] ?? 'all');
       if (changed === 'all') comparedInFull.push(table.name);
       let isFirst = true;
       for await (const change of changedRows(sides, table, changed)) {
@@ -182,57 +192,15 @@ function areAlike(before: TableShape, after: TableShape): boolean {
   return form(before) === form(after);
 }
 
-/** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
-const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
-/** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
-const REAL_LITERAL = /^-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?$/i;
-const CONSTANT_WORDS: ReadonlySet<string> = new Set([
-  'TRUE',
-  'FALSE',
-  'NULL',
-  'CURRENT_DATE',
-  'CURRENT_TIME',
-  'CURRENT_TIMESTAMP',
-]);
-
 async function defaultsOf(
   side: DiffSide,
   before: TableShape,
   after: TableShape,
 ): Promise<ReadonlyMap<string, SqlValue>> {
   const known = new Set(before.columns.map(({ name }) => name));
-  const added = after.columns.filter(({ name, defaultSql }) => !known.has(name) && defaultSql !== null);
   const defaults = new Map<string, SqlValue>();
-  for (const { name, defaultSql, declaredType } of added) {
-    if (defaultSql === null) continue;
-    // SQLite applies no affinity to TRUE and FALSE in existing rows.
-    const affinity = /^(?:true|false)$/i.test(defaultSql) ? 'none' : affinityOf(declaredType, after.isStrict);
-    const text = textOfDefault(defaultSql, affinity);
-    // An expression may end in a comment.
-    const value = text === null ? `(${defaultSql}\n)` : '?1';
-    const [row] = await queryOne(side, `SELECT ${stored(value, affinity)}`, text === null ? [] : [text]);
-    defaults.set(name, row?.[0] ?? null);
+  for (const column of after.columns) {
+    if (!known.has(column.name)) defaults.set(column.name, await defaultOf(side, after, column));
   }
   return defaults;
-}
-
-/** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
-function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
-  if (BARE_WORD.test(defaultSql)) return CONSTANT_WORDS.has(defaultSql.toUpperCase()) ? null : defaultSql;
-  if (affinity === 'text' && REAL_LITERAL.test(defaultSql)) return defaultSql;
-  const [first, second] = tokensOf(defaultSql);
-  return first?.kind === 'quoted' && second?.kind === 'end' ? first.text : null;
-}
-
-/** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */
-function stored(value: string, affinity: Affinity): string {
-  if (affinity === 'none') return value;
-  if (affinity === 'text')
-    return `iif(typeof(${value}) IN ('integer', 'real'), CAST(${value} AS TEXT), ${value})`;
-  const number = `CAST(${value} AS NUMERIC)`;
-  const whole = `CAST(${number} AS INTEGER)`;
-  const converted =
-    affinity === 'real' ? `CAST(${value} AS REAL)` : `iif(${number} = ${whole}, ${whole}, ${number})`;
-  // The comparison applies numeric affinity to the value, so it holds only for a well-formed number.
-  return `iif(${value} = ${number}, ${converted}, ${value})`;
 }

@@ -9,7 +9,7 @@ import type { TimelineContext } from '../volumes/timelines/context.ts';
 import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
 import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
 import type { Comparer } from './comparer.ts';
-import { type DiffEvent, diff } from './diff.ts';
+import { type DiffEvent, type Projections, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
 import { type MergeOutcome, type MergeRequest, merge } from './merge.ts';
@@ -48,6 +48,7 @@ export class Differences implements Comparer {
     left: ResolvedPoint,
     right: ResolvedPoint,
     table: string | null,
+    projections: Projections = new Map(),
   ): AsyncGenerator<DiffEvent> {
     const points = [left, right] as const;
     const [pages, ...opened] = await Promise.all([
@@ -57,7 +58,7 @@ export class Differences implements Comparer {
     const [a, b] = opened;
     if (a === undefined || b === undefined) return;
     try {
-      yield* diff({ sides: [a.side, b.side], changedPages: pages, table });
+      yield* diff({ sides: [a.side, b.side], changedPages: pages, table, projections });
     } finally {
       await Promise.all(opened.map(({ close }) => close()));
     }

@@ -2,6 +2,7 @@
  * Implements one side of a comparison on an open read point. Pages come from its log client, and SQL runs on
  * a connection to its engine.
  */
+import { TidemarkError } from '../../src/base/errors.ts';
 import type { Lsn } from '../../src/log/lsn.ts';
 import { toPageNumber } from '../../src/log/lsn.ts';
 import type { PageVersion } from '../../src/messages/pages.ts';
@@ -39,6 +40,14 @@ export class EngineSide implements DiffSide {
   close(): Promise<void> {
     return this.#connection.close();
   }
+}
+
+/** Returns a side for SQL only, on a connection whose view of the database may change. */
+export function sqlSide(connection: EngineConnection): DiffSide {
+  return {
+    query: (statements) => runQueries(connection, statements),
+    readPages: () => Promise.reject(new TidemarkError('INTERNAL', 'only a read point has pages to read')),
+  };
 }
 
 /** Returns each statement's rows, with byte-exact text (exact-text.ts). Throws at the first failure. */

@@ -37,6 +37,13 @@ export interface ComparedTable {
   readonly keyColumns: readonly string[];
   /** The default values that stand in on the left side for columns that only the right side has. */
   readonly defaults: ReadonlyMap<string, SqlValue>;
+  /** The SQL for each column on each side, if columns are not matched by name. Null selects the default. */
+  readonly expressions?: readonly [readonly (string | null)[], readonly (string | null)[]];
+  /**
+   * How the rows of such a table are paired: only those in changed pages, all of them in the order that both
+   * trees share, or all of them by key because the trees are ordered differently.
+   */
+  readonly pairing?: 'pages' | 'ordered' | 'unordered';
 }
 
 /** The limits on the bytes and the rows that are fetched at a time. */
@@ -72,7 +79,9 @@ export async function* changedRows(
   const isByRowid = treeOf(table).kind === 'rowid';
   const isOnce = isByRowid || keys === 'all';
   // If this is true, both sides' rows for one key arrive in the same pair.
-  const isByKey = isByRowid ? table.keyColumns.length === 0 || isRowidKey(table) : keys === 'all';
+  const isByKey =
+    table.pairing !== 'unordered' &&
+    (isByRowid ? table.keyColumns.length === 0 || isRowidKey(table) : keys === 'all');
   const matcher = new Matcher(table, isOnce);
   for await (const pair of fetched) {
     yield* matcher.take(pair);
@@ -170,8 +179,10 @@ function selection(table: ComparedTable, side: SideIndex): { readonly list: stri
   const rowid =
     shape?.tree.kind === 'rowid' && shape.tree.rowidName !== null ? quoted(shape.tree.rowidName) : 'NULL';
   const defaults: SqlValue[] = [];
-  const columns = table.columns.map((name) => {
-    if (own.has(name)) return quoted(name);
+  const columns = table.columns.map((name, index) => {
+    const named = own.has(name) ? quoted(name) : null;
+    const expression = table.expressions === undefined ? named : (table.expressions[side][index] ?? null);
+    if (expression !== null) return expression;
     defaults.push(table.defaults.get(name) ?? null);
     return `?${defaults.length}`;
   });
@@ -254,6 +265,7 @@ async function* allRows(sides: readonly [DiffSide, DiffSide], table: ComparedTab
 type OrderKey = bigint | readonly RawValue[];
 
 function compareOrdered(table: ComparedTable, a: OrderKey, b: OrderKey): number {
+  if (table.pairing === 'unordered') return 0;
   if (typeof a === 'bigint' || typeof b === 'bigint') return a < b ? -1 : a > b ? 1 : 0;
   const tree = treeOf(table);
   return compareKeys(a, b, tree.kind === 'key' ? tree.columns : []);
@@ -274,21 +286,19 @@ async function* orderedRows(
       (name, at) => `${quoted(name)}${tree.kind === 'key' && tree.columns[at]?.isDescending ? ' DESC' : ''}`,
     )
     .join(', ');
+  const treeKey = tree.kind === 'key' ? names.map(quoted) : [];
   let last: Row | null = null;
   let limit = 16;
   for (;;) {
     const where: string = last === null ? '' : ` WHERE ${afterCondition(tree, names, defaults.length)}`;
     const args: readonly SqlValue[] = [...defaults, ...(last ?? [])];
-    const sql: string = `SELECT ${list} FROM ${quoted(shape.name)}${where} ORDER BY ${orderBy} LIMIT ${limit}`;
+    const sql: string = `SELECT ${[...treeKey, list].join(', ')} FROM ${quoted(shape.name)}${where} ORDER BY ${orderBy} LIMIT ${limit}`;
     const [rows = []] = await side.query([{ sql, args }]);
     let bytes = 0;
     for (const values of rows) {
-      const row = fetchedRow(values);
+      const row = fetchedRow(values.slice(treeKey.length));
       bytes += sizeOfRow(row.values);
-      last =
-        tree.kind === 'rowid'
-          ? [row.rowid]
-          : names.map((name) => row.values[table.columns.indexOf(name)] ?? null);
+      last = tree.kind === 'rowid' ? [row.rowid] : values.slice(0, treeKey.length);
       const order = tree.kind === 'rowid' ? (row.rowid as bigint) : last.map(toRawValue);
       yield { order, row };
     }

@@ -113,8 +113,15 @@ export function MergeDialog({ from, onClose }: MergeDialogProps) {
 
 const UNSETTLED = 'Some conflicts remain whichever side wins: change those rows in one volume first.';
 
+function migrationProblem({ table, reason, droppedColumn }: MergeJson['conflicts'][number]): string[] {
+  if (reason !== undefined) return [`Rows of ${table} violate its new definition: ${reason}`];
+  return droppedColumn === undefined
+    ? []
+    : [`One volume dropped ${table}.${droppedColumn}, and the other wrote to it.`];
+}
+
 function Tried({
-  outcome: { tables, schema, conflictCount, unsettled, conflicts },
+  outcome: { tables, schema, conflictCount, unsettled, conflicts, warnings = [] },
   policy,
 }: {
   readonly outcome: MergeJson;
@@ -137,6 +144,12 @@ function Tried({
           </li>
         ))}
       </ul>
+      {warnings.map((warning) => (
+        <p key={warning}>{warning}</p>
+      ))}
+      {[...new Set(conflicts.flatMap(migrationProblem))].map((problem) => (
+        <p key={problem}>{problem}</p>
+      ))}
       {conflictCount > 0 && (
         <p>
           Both volumes changed {conflictCount === 1 ? 'one row' : `${conflictCount} rows`} (

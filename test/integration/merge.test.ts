@@ -183,6 +183,7 @@ describe('a clone merged into what it was made from', () => {
     const dev = client('dev');
     await dev.execute('alter table note add column more text');
     dev.close();
+    // The earlier merge created the table in main, so the two now have different definitions of a new table.
     expect(await codeOf({ from: 'dev', into: 'main' })).toBe('MERGE_CONFLICT');
   });
 

@@ -20,8 +20,9 @@ export class PlainDatabase {
     this.db = db;
   }
 
-  static async open(bytes: Uint8Array | null = null): Promise<PlainDatabase> {
-    const lib = await SqliteLibrary.load();
+  /** Loading SQLite takes far longer than opening a database, so tests with many databases share `loaded`. */
+  static async open(bytes: Uint8Array | null = null, loaded?: SqliteLibrary): Promise<PlainDatabase> {
+    const lib = loaded ?? (await SqliteLibrary.load());
     lib.withString(':memory:', (name) => lib.c.sqlite3_open_v2(name, lib.out, 0x6, 0));
     const database = new PlainDatabase(lib, lib.pointer(lib.out));
     database.run('PRAGMA page_size = 4096');
@@ -66,7 +67,7 @@ export class PlainDatabase {
   }
 
   snapshot(): Promise<Snapshot> {
-    return Snapshot.of(this.bytes());
+    return Snapshot.of(this.bytes(), this.lib);
   }
 
   close(): void {
@@ -84,8 +85,8 @@ export class Snapshot implements DiffSide {
     this.database = database;
   }
 
-  static async of(bytes: Uint8Array): Promise<Snapshot> {
-    return new Snapshot(bytes, await PlainDatabase.open(bytes));
+  static async of(bytes: Uint8Array, loaded?: SqliteLibrary): Promise<Snapshot> {
+    return new Snapshot(bytes, await PlainDatabase.open(bytes, loaded));
   }
 
   async readPages(pages: readonly number[]): Promise<readonly (Uint8Array | null)[]> {

@@ -76,7 +76,9 @@ export interface ConflictJson extends Omit<MergeOutcome['conflicts'][number], 'k
   readonly theirs: RowJson | null;
 }
 
-export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers'> {
+export interface MergeJson extends Omit<MergeOutcome, 'conflicts' | 'numbers' | 'warnings'> {
+  /** A compute node of an earlier release does not send this field. */
+  readonly warnings?: readonly string[];
   readonly numbers: readonly NumberJson[];
   readonly conflicts: readonly ConflictJson[];
 }

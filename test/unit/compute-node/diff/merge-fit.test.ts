@@ -3,7 +3,7 @@
  * applied.
  */
 import { describe, expect, test } from 'vitest';
-import { refuseMisfits } from '../../../../compute-node/diff/merge-fit.ts';
+import { refuseMisfits } from '../../../../compute-node/diff/merge/fit.ts';
 import { type TableShape, readSchema } from '../../../../compute-node/diff/schema.ts';
 import type { ComparedTable } from '../../../../compute-node/diff/rows.ts';
 import { PlainDatabase } from '../../../support/diff-database.ts';

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { ConflictPolicy, Engine } from '../../../../compute-node/engine/api.ts';
 import { openEngine } from '../../../../compute-node/engine/engine.ts';
 import { decodeExactText, encodeExactText } from '../../../../compute-node/engine/exact-text.ts';
-import { type DiffEvent, diff } from '../../../../compute-node/diff/diff.ts';
+import { type DiffEvent, type Projections, diff } from '../../../../compute-node/diff/diff.ts';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
 import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
 import { type MergeOutcome, merge } from '../../../../compute-node/diff/merge.ts';
@@ -68,11 +68,13 @@ async function* compare(
   left: { name: string },
   right: { name: string },
   maxKeys = 1_000,
+  table: string | null = null,
+  projections: Projections = new Map(),
 ): AsyncGenerator<DiffEvent> {
   const [a, b] = [await openSide(left), await openSide(right)];
   const changedPages = new Set(Array.from({ length: 60 }, (_, i) => i + 1));
   try {
-    yield* diff({ sides: [a.side, b.side], changedPages, table: null, maxKeys });
+    yield* diff({ sides: [a.side, b.side], changedPages, table, maxKeys, projections });
   } finally {
     await Promise.all([a.close(), b.close()]);
   }
@@ -82,7 +84,13 @@ async function* compare(
 const differences = {
   context: { volumes: { get: async (name: string) => volumes.get(name) } },
   resolve: async (text: string) => ({ name: text.includes('@') ? 'base' : text, point: { lsn: 0 } }),
-  comparePoints: (_: unknown, left: { name: string }, right: { name: string }) => compare(left, right),
+  comparePoints: (
+    _: unknown,
+    left: { name: string },
+    right: { name: string },
+    table: string | null,
+    projections?: Projections,
+  ) => compare(left, right, 1_000, table, projections),
   openSide,
 } as unknown as Differences;
 
@@ -185,6 +193,29 @@ describe('one key for different parents on the two sides', () => {
     await branch(base, ours, theirs);
     const outcome = await merged('ours');
     expect([outcome.applied, reassignedIn(outcome)]).toEqual([false, [moved]]);
+  });
+});
+
+describe('a migration through the engine', () => {
+  const BASE = `CREATE TABLE p (id INTEGER PRIMARY KEY, name TEXT);
+    CREATE TABLE c (id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE);
+    INSERT INTO p VALUES (1, 'a'); INSERT INTO c VALUES (1, 1)`;
+  const REBUILD = `PRAGMA foreign_keys = OFF; ALTER TABLE p RENAME name TO title; ALTER TABLE c ADD note;
+    CREATE TABLE n (id INTEGER PRIMARY KEY, title TEXT NOT NULL);
+    INSERT INTO n SELECT * FROM p; DROP TABLE p; ALTER TABLE n RENAME TO p`;
+
+  it('rolls back if a row violates it, and commits once the row is repaired', async () => {
+    await branch(BASE, 'INSERT INTO p VALUES (2, NULL)', REBUILD);
+    expect(await merged('abort')).toMatchObject({
+      applied: false,
+      conflicts: [{ table: 'p', key: [2n], reason: 'NOT NULL constraint failed: p.title' }],
+    });
+    await run('ours', "UPDATE p SET name = 'b' WHERE id = 2");
+    expect(await merged('abort')).toMatchObject({ applied: true, conflictCount: 0 });
+    expect(await rowsOf('ours', 'SELECT title, c.id, note FROM p LEFT JOIN c ON c.p = p.id')).toEqual([
+      ['a', 1n, null],
+      ['b', null, null],
+    ]);
   });
 });
 

@@ -1,8 +1,8 @@
 /** Merges a database's metadata numbers (numbers.ts) in the open transaction. */
-import type { ConflictPolicy } from '../engine/api.ts';
-import type { NumberChange } from './numbers.ts';
-import type { Schema } from './schema.ts';
-import { type DiffSide, queryOne } from './side.ts';
+import type { ConflictPolicy } from '../../engine/api.ts';
+import type { NumberChange } from '../numbers.ts';
+import type { Schema } from '../schema.ts';
+import { type DiffSide, queryOne } from '../side.ts';
 
 export interface MergedNumbers {
   /** The numbers that the merge set. */
@@ -24,7 +24,7 @@ export async function mergeNumbers(
     if (after === null) continue;
     if (name === 'autoincrement') {
       if (table !== null && tables.has(table) && tables.has('sqlite_sequence'))
-        await raise(side, table, after, set);
+        set.push(...(await raiseCounter(side, table, after)));
       continue;
     }
     const present = BigInt(Number((await queryOne(side, `PRAGMA ${name}`))[0]?.[0] ?? 0));
@@ -38,14 +38,18 @@ export async function mergeNumbers(
 }
 
 /** Raises the AUTOINCREMENT counter, so that no key allocated on either side is reused. */
-async function raise(side: DiffSide, table: string, to: bigint, set: NumberChange[]): Promise<void> {
+export async function raiseCounter(
+  side: DiffSide,
+  table: string,
+  to: bigint,
+): Promise<readonly NumberChange[]> {
   const [row] = await queryOne(side, 'SELECT seq FROM sqlite_sequence WHERE name = ?1', [table]);
   const present = typeof row?.[0] === 'bigint' ? row[0] : null;
-  if (present !== null && present >= to) return;
+  if (present !== null && present >= to) return [];
   const sql =
     row === undefined
       ? 'INSERT INTO sqlite_sequence(name, seq) VALUES (?1, ?2)'
       : 'UPDATE sqlite_sequence SET seq = ?2 WHERE name = ?1';
   await side.query([{ sql, args: [table, to] }]);
-  set.push({ name: 'autoincrement', table, before: present, after: to });
+  return [{ name: 'autoincrement', table, before: present, after: to }];
 }

@@ -3,12 +3,12 @@
  * rows, the policy keeps one of them. The other side's children still carry the key, so every foreign key holds,
  * but they now belong to a row that they never referred to.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { type ChangesetConflict, SqlFailure } from '../engine/api.ts';
-import { quoted } from '../engine/sql/names.ts';
-import { textOfRow } from './rows.ts';
-import type { Schema, TableShape } from './schema.ts';
-import { type DiffSide, type Query, type Row, queryOne } from './side.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { type ChangesetConflict, SqlFailure } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
+import { textOfRow } from '../rows.ts';
+import type { Schema, TableShape } from '../schema.ts';
+import { type DiffSide, type Query, type Row, queryOne } from '../side.ts';
 
 const QUERIES_PER_BATCH = 200;
 /** The limit on child rows, whose keys are held in memory. */
@@ -34,6 +34,8 @@ export interface ContestedReference {
   readonly parent: TableShape;
   /** The SQL condition that joins the tables under the aliases `child` and `parent`. */
   readonly condition: string;
+  /** The names of the columns in `condition`. */
+  readonly columns: readonly string[];
   readonly conflicts: readonly ChangesetConflict[];
 }
 
@@ -66,7 +68,7 @@ export async function contestedReferences(
     const condition = from
       .map((name, i) => `parent.${quoted(to[i] ?? '')} = child.${quoted(name)}`)
       .join(' AND ');
-    return own.length === 0 ? [] : [{ child, parent, condition, conflicts: own }];
+    return own.length === 0 ? [] : [{ child, parent, condition, columns: [...from, ...to], conflicts: own }];
   });
 }
 

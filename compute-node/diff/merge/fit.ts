@@ -3,10 +3,10 @@
  * position, not by name, and SQLite silently skips all changes to a table that does not match. Every mismatch
  * is therefore rejected in advance.
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { tokensOf } from '../engine/sql/tokens.ts';
-import type { ComparedTable } from './rows.ts';
-import type { TableShape } from './schema.ts';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import type { ComparedTable } from '../rows.ts';
+import type { TableShape } from '../schema.ts';
 
 /**
  * `there` holds the target's tables, including those that the merge has just created, and `made` names the

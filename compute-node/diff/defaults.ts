@@ -1,0 +1,64 @@
+/** Computes the values that SQLite stores in a column: its default, and conversions by its affinity. */
+import type { SqlValue } from '../engine/api.ts';
+import { tokensOf } from '../engine/sql/tokens.ts';
+import { type Affinity, affinityOf } from '../engine/worker/sqlite/table-layout.ts';
+import type { TableColumn, TableShape } from './schema.ts';
+import { type DiffSide, queryOne } from './side.ts';
+
+/** SQLite reads a bare word, as in `DEFAULT active`, as a string. */
+const BARE_WORD = /^[\p{L}_][\p{L}\p{N}_$]*$/u;
+/** In a TEXT column, existing rows get such a default as it is written: 1.50 is '1.50'. */
+const REAL_LITERAL = /^-?(?=\d*[.e])[\d.]+(?:e[+-]?\d+)?$/i;
+const CONSTANT_WORDS: ReadonlySet<string> = new Set([
+  'TRUE',
+  'FALSE',
+  'NULL',
+  'CURRENT_DATE',
+  'CURRENT_TIME',
+  'CURRENT_TIMESTAMP',
+]);
+
+/** Returns the value that existing rows get when the column is added to the table. */
+export async function defaultOf(
+  side: DiffSide,
+  { isStrict }: TableShape,
+  { defaultSql, declaredType }: TableColumn,
+): Promise<SqlValue> {
+  if (defaultSql === null) return null;
+  // SQLite applies no affinity to TRUE and FALSE in existing rows.
+  const affinity = /^(?:true|false)$/i.test(defaultSql) ? 'none' : affinityOf(declaredType, isStrict);
+  const text = textOfDefault(defaultSql, affinity);
+  // An expression may end in a comment.
+  const value = text === null ? `(${defaultSql}\n)` : '?1';
+  const [row] = await queryOne(side, `SELECT ${stored(value, affinity)}`, text === null ? [] : [text]);
+  return row?.[0] ?? null;
+}
+
+/** Returns true if the default may differ from row to row, as `CURRENT_TIMESTAMP` and `random()` do. */
+export function hasVolatileDefault({ defaultSql }: TableColumn): boolean {
+  return tokensOf(defaultSql ?? '').some(
+    ({ kind, text }, at, tokens) =>
+      kind === 'word' && (/^current_(?:date|time|timestamp)$/i.test(text) || tokens[at + 1]?.text === '('),
+  );
+}
+
+/** Returns the text that existing rows get from a default, or null if the default must be evaluated. */
+function textOfDefault(defaultSql: string, affinity: Affinity): string | null {
+  if (BARE_WORD.test(defaultSql)) return CONSTANT_WORDS.has(defaultSql.toUpperCase()) ? null : defaultSql;
+  if (affinity === 'text' && REAL_LITERAL.test(defaultSql)) return defaultSql;
+  const [first, second] = tokensOf(defaultSql);
+  return first?.kind === 'quoted' && second?.kind === 'end' ? first.text : null;
+}
+
+/** Returns SQL that converts a value as a column's affinity does (sqlite.org/datatype3.html, section 3). */
+export function stored(value: string, affinity: Affinity): string {
+  if (affinity === 'none') return value;
+  if (affinity === 'text')
+    return `iif(typeof(${value}) IN ('integer', 'real'), CAST(${value} AS TEXT), ${value})`;
+  const number = `CAST(${value} AS NUMERIC)`;
+  const whole = `CAST(${number} AS INTEGER)`;
+  const converted =
+    affinity === 'real' ? `CAST(${value} AS REAL)` : `iif(${number} = ${whole}, ${whole}, ${number})`;
+  // The comparison applies numeric affinity to the value, so it holds only for a well-formed number.
+  return `iif(${value} = ${number}, ${converted}, ${value})`;
+}

@@ -1,0 +1,69 @@
+/** Collects the source's changes since the merge base, in the shape that the merged tables will have. */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { MIB } from '../../../src/base/limits.ts';
+import type { ConflictPolicy } from '../../engine/api.ts';
+import { ChangesetWriter } from '../changeset.ts';
+import type { DiffEvent } from '../diff.ts';
+import type { Projector } from '../migration/projector.ts';
+import type { NumberChange } from '../numbers.ts';
+import { type ComparedTable, type RowChange, sizeOfRow, textOfRow } from '../rows.ts';
+import type { Row } from '../side.ts';
+
+export interface MergeChanges {
+  readonly writer: ChangesetWriter;
+  readonly numbers: readonly NumberChange[];
+  readonly tables: ReadonlyMap<ComparedTable, { inserts: number; updates: number; deletes: number }>;
+  /** The updated rows as `from` has them. Policy `theirs` reinserts those that the target has deleted. */
+  readonly updated: ReadonlyMap<string, { readonly table: ComparedTable; readonly change: RowChange }>;
+}
+
+/** The memory limit for whole updated rows. The changeset holds only their changed columns. */
+const MAX_UPDATED_BYTES = 256 * MIB;
+
+function tooManyUpdates(): TidemarkError {
+  const size = `${MAX_UPDATED_BYTES / MIB} MiB`;
+  return new TidemarkError('TOO_LARGE', `the updated rows exceed ${size}`, {
+    nextStep: 'Merge an earlier point in time first, or use --policy abort or --policy ours.',
+  });
+}
+
+export async function collectChanges(
+  events: AsyncIterable<DiffEvent>,
+  projector: Projector,
+  policy: ConflictPolicy,
+): Promise<MergeChanges> {
+  const writer = new ChangesetWriter();
+  const numbers: NumberChange[] = [];
+  const tables = new Map<ComparedTable, { inserts: number; updates: number; deletes: number }>();
+  const updated = new Map<string, { table: ComparedTable; change: RowChange }>();
+  let updatedBytes = 0;
+  for await (const event of projector.project(events)) {
+    if (event.kind === 'number') numbers.push(event.change);
+    if (event.kind !== 'row' && event.kind !== 'skipped') continue;
+    const { table, change } = event;
+    const counts = tables.get(table) ?? { inserts: 0, updates: 0, deletes: 0 };
+    tables.set(table, counts);
+    counts[`${change.kind}s`] += 1;
+    if (event.kind === 'skipped') continue;
+    writer.add(table, change);
+    if (policy !== 'theirs' || change.kind !== 'update' || change.after === null) continue;
+    updated.set(rowName(table.name, change.key), { table, change: { ...change, before: null } });
+    updatedBytes += sizeOfRow(change.after);
+    if (updatedBytes > MAX_UPDATED_BYTES) throw tooManyUpdates();
+  }
+  const { firstLeftOut } = writer;
+  if (firstLeftOut !== null) {
+    throw new TidemarkError(
+      'UNSUPPORTED',
+      `a row of table '${firstLeftOut.table}' changed ${firstLeftOut.because}`,
+      {
+        nextStep: 'Give such rows a key, or copy them manually.',
+      },
+    );
+  }
+  return { writer, numbers, tables, updated };
+}
+
+export function rowName(table: string, key: Row): string {
+  return `${table} ${textOfRow(key)}`;
+}

@@ -1,0 +1,95 @@
+/** Defines the result of a merge and collects its conflicts. */
+import type { Lsn } from '../../../src/log/lsn.ts';
+import type { ChangesetConflict, ConflictPolicy } from '../../engine/api.ts';
+import type { NumberChange } from '../numbers.ts';
+import type { DanglingRow } from './dangling-rows.ts';
+import type { ReassignedRow } from './reassigned-rows.ts';
+
+export interface TableCounts {
+  readonly table: string;
+  readonly inserts: number;
+  readonly updates: number;
+  readonly deletes: number;
+}
+
+export interface MergeConflict extends ChangesetConflict {
+  /** The column names for `key`; `columns` has those for `ours` and `theirs`. Empty if there is no row. */
+  readonly keyColumns: readonly string[];
+  readonly columns: readonly string[];
+  /** The referenced table, in a foreign key conflict. */
+  readonly parent?: string;
+  /** Set in a foreign key conflict if `parent` would have a row with that key, but the other side's row. */
+  readonly isReassigned?: true;
+  /** Set if one side wrote to a column that the other side dropped. */
+  readonly droppedColumn?: string;
+  /** SQLite's message, if the row violates a constraint of a rebuilt table. */
+  readonly reason?: string;
+}
+
+export interface MergeOutcome {
+  /** True if the merge was committed. False after a dry run, or if unresolved conflicts prevented it. */
+  readonly applied: boolean;
+  readonly policy: ConflictPolicy;
+  /** The volume and LSN of the merge base: the point of divergence, or the one given in the request. */
+  readonly base: { readonly volume: string; readonly lsn: Lsn };
+  /** The number of row changes in each table of `from` since the base. */
+  readonly tables: readonly TableCounts[];
+  readonly schema: readonly { readonly kind: string; readonly type: string; readonly name: string }[];
+  /** The metadata numbers, such as `user_version`, that the merge sets. */
+  readonly numbers: readonly NumberChange[];
+  /** The conflicts, with at most 1,000 from each check. */
+  readonly conflicts: readonly MergeConflict[];
+  readonly conflictCount: number;
+  /** The number of conflicts that the policy cannot resolve. If there are any, nothing is applied. */
+  readonly unsettled: number;
+  /** What a user should check after the merge, such as rows that a backfill did not reach. */
+  readonly warnings: readonly string[];
+  /** The LSN of the merge's commit, or null if there is none. */
+  readonly lsn: Lsn | null;
+}
+
+/** The maximum number of conflicts that one check lists. The rest are only counted. */
+export const MAX_LISTED = 1_000;
+
+/** The conflicts that one check found. */
+export class Conflicts {
+  readonly listed: MergeConflict[] = [];
+  count = 0;
+  unsettled = 0;
+
+  static of(conflicts: readonly MergeConflict[], isSettled: boolean): Conflicts {
+    const all = new Conflicts();
+    for (const conflict of conflicts) all.add(conflict, isSettled);
+    return all;
+  }
+
+  add(conflict: MergeConflict, isSettled: boolean): void {
+    if (this.listed.length < MAX_LISTED) this.listed.push(conflict);
+    this.count += 1;
+    if (!isSettled) this.unsettled += 1;
+  }
+}
+
+/** The fields of a conflict that names a row but shows none of its values. */
+export const NO_VALUES = { operation: null, columns: [], ours: null, theirs: null } as const;
+
+export function numberConflict({ name, before, after }: NumberChange): MergeConflict {
+  return {
+    kind: 'changed',
+    table: 'PRAGMA',
+    operation: 'update',
+    keyColumns: ['name'],
+    columns: ['value'],
+    key: [name],
+    ours: [before],
+    theirs: [after],
+  };
+}
+
+export function danglingConflict({ table, rowid, parent }: DanglingRow): MergeConflict {
+  return { kind: 'foreign-key', table, keyColumns: ['rowid'], key: [rowid], parent, ...NO_VALUES };
+}
+
+export function reassignedConflict(row: ReassignedRow): MergeConflict {
+  return { kind: 'foreign-key', ...row, isReassigned: true, ...NO_VALUES };
+}

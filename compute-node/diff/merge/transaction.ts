@@ -1,0 +1,205 @@
+/** Runs a merge's transaction: it changes the schema, applies the rows, checks the result and commits. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { TidemarkError } from '../../../src/base/errors.ts';
+import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
+import { sqlSide } from '../engine-side.ts';
+import { refuseBrokenDependents } from '../migration/dependents.ts';
+import { type TargetChanges, lostTargetWrites } from '../migration/lost-writes.ts';
+import type { MergeInputs, MigrationPlan } from '../migration/plan.ts';
+import type { Projector } from '../migration/projector.ts';
+import { SchemaEditor } from '../migration/schema-editor.ts';
+import { isSameValue } from '../rows.ts';
+import { type Schema, readSchema, schemaChanges } from '../schema.ts';
+import type { DiffSide, Row } from '../side.ts';
+import { type AppliedRows, applyChanges } from './apply-rows.ts';
+import type { MergeChanges } from './changes.ts';
+import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
+import { refuseMisfits } from './fit.ts';
+import { mergeNumbers } from './numbers.ts';
+import {
+  Conflicts,
+  type MergeConflict,
+  type MergeOutcome,
+  danglingConflict,
+  numberConflict,
+  reassignedConflict,
+} from './outcome.ts';
+import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
+
+export interface PreparedMerge {
+  /** While the merge holds the writer lock, `sides.target` reads the target as it was before the merge. */
+  readonly sides: MergeInputs;
+  readonly plan: MigrationPlan;
+  readonly projector: Projector;
+  readonly changes: MergeChanges;
+  readonly policy: ConflictPolicy;
+  readonly dryRun: boolean;
+  readonly targetChanges: TargetChanges;
+}
+
+const STRONG = { consistency: 'strong' } as const;
+const KEEP_ALIVE_MS = 1_000;
+
+/** Returns null, and changes nothing, if the target's schema is no longer the one that was planned for. */
+export async function mergeInTransaction(
+  connection: MergeConnection,
+  merge: PreparedMerge,
+): Promise<Omit<MergeOutcome, 'policy' | 'base'> | null> {
+  const { sides, plan, projector, changes, policy } = merge;
+  const side = sqlSide(connection);
+  // A merge must not leave orphaned rows, whatever clients have set. With enforcement on, DROP TABLE would
+  // delete child rows, so a migration turns it off and checks the foreign keys at its end.
+  await connection.runScript(`PRAGMA foreign_keys = ${plan.altersTables ? 'OFF' : 'ON'}`, STRONG);
+  await connection.runScript('BEGIN IMMEDIATE', STRONG);
+  let isOpen = true;
+  try {
+    if (schemaChanges(plan.schemas.target, await readSchema(side)).length > 0) return null;
+    const lost = await keepingAlive(side, async () => {
+      await refuseChangedShadowTables(merge);
+      return lostTargetWrites(merge, projector.rewrittenColumns);
+    });
+
+    const editor = new SchemaEditor(side, plan);
+    const changedTables = [...changes.tables.keys()].map(({ name }) => name);
+    await editor.beforeRows(changedTables);
+    const loose =
+      plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
+    refuseMisfits(changes.tables.keys(), loose.tables, editor.created, plan.into);
+    const rows = await applyChanges(connection, changes, policy);
+    const violations = await editor.afterRows(changes.numbers);
+    const schema = loose === plan.schemas.target ? loose : await readSchema(side);
+    await refuseBrokenDependents(side, plan);
+    const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
+
+    const isChecked = plan.altersTables && violations.count === 0;
+    const orphans = isChecked
+      ? await newDanglingRows(side, sides.target, [...editor.changed, ...changedTables])
+      : [];
+    const others = [
+      projector.conflicts,
+      lost.conflicts,
+      violations,
+      Conflicts.of(orphans.map(danglingConflict), false),
+      await findReassigned(side, schema, rows, merge),
+    ];
+    const ofNumbers = Conflicts.of(numbers.conflicts.map(numberConflict), policy !== 'abort');
+    const warnings = [...lost.warnings, ...(await projector.missedBackfills(side))];
+    const isDangling = rows.listed.some(({ kind }) => kind === 'foreign-key');
+    const dangling = isDangling ? await danglingRows(side) : [];
+    const isApplied = !merge.dryRun && [ofNumbers, rows, ...others].every(({ unsettled }) => unsettled === 0);
+    isOpen = false;
+    const { lsn } = await connection.runScript(isApplied ? 'COMMIT' : 'ROLLBACK', STRONG);
+
+    // Exclude violations that predate the merge, from writes made while foreign keys were off.
+    const broken = isDangling ? without(dangling, await danglingRows(side)) : [];
+    const all = [
+      ofNumbers,
+      broken.length === 0 ? rows : withoutForeignKeyConflict(rows),
+      Conflicts.of(broken.map(danglingConflict), false),
+      ...others,
+    ];
+    return {
+      applied: isApplied,
+      tables: [...changes.tables].map(([{ name }, counts]) => ({ table: name, ...counts })),
+      schema: plan.changes.map(({ kind, object: { type, name } }) => ({ kind, type, name })),
+      numbers: numbers.set,
+      conflicts: all.flatMap(({ listed }) => listed).map((conflict) => withoutPlaceholders(conflict, plan)),
+      conflictCount: all.reduce((sum, { count }) => sum + count, 0),
+      unsettled: all.reduce((sum, { unsettled }) => sum + unsettled, 0),
+      warnings,
+      lsn: isApplied ? lsn : null,
+    };
+  } finally {
+    if (isOpen) await connection.runScript('ROLLBACK', STRONG).catch(() => {});
+  }
+}
+
+/** A changeset reports all its dangling references as one conflict, which the named rows replace. */
+function withoutForeignKeyConflict({ listed, count, unsettled }: AppliedRows): AppliedRows {
+  return {
+    listed: listed.filter(({ kind }) => kind !== 'foreign-key'),
+    count: count - 1,
+    unsettled: unsettled - 1,
+  };
+}
+
+/** Shows NULL where a row of a rebuilt table was still waiting for its volatile default. */
+function withoutPlaceholders(conflict: MergeConflict, { tables }: MigrationPlan): MergeConflict {
+  const pending =
+    tables.find(({ name }) => name === conflict.table)?.columns.filter(({ isVolatile }) => isVolatile) ?? [];
+  const shown = (row: Row | null): Row | null =>
+    row?.map((value) => (pending.some(({ initial }) => isSameValue(initial, value)) ? null : value)) ?? null;
+  return { ...conflict, ours: shown(conflict.ours), theirs: shown(conflict.theirs) };
+}
+
+/** Runs `work`, which reads elsewhere. The engine would roll back an idle transaction if other writers wait. */
+async function keepingAlive<T>(transaction: DiffSide, work: () => Promise<T>): Promise<T> {
+  const done = new AbortController();
+  const pings = (async () => {
+    for (;;) {
+      await sleep(KEEP_ALIVE_MS, undefined, { signal: done.signal });
+      await transaction.query([{ sql: 'SELECT 1', args: [] }]);
+    }
+  })().catch((error: unknown) => error);
+  const result = await work().finally(() => done.abort());
+  const failure = await pings;
+  // After a failure the transaction may be over, and later statements would commit on their own.
+  if (failure instanceof Error && failure.name === 'AbortError') return result;
+  throw failure;
+}
+
+/** Shadow tables are meaningless row by row, so they are taken whole or not at all. */
+async function refuseChangedShadowTables({ changes, targetChanges }: PreparedMerge): Promise<void> {
+  for (const { name, shapes } of changes.tables.keys()) {
+    if (shapes[1]?.isShadow !== true) continue;
+    for await (const event of targetChanges('base', name)) {
+      if (event.kind !== 'row') continue;
+      throw new TidemarkError(
+        'MERGE_CONFLICT',
+        `table '${name}', a shadow table of a virtual table, changed on both sides`,
+        {
+          nextStep:
+            'Copy the rows manually through the virtual table, so that it maintains its shadow tables.',
+        },
+      );
+    }
+  }
+}
+
+async function findReassigned(
+  merged: DiffSide,
+  schema: Schema,
+  { listed }: AppliedRows,
+  { policy, plan, sides: { source, target } }: PreparedMerge,
+): Promise<Conflicts> {
+  const found = new Conflicts();
+  if (policy === 'abort') return found;
+  const [kept, discarded] = policy === 'theirs' ? [source, target] : [target, source];
+  for (const reference of await contestedReferences(merged, schema, listed)) {
+    refuseUntraceable(reference, plan);
+    for (const row of await reassignedRows(reference, { kept, discarded, merged }))
+      found.add(reassignedConflict(row), false);
+  }
+  return found;
+}
+
+/** The search for reassigned rows uses the same keys and column names on both sides. */
+function refuseUntraceable({ child, parent, columns }: ContestedReference, { tables }: MigrationPlan): void {
+  const used = new Set(
+    [...columns, ...child.keyColumns, ...parent.keyColumns].map((name) => name.toLowerCase()),
+  );
+  const isMigrated = tables.some(
+    (table) =>
+      (table.name === child.name || table.name === parent.name) &&
+      (table.isRekeyed ||
+        table.columns.some(
+          ({ name, base }) => base !== null && base.name !== name && used.has(name.toLowerCase()),
+        )),
+  );
+  if (!isMigrated) return;
+  throw new TidemarkError(
+    'MERGE_CONFLICT',
+    `rows of table '${parent.name}' conflict, and the keys that link '${child.name}' to it were migrated`,
+    { nextStep: 'List the conflicts with --policy abort and resolve them manually, then merge again.' },
+  );
+}

@@ -1,0 +1,79 @@
+/** Reads and compares the CREATE statements in sqlite_schema. */
+import { type Token, tokensOf } from '../../engine/sql/tokens.ts';
+
+export interface ColumnDefinition {
+  readonly name: string;
+  /** The name as it is written, with its quotes. */
+  readonly spelling: string;
+  readonly sql: string;
+}
+
+export interface TableDefinition {
+  /** All columns, including generated ones. */
+  readonly columns: readonly ColumnDefinition[];
+  /** The table constraints and options, such as STRICT. */
+  readonly rest: string;
+}
+
+const TABLE_CONSTRAINT = /^(?:constraint|primary|unique|check|foreign)$/i;
+
+export function definitionOf(createTable: string): TableDefinition {
+  const columns: ColumnDefinition[] = [];
+  let depth = 0;
+  let own: Token[] = [];
+  for (const token of tokensOf(createTable)) {
+    const sign = token.kind === 'other' ? token.text : '';
+    const [first] = own;
+    if (depth === 1 && first === undefined && token.kind === 'word' && TABLE_CONSTRAINT.test(token.text))
+      return { columns, rest: createTable.slice(token.at) };
+    if (depth === 1 && first !== undefined && (sign === ',' || sign === ')')) {
+      const spelling = createTable.slice(first.at, first.end);
+      columns.push({ name: first.text, spelling, sql: createTable.slice(first.at, own.at(-1)?.end) });
+      own = [];
+      if (sign === ')') return { columns, rest: createTable.slice(token.at) };
+      continue;
+    }
+    if (depth > 0) own.push(token);
+    if (sign === '(') depth += 1;
+    if (sign === ')') depth -= 1;
+  }
+  return { columns, rest: '' };
+}
+
+/** Returns true if the texts differ only in spacing, comments, the case of words and the quoting of names. */
+export function isSameSql(a: string, b: string): boolean {
+  if (a === b) return true;
+  const [left, right] = [tokensOf(a), tokensOf(b)];
+  return (
+    left.length === right.length &&
+    left.every((token, index) => {
+      const other = right[index] ?? token;
+      if (token.kind === 'word' && other.kind === 'word') return isSameName(token.text, other.text);
+      // ALTER TABLE turns double-quoted strings into single-quoted ones, but no name ever becomes a string.
+      const quotes = [a[token.at], b[other.at]];
+      const isNameAndString = quotes.includes("'") && quotes.some((quote) => quote !== "'" && quote !== '"');
+      return token.text === other.text && !isNameAndString;
+    })
+  );
+}
+
+/** Returns true if `sql` only adds columns to the table `base`, and the table `other` has them all too. */
+export function onlyAddsColumnsOf(base: string, sql: string, other: string): boolean {
+  const [before, after, { columns }] = [definitionOf(base), definitionOf(sql), definitionOf(other)];
+  return (
+    isSameSql(before.rest, after.rest) &&
+    before.columns.every((column, index) => isSameSql(column.sql, after.columns[index]?.sql ?? '')) &&
+    after.columns
+      .slice(before.columns.length)
+      .every((added) => columns.some((column) => isSameSql(column.sql, added.sql)))
+  );
+}
+
+/** SQLite ignores the case of ASCII letters only. */
+export function foldName(name: string): string {
+  return name.replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
+}
+
+export function isSameName(a: string, b: string): boolean {
+  return foldName(a) === foldName(b);
+}

@@ -1,0 +1,126 @@
+/**
+ * Rejects a merge in which one side's new index, view, trigger or foreign key names a table or column that the
+ * other side has removed. SQLite accepts many such schemas, and fails only when the object is used.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { SqlFailure } from '../../engine/api.ts';
+import { quoted } from '../../engine/sql/names.ts';
+import { tokensOf } from '../../engine/sql/tokens.ts';
+import { type SchemaObject, schemaChanges } from '../schema.ts';
+import { type DiffSide, queryOne } from '../side.ts';
+import { isSameName, isSameSql } from './definitions.ts';
+import type { MigrationPlan } from './plan.ts';
+
+/** A table that one side migrated or dropped, and an object that only the other side has. */
+interface Dependency {
+  readonly object: SchemaObject;
+  readonly table: string;
+  /** The names that the table has lost, or null if the table was dropped. */
+  readonly lostColumns: readonly string[] | null;
+}
+
+function dependencies({ schemas, tables }: MigrationPlan): readonly Dependency[] {
+  return (['source', 'target'] as const).flatMap((side) => {
+    const otherSide = side === 'source' ? 'target' : 'source';
+    const other = schemas[otherSide];
+    const gone = schemaChanges(schemas.base, other)
+      .filter(({ kind, object }) => kind === 'dropped' && (object.type === 'table' || object.type === 'view'))
+      .filter(({ object }) => !other.objects.some(({ name }) => isSameName(name, object.name)))
+      .map(({ object }) => ({ table: object.name, lostColumns: null }));
+    const migrated = tables
+      .filter(({ migratedIn }) => migratedIn === otherSide)
+      .map(({ name: table, dropped, columns }) => {
+        // RENAME COLUMN updates the target's objects, but the source's are created from their text.
+        const renamed = columns.flatMap(({ name, base }) =>
+          base === null || isSameName(base.name, name) ? [] : [base],
+        );
+        return {
+          table,
+          lostColumns: [...dropped, ...(side === 'source' ? renamed : [])].map(({ name }) => name),
+        };
+      });
+    return schemaChanges(schemas.base, schemas[side])
+      .filter(
+        ({ kind, object }) =>
+          kind !== 'dropped' && !other.objects.some(({ sql }) => isSameSql(sql, object.sql)),
+      )
+      .flatMap(({ object }) =>
+        [...gone, ...migrated]
+          .filter(({ table }) => mentions(object.sql, table))
+          .map((change) => ({ object, ...change })),
+      );
+  });
+}
+
+/** Checks the text of the objects, before the merge begins. */
+export function refuseOrphanedDependents(plan: MigrationPlan): void {
+  for (const { object, table, lostColumns } of dependencies(plan)) {
+    const isAttached = object.type !== 'table' && isSameName(object.table, table);
+    const references = object.type === 'table' ? referencedColumns(object.sql, table) : null;
+    if (lostColumns === null && (isAttached || references !== null))
+      throw brokenDependent(object, `it depends on '${table}', which the other side dropped`);
+    const column = lostColumns?.find((name) =>
+      object.type === 'table'
+        ? references?.some((referenced) => isSameName(referenced, name))
+        : // SQLite reads an unknown double-quoted name as a string, so compiling would not find it.
+          mentions(object.sql, name, isAttached ? undefined : '"'),
+    );
+    if (column === undefined) continue;
+    throw brokenDependent(
+      object,
+      `it uses column '${column}' of '${table}', which the other side dropped or renamed`,
+    );
+  }
+}
+
+/** Compiles the views and triggers against the merged schema. */
+export async function refuseBrokenDependents(merged: DiffSide, plan: MigrationPlan): Promise<void> {
+  for (const object of new Set(dependencies(plan).map((dependency) => dependency.object))) {
+    if (object.type !== 'view' && object.type !== 'trigger') continue;
+    try {
+      await queryOne(merged, `EXPLAIN ${await statementUsing(merged, object)}`);
+    } catch (error) {
+      throw error instanceof SqlFailure && error.error.code === 'SQLITE_ERROR'
+        ? brokenDependent(object, error.message)
+        : error;
+    }
+  }
+}
+
+async function statementUsing(side: DiffSide, { type, table, sql }: SchemaObject): Promise<string> {
+  if (type === 'view') return `SELECT * FROM ${quoted(table)}`;
+  const event = tokensOf(sql).find(
+    ({ kind, text }) => kind === 'word' && /^(?:insert|update|delete)$/i.test(text),
+  );
+  if (/insert/i.test(event?.text ?? '')) return `INSERT INTO ${quoted(table)} DEFAULT VALUES`;
+  if (/delete/i.test(event?.text ?? '')) return `DELETE FROM ${quoted(table)}`;
+  const columns = await queryOne(side, 'SELECT name FROM pragma_table_info(?1)', [table]);
+  return `UPDATE ${quoted(table)} SET ${columns.map(([name]) => `${quoted(String(name))} = NULL`).join(', ')}`;
+}
+
+/** Returns true if `sql` contains the name. With `quote`, only a name in those quotes counts. */
+function mentions(sql: string, name: string, quote?: string): boolean {
+  return tokensOf(sql).some(({ kind, text, at }) => {
+    if (quote === undefined ? sql[at] === "'" : sql[at] !== quote) return false;
+    // The tokenizer reads `a-b` as one word, for the names of volumes.
+    return (kind === 'word' ? text.split('-') : [text]).some((word) => isSameName(word, name));
+  });
+}
+
+/** Returns the columns of `parent` that a table's foreign keys name, or null if none refers to it. */
+function referencedColumns(createTable: string, parent: string): readonly string[] | null {
+  const tokens = tokensOf(createTable);
+  const lists = tokens.flatMap(({ kind, text }, at) => {
+    if (kind !== 'word' || !isSameName(text, 'references') || !isSameName(tokens[at + 1]?.text ?? '', parent))
+      return [];
+    const rest = tokens.slice(at + 2).map((token) => token.text);
+    return [rest[0] === '(' ? rest.slice(1, rest.indexOf(')')) : []];
+  });
+  return lists.length === 0 ? null : lists.flat();
+}
+
+function brokenDependent({ type, name }: SchemaObject, reason: string): TidemarkError {
+  return new TidemarkError('MERGE_CONFLICT', `${type} '${name}' does not fit the merged schema: ${reason}`, {
+    nextStep: `Change or drop the ${type}, then merge again.`,
+  });
+}

@@ -1,0 +1,130 @@
+/**
+ * Plans the schema changes of a merge by comparing the schemas of the base, the source and the target.
+ *
+ * A table that one side migrated gets that side's definition. The merge gives the target's rows that shape
+ * (schema-editor.ts), reads the base and the source in that shape (projector.ts), and then applies the
+ * differences between those two as it does for any table. A backfill is thus an ordinary update.
+ */
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { hasEscapedBytes } from '../../engine/exact-text.ts';
+import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
+import type { DiffSide } from '../side.ts';
+import { isSameName, isSameSql } from './definitions.ts';
+import { refuseOrphanedDependents } from './dependents.ts';
+import { type BySide, type TablePlan, planTable } from './table-plan.ts';
+
+export type MergeInputs = BySide<DiffSide>;
+
+export interface MigrationPlan {
+  readonly into: string;
+  readonly schemas: BySide<Schema>;
+  /** The source's schema changes that the target lacks. */
+  readonly changes: readonly SchemaChange[];
+  /** The tables that all three sides have, and whose definitions differ. */
+  readonly tables: readonly TablePlan[];
+  /** True if the merge alters, rebuilds or drops a table or an index. */
+  readonly altersTables: boolean;
+}
+
+export async function planMigration(sides: MergeInputs, into: string): Promise<MigrationPlan> {
+  const [base, source, target] = await Promise.all([
+    readSchema(sides.base),
+    readSchema(sides.source),
+    readSchema(sides.target),
+  ]);
+  const tables: TablePlan[] = [];
+  for (const [name, before] of base.tables) {
+    const [theirs, ours] = [source.tables.get(name), target.tables.get(name)];
+    if (theirs === undefined || ours === undefined || (theirs.sql === before.sql && ours.sql === before.sql))
+      continue;
+    tables.push(await planTable(sides, { base: before, source: theirs, target: ours }, into));
+  }
+  const changes = schemaChanges(base, source)
+    .flatMap(splitRespelledTable)
+    .filter((change) => {
+      const table =
+        change.object.type === 'table' ? tables.find(({ name }) => name === change.object.name) : undefined;
+      return table === undefined ? isNeeded(change, target, into) : table.migratedIn === 'source';
+    });
+  for (const change of changes) refuseUnsupported(change);
+  const altersTables =
+    tables.some(({ isRekeyed }) => isRekeyed) ||
+    changes.some(
+      ({ kind, object: { type } }) => kind !== 'created' && (type === 'table' || type === 'index'),
+    );
+  const plan = { into, schemas: { base, source, target }, changes, tables, altersTables };
+  refuseOrphanedDependents(plan);
+  return plan;
+}
+
+/** Rows are compared by the exact name of their table, so a change of its case drops and creates the table. */
+function splitRespelledTable(change: SchemaChange): readonly SchemaChange[] {
+  if (
+    change.kind !== 'altered' ||
+    change.object.type !== 'table' ||
+    change.before.name === change.object.name
+  )
+    return [change];
+  return [
+    { kind: 'dropped', object: change.before },
+    { kind: 'created', object: change.object },
+  ];
+}
+
+export function findObject(
+  { objects }: Pick<Schema, 'objects'>,
+  { type, name }: SchemaObject,
+): SchemaObject | undefined {
+  return objects.find(
+    (object) =>
+      object.type === type && (type === 'table' ? object.name === name : isSameName(object.name, name)),
+  );
+}
+
+/** Returns false if the target has made the change too, and throws if it has made a different one. */
+function isNeeded(change: SchemaChange, target: Schema, into: string): boolean {
+  const { kind, object } = change;
+  const there = findObject(target, object);
+  const [before, after] = [
+    change.kind === 'altered' ? change.before : kind === 'dropped' ? object : undefined,
+    kind === 'dropped' ? undefined : object,
+  ];
+  const isLike = (other: SchemaObject | undefined): boolean =>
+    there === undefined || other === undefined ? there === other : isSameSql(there.sql, other.sql);
+  if (there?.sql === after?.sql) return false;
+  if (isLike(before)) return true;
+  if (isLike(after)) return false;
+  const own = there === undefined ? 'dropped' : kind === 'created' ? 'created differently' : 'altered';
+  throw new TidemarkError(
+    'MERGE_CONFLICT',
+    `${object.type} '${object.name}' was ${kind} in the source and ${own} in '${into}'`,
+    { nextStep: `Apply the same schema change to '${into}', then merge again.` },
+  );
+}
+
+function refuseUnsupported({ kind, object }: SchemaChange): void {
+  if (/^create\s+virtual\b/i.test(object.sql)) {
+    throw new TidemarkError('UNSUPPORTED', `virtual table '${object.name}' was ${kind}`, {
+      nextStep: 'Create or drop it manually in the target volume, then merge again.',
+    });
+  }
+  if (kind === 'dropped' || !hasEscapedBytes(object.sql)) return;
+  throw new TidemarkError('UNSUPPORTED', `the definition of ${object.type} '${object.name}' is not UTF-8`, {
+    nextStep: 'Create it again with UTF-8 text, then merge.',
+  });
+}
+
+/** Returns the tables that the merge drops, including those that it replaces with the source's table. */
+export function droppedTables({ changes, tables }: MigrationPlan): readonly string[] {
+  return [
+    ...changes
+      .filter(({ kind, object }) => kind === 'dropped' && object.type === 'table')
+      .map(({ object }) => object.name),
+    ...tables.filter(isReplaced).map(({ name }) => name),
+  ];
+}
+
+/** If rows cannot be matched across the source's migration, the merge takes the source's table whole. */
+export function isReplaced({ migratedIn, key }: TablePlan): boolean {
+  return migratedIn === 'source' && key === null;
+}

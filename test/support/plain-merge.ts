@@ -1,0 +1,155 @@
+/** Runs the real merge between plain in-memory databases that start from the same bytes, without threads. */
+import { diff, type Projections } from '../../compute-node/diff/diff.ts';
+import type { Comparer } from '../../compute-node/diff/comparer.ts';
+import { type MergeOutcome, merge } from '../../compute-node/diff/merge.ts';
+import type { Row } from '../../compute-node/diff/side.ts';
+import {
+  type ConflictPolicy,
+  type RunOptions,
+  SqlFailure,
+  type Step,
+} from '../../compute-node/engine/api.ts';
+import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
+import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
+import { PlainDatabase, Snapshot, differingPages } from './diff-database.ts';
+
+const lib = await SqliteLibrary.load();
+const applier = new ChangesetApplier(lib);
+const DBCONFIG_DQS = [1013, 1014];
+const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE_CONSTRAINT' };
+
+/** Opens a copy of `bytes` with the engine's SQL dialect, and runs `sql` with foreign keys off. */
+export async function databaseFrom(bytes: Uint8Array | null, sql: string): Promise<PlainDatabase> {
+  const database = await PlainDatabase.open(bytes, lib);
+  for (const option of DBCONFIG_DQS)
+    lib.sqlite3.capi.sqlite3_db_config(database.db, option as never, 1, 0);
+  database.run(`PRAGMA foreign_keys = OFF; ${sql}`);
+  return database;
+}
+
+interface Point {
+  readonly snapshot: Snapshot;
+}
+
+export class Branches {
+  readonly base: PlainDatabase;
+  readonly source: PlainDatabase;
+  readonly target: PlainDatabase;
+  /** SQL that the target commits just before the next merge gets the writer lock. */
+  racingSql: string | null = null;
+
+  private constructor(base: PlainDatabase, source: PlainDatabase, target: PlainDatabase) {
+    this.base = base;
+    this.source = source;
+    this.target = target;
+  }
+
+  static async of(sql: { base: string; source: string; target?: string }): Promise<Branches> {
+    const base = await databaseFrom(null, sql.base);
+    return new Branches(
+      base,
+      await databaseFrom(base.bytes(), sql.source),
+      await databaseFrom(base.bytes(), sql.target ?? ''),
+    );
+  }
+
+  async merge(policy: ConflictPolicy = 'abort', dryRun = false): Promise<MergeOutcome> {
+    const snapshots = {
+      base: await this.base.snapshot(),
+      source: await this.source.snapshot(),
+      target: await this.target.snapshot(),
+    };
+    const { target } = this;
+    const writer = {
+      ...connectionTo(() => target),
+      runScript: async (sql: string) => {
+        if (sql === 'BEGIN IMMEDIATE' && this.racingSql !== null) {
+          target.run(this.racingSql);
+          this.racingSql = null;
+          snapshots.target.database.close();
+          snapshots.target = await target.snapshot();
+        }
+        failingAsEngine(target, () => target.run(sql));
+        return { lsn: 1 };
+      },
+      applyChangeset: async (changeset: Uint8Array, conflictPolicy: ConflictPolicy) => {
+        const applied = applier.apply(target.db, changeset, conflictPolicy);
+        if (applied.code !== 0) throw new Error(`the changeset failed with code ${applied.code}`);
+        return applied;
+      },
+    };
+    const engine = {
+      connect: async () => connectionTo(() => snapshots.target.database),
+      connectToMerge: async () => writer,
+    };
+    const differences = {
+      context: { volumes: { get: async () => ({ engine }) } },
+      resolve: async (name: keyof typeof snapshots) => ({
+        name,
+        point: { lsn: 0 },
+        snapshot: snapshots[name],
+      }),
+      openSide: async ({ snapshot }: Point) => ({ side: snapshot, close: async () => {} }),
+      comparePoints: (
+        _: unknown,
+        { snapshot: a }: Point,
+        { snapshot: b }: Point,
+        table: string | null,
+        projections: Projections = new Map(),
+      ) => diff({ sides: [a, b], changedPages: differingPages(a.bytes, b.bytes), table, projections }),
+    } as unknown as Comparer;
+    try {
+      return await merge(differences, { from: 'source', into: 'target', base: 'base', policy, dryRun });
+    } finally {
+      target.run('PRAGMA foreign_keys = OFF');
+      for (const { database } of Object.values(snapshots)) database.close();
+    }
+  }
+
+  close(): void {
+    for (const database of [this.base, this.source, this.target]) database.close();
+  }
+}
+
+/** Returns a database's schema and rows, in an order that does not depend on its history. */
+export function contentsOf(database: PlainDatabase): Record<string, unknown> {
+  const objects = database.rows("SELECT type, name, sql FROM sqlite_schema WHERE name NOT LIKE 'sqlite_%'");
+  const rowsOf = (table: string): Row[] => {
+    const columns = database.rows('SELECT cid + 1 FROM pragma_table_xinfo(?1)', [table]).join(', ');
+    return database.rows(`SELECT * FROM "${table}" ORDER BY ${columns}`);
+  };
+  return Object.fromEntries(
+    objects.map(([type, name, sql]) => [name, type === 'table' ? { sql, rows: rowsOf(String(name)) } : sql]),
+  );
+}
+
+function connectionTo(database: () => PlainDatabase) {
+  return {
+    run: async (steps: readonly Step[], { onEvent }: RunOptions) => {
+      for (const [step, { statement }] of steps.entries()) {
+        const { sql, args } = statement as Step['statement'] & { sql: string };
+        onEvent({ kind: 'step-begin', step } as never);
+        onEvent({
+          kind: 'rows',
+          rows: failingAsEngine(database(), () => database().rows(sql, args)),
+        } as never);
+      }
+    },
+    close: async () => {},
+  };
+}
+
+function failingAsEngine<T>({ db }: PlainDatabase, work: () => T): T {
+  try {
+    return work();
+  } catch {
+    const code = lib.sqlite3.capi.sqlite3_errcode(db) & 0xff;
+    const message = lib.string(lib.c.sqlite3_errmsg(db)) ?? '';
+    throw new SqlFailure({
+      code: CODES[code] ?? `SQLITE_${code}`,
+      extendedCode: null,
+      message,
+      offset: null,
+    });
+  }
+}

@@ -1,0 +1,377 @@
+/** Merges that carry migrations, case by case. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { Branches, contentsOf } from '../../../support/plain-merge.ts';
+
+const COLUMNS = 'id INTEGER PRIMARY KEY, name TEXT, email TEXT';
+const ROWS = "INSERT INTO t VALUES (1, 'Ana', 'A@x'), (2, 'Bo', 'B@x'), (4, 'Cy', 'C@x')";
+const BASE = `CREATE TABLE t (${COLUMNS}); ${ROWS}`;
+const WRITES =
+  "INSERT INTO t VALUES (9, 'Di', 'D@x'); UPDATE t SET email = 'new' WHERE id = 2; DELETE FROM t WHERE id = 4";
+
+const rebuild = (definition: string, select = '*', options = ''): string =>
+  `CREATE TABLE n (${definition}) ${options}; INSERT INTO n SELECT ${select} FROM t; DROP TABLE t;
+   PRAGMA legacy_alter_table = ON; ALTER TABLE n RENAME TO t; PRAGMA legacy_alter_table = OFF`;
+
+async function branch(source: string, target = '', base = BASE): Promise<Branches> {
+  const branches = await Branches.of({ base, source, target });
+  onTestFinished(() => branches.close());
+  return branches;
+}
+
+const lines = ({ target }: Branches, sql = 'SELECT * FROM t ORDER BY 1'): string[] =>
+  target.rows(sql).map((row) => row.join('|'));
+
+/** Expects the merge to be rejected with the message, and to leave the target as it was. */
+async function expectRejected(branches: Branches, message: RegExp): Promise<void> {
+  const before = contentsOf(branches.target);
+  await expect(branches.merge('theirs')).rejects.toMatchObject({
+    code: 'MERGE_CONFLICT',
+    message: expect.stringMatching(message),
+  });
+  expect(contentsOf(branches.target)).toEqual(before);
+}
+
+describe.each([
+  [
+    'an added column',
+    "ALTER TABLE t ADD tier TEXT NOT NULL DEFAULT 'free'",
+    ['1|Ana|A@x|free', '2|Bo|new|free', '9|Di|D@x|free'],
+  ],
+  [
+    'a backfill',
+    'ALTER TABLE t ADD login; UPDATE t SET login = lower(name)',
+    ['1|Ana|A@x|ana', '2|Bo|new|bo', '9|Di|D@x|'],
+  ],
+  ['a renamed last column', 'ALTER TABLE t RENAME email TO "e mail"', ['1|Ana|A@x', '2|Bo|new', '9|Di|D@x']],
+  ['a renamed key', 'ALTER TABLE t RENAME id TO ID2', ['1|Ana|A@x', '2|Bo|new', '9|Di|D@x']],
+  [
+    'a name that moves to a new column',
+    'ALTER TABLE t RENAME email TO old; ALTER TABLE t ADD email',
+    ['1|Ana|A@x|', '2|Bo|new|', '9|Di|D@x|'],
+  ],
+  [
+    'exchanged names',
+    'ALTER TABLE t RENAME email TO x; ALTER TABLE t RENAME name TO email; ALTER TABLE t RENAME x TO name',
+    ['1|Ana|A@x', '2|Bo|new', '9|Di|D@x'],
+  ],
+  [
+    'a rebuild that reorders and renames',
+    rebuild('id INTEGER PRIMARY KEY, mail TEXT NOT NULL UNIQUE, name', 'id, email, name'),
+    ['1|A@x|Ana', '2|new|Bo', '9|D@x|Di'],
+  ],
+  [
+    'a rebuild as WITHOUT ROWID',
+    rebuild('id TEXT PRIMARY KEY, name TEXT, email TEXT', '*', 'WITHOUT ROWID, STRICT'),
+    ['1|Ana|A@x', '2|Bo|new', '9|Di|D@x'],
+  ],
+  [
+    'a new primary key',
+    rebuild('id INT, name TEXT PRIMARY KEY, email TEXT'),
+    ['1|Ana|A@x', '2|Bo|new', '9|Di|D@x'],
+  ],
+  [
+    'a new surrogate key',
+    rebuild('k INTEGER PRIMARY KEY, id INT UNIQUE, name TEXT, email TEXT', 'id * 10, *'),
+    ['10|1|Ana|A@x', '20|2|Bo|new', '21|9|Di|D@x'],
+  ],
+  [
+    'a generated column',
+    'ALTER TABLE t ADD size AS (length(email))',
+    ['1|Ana|A@x|3', '2|Bo|new|3', '9|Di|D@x|3'],
+  ],
+])('%s', (_, migration, expected) => {
+  it('reaches an unchanged target exactly', async () => {
+    const branches = await branch(migration);
+    expect(await branches.merge()).toMatchObject({ applied: true, schema: [{ kind: 'altered', name: 't' }] });
+    expect(contentsOf(branches.target)).toEqual(contentsOf(branches.source));
+  });
+
+  it.each(['source', 'target'])(
+    'in the %s keeps the other side’s writes, also when merged twice',
+    async (side) => {
+      const branches = await (side === 'source' ? branch(migration, WRITES) : branch(WRITES, migration));
+      for (const _round of [1, 2]) {
+        expect(await branches.merge()).toMatchObject({ applied: true, conflicts: [] });
+        expect(lines(branches)).toEqual(expected);
+      }
+    },
+  );
+
+  it('is no conflict if both sides made it', async () => {
+    const branches = await branch(`DELETE FROM t WHERE id = 4; ${migration}`, migration);
+    expect(await branches.merge()).toMatchObject({ applied: true, schema: [], conflicts: [] });
+    expect(contentsOf(branches.target)).toEqual(contentsOf(branches.source));
+  });
+});
+
+describe('a dropped column', () => {
+  const DROP = 'ALTER TABLE t DROP email';
+
+  it('merges if the other side wrote no value to it', async () => {
+    const branches = await branch(
+      DROP,
+      "INSERT INTO t (id, name) VALUES (9, 'Di'); UPDATE t SET name = 'Al' WHERE id = 1",
+    );
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches)).toEqual(['1|Al', '2|Bo', '4|Cy', '9|Di']);
+  });
+
+  it.each([
+    [DROP, WRITES, 'ours', 'theirs'],
+    [WRITES, DROP, 'theirs', 'ours'],
+  ] as const)(
+    'conflicts with writes to it, unless the policy is that of the side that dropped it',
+    async (source, target, writer, dropper) => {
+      const branches = await branch(source, target);
+      for (const policy of ['abort', writer] as const) {
+        const { applied, conflicts } = await branches.merge(policy);
+        expect(applied).toBe(false);
+        expect(
+          conflicts.map((conflict) => [conflict.droppedColumn, conflict.key, conflict[writer]]).sort(),
+        ).toEqual([
+          ['email', [2n], ['new']],
+          ['email', [9n], ['D@x']],
+        ]);
+      }
+      expect(await branches.merge(dropper)).toMatchObject({ applied: true, conflictCount: 2 });
+      expect(lines(branches)).toEqual(['1|Ana', '2|Bo', '9|Di']);
+    },
+  );
+
+  it('conflicts with a write that arrives just before the merge’s transaction', async () => {
+    const branches = await branch(DROP);
+    branches.racingSql = "UPDATE t SET email = 'late' WHERE id = 1";
+    expect(await branches.merge()).toMatchObject({ applied: false, conflicts: [{ ours: ['late'] }] });
+  });
+
+  it('is not mistaken for a rename when another takes its place', async () => {
+    const branches = await branch(`${DROP}; ALTER TABLE t ADD phone TEXT`, WRITES);
+    expect(await branches.merge()).toMatchObject({ applied: false, conflictCount: 2 });
+  });
+
+  it('is not mistaken for a rename when an unrelated flag takes its place', async () => {
+    const base =
+      'CREATE TABLE t (id INTEGER PRIMARY KEY, a); INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (4, 1)';
+    await expectRejected(
+      await branch(
+        'ALTER TABLE t DROP a; ALTER TABLE t ADD b; UPDATE t SET b = 0',
+        'UPDATE t SET a = 1',
+        base,
+      ),
+      /either dropped or renamed/,
+    );
+  });
+
+  it('is named as ambiguous if no value shows whether it was renamed', async () => {
+    const RENAME = 'ALTER TABLE t RENAME email TO mail';
+    const branches = await branch(RENAME, WRITES, `${BASE}; UPDATE t SET email = NULL`);
+    await expectRejected(branches, /'email' of table 't' was either dropped or renamed to 'mail'/);
+    branches.target.run(RENAME);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches)).toEqual(['1|Ana|', '2|Bo|new', '9|Di|D@x']);
+  });
+});
+
+describe('values in a new column', () => {
+  it('cause a warning if a backfill misses the other side’s rows', async () => {
+    const branches = await branch('ALTER TABLE t ADD login; UPDATE t SET login = name', WRITES);
+    expect((await branches.merge()).warnings).toEqual([
+      'The source backfilled t.login, but it is NULL in 1 row that the backfill did not see.',
+    ]);
+  });
+
+  it('conflict with a delete unless they are a backfill', async () => {
+    const NOTE = "ALTER TABLE t ADD note; UPDATE t SET note = 'keep' WHERE id = 4";
+    expect(await (await branch(NOTE, WRITES)).merge()).toMatchObject({
+      applied: false,
+      conflicts: [{ kind: 'gone', key: [4n] }],
+    });
+    expect(await (await branch(WRITES, NOTE)).merge()).toMatchObject({
+      applied: false,
+      conflicts: [{ kind: 'changed', key: [4n] }],
+    });
+  });
+
+  it('come from a volatile default row by row', async () => {
+    const migration = `${rebuild(`${COLUMNS}, token DEFAULT (hex(randomblob(8)))`, "*, 'old'")}`;
+    const writes = "INSERT INTO t VALUES (8, 'Di', ''), (9, 'Ed', '')";
+    for (const branches of [await branch(migration, writes), await branch(writes, migration)]) {
+      for (const _round of [1, 2]) expect(await branches.merge()).toMatchObject({ applied: true });
+      expect(
+        lines(branches, 'SELECT typeof(token), length(token), count(*) FROM t GROUP BY token ORDER BY 2'),
+      ).toEqual(['text|3|3', 'text|16|1', 'text|16|1']);
+    }
+  });
+});
+
+describe('a new constraint', () => {
+  it.each([
+    [rebuild(`${COLUMNS}, login NOT NULL`, '*, name'), 'NOT NULL constraint failed: t.login'],
+    [rebuild(`${COLUMNS} UNIQUE ON CONFLICT REPLACE`), 'UNIQUE constraint failed: t.email'],
+    [
+      `${rebuild(`${COLUMNS} NOT NULL`)}; CREATE UNIQUE INDEX i ON t (email)`,
+      'UNIQUE constraint failed: t.email',
+    ],
+    ['ALTER TABLE t ADD n CHECK (id < 9)', 'CHECK constraint failed: id < 9'],
+  ])('names the target’s rows that violate it, under every policy', async (migration, reason) => {
+    const branches = await branch(migration, "INSERT INTO t VALUES (9, 'Di', 'A@x')");
+    const before = contentsOf(branches.target);
+    for (const policy of ['abort', 'ours', 'theirs'] as const)
+      expect(await branches.merge(policy)).toMatchObject({
+        applied: false,
+        conflicts: [{ kind: 'constraint', key: [9n], reason }],
+      });
+    expect(contentsOf(branches.target)).toEqual(before);
+  });
+
+  it.each([rebuild(`${COLUMNS} UNIQUE`), 'CREATE UNIQUE INDEX i ON t (email)'])(
+    'applies after the source’s repairs',
+    async (migration) => {
+      const branches = await branch(
+        `DELETE FROM t WHERE id = 5; ${migration}`,
+        WRITES,
+        `${BASE}, (5, 'Copy', 'A@x')`,
+      );
+      expect(await branches.merge()).toMatchObject({ applied: true });
+      expect(lines(branches)).toEqual(['1|Ana|A@x', '2|Bo|new', '9|Di|D@x']);
+    },
+  );
+
+  it('rejects a value that a STRICT table cannot hold', async () => {
+    await expectRejected(
+      await branch(rebuild(COLUMNS, '*', 'STRICT'), "UPDATE t SET name = x'00'"),
+      /BLOB value in TEXT column t.name/,
+    );
+  });
+});
+
+describe('objects that depend on a migrated table', () => {
+  const OBJECTS = `CREATE INDEX i ON t (email); CREATE VIEW v AS SELECT email FROM t; CREATE TABLE log (what);
+    CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.email); END`;
+
+  it('follow a rename and survive a rebuild, and no trigger fires', async () => {
+    const branches = await branch(rebuild('id INTEGER PRIMARY KEY, name TEXT NOT NULL, mail TEXT'), OBJECTS);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    branches.target.run("INSERT INTO t VALUES (7, 'x', 'fired')");
+    expect(
+      lines(branches, "SELECT what FROM log, v, t INDEXED BY i WHERE v.mail = what AND t.mail = 'fired'"),
+    ).toEqual(['fired']);
+    expect(lines(branches, 'SELECT count(*) FROM log')).toEqual(['1']);
+  });
+
+  it('are dropped and replaced as in the source', async () => {
+    const source =
+      'DROP INDEX i; DROP TRIGGER g; DROP VIEW v; DROP TABLE log; ALTER TABLE t DROP email; CREATE VIEW v AS SELECT name FROM t';
+    const branches = await branch(source, '', `${BASE}; ${OBJECTS}`);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(contentsOf(branches.target)).toEqual(contentsOf(branches.source));
+  });
+
+  it.each([
+    'CREATE INDEX o ON t ("email")',
+    'CREATE VIEW o AS SELECT email FROM t',
+    'CREATE VIEW o AS SELECT "email" FROM t',
+    'CREATE TABLE u (a); CREATE TRIGGER o AFTER UPDATE ON u BEGIN DELETE FROM t WHERE email = new.a; END',
+    'CREATE TABLE o (a REFERENCES t (email))',
+  ])('conflict with a drop: %s', async (object) => {
+    for (const drop of ['ALTER TABLE t DROP email', 'DROP TABLE t']) {
+      await expectRejected(await branch(drop, object), /'o' does not fit/);
+      await expectRejected(await branch(object, drop), /'o' does not fit/);
+    }
+  });
+});
+
+describe('foreign keys', () => {
+  const FAMILY = `${BASE}; CREATE TABLE c (id PRIMARY KEY, t REFERENCES t ON DELETE CASCADE) WITHOUT ROWID; INSERT INTO c VALUES (1, 1), (2, 404)`;
+  const REBUILD = rebuild(`${COLUMNS} NOT NULL`);
+
+  it('do not cascade from a rebuild, and old violations stay', async () => {
+    const branches = await branch(REBUILD, 'INSERT INTO c VALUES (3, 2)', FAMILY);
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches, 'SELECT * FROM c')).toEqual(['1|1', '2|404', '3|2']);
+  });
+
+  it('are still checked', async () => {
+    const branches = await branch(
+      `${REBUILD}; DELETE FROM t WHERE id = 2`,
+      'INSERT INTO c VALUES (3, 2)',
+      FAMILY,
+    );
+    expect(await branches.merge('theirs')).toMatchObject({
+      applied: false,
+      conflicts: [{ table: 'c', parent: 't' }],
+    });
+  });
+
+  it.each([
+    [REBUILD, { applied: false, unsettled: 1 }],
+    ['ALTER TABLE t RENAME id TO k', { code: 'MERGE_CONFLICT' }],
+  ])('never attach a row to the other side’s parent', async (migration, expected) => {
+    const source = `INSERT INTO t VALUES (9, 'Ed', ''); INSERT INTO c VALUES (3, 9); ${migration}`;
+    const branches = await branch(source, `${WRITES}; INSERT INTO c VALUES (4, 9)`, FAMILY);
+    expect(await branches.merge('theirs').catch((error: unknown) => error)).toMatchObject(expected);
+  });
+});
+
+describe('keys', () => {
+  it('are not reused after a rebuild', async () => {
+    const columns = 'id INTEGER PRIMARY KEY AUTOINCREMENT, name, email';
+    const branches = await branch(
+      rebuild(`${columns} NOT NULL`),
+      'INSERT INTO t (id) VALUES (50); DELETE FROM t WHERE id = 50',
+      `CREATE TABLE t (${columns}); ${ROWS}`,
+    );
+    await branches.merge();
+    expect(lines(branches, "INSERT INTO t (email) VALUES ('') RETURNING id")).toEqual(['51']);
+  });
+
+  it.each([
+    ['CREATE TABLE t (id, name, email)', rebuild('id, name, email NOT NULL'), /renumbered/],
+    [
+      'CREATE TABLE t (id, name, email)',
+      rebuild('k INTEGER PRIMARY KEY, id, name, email', 'NULL, *'),
+      /new primary key/,
+    ],
+    [
+      `CREATE TABLE t (${COLUMNS})`,
+      rebuild('k INTEGER PRIMARY KEY, name TEXT, email TEXT', 'NULL, name, email'),
+      /renumbered|new primary key/,
+    ],
+  ])('that do not survive allow no row changes on the other side', async (table, migration, message) => {
+    const base = `${table}; ${ROWS}; DELETE FROM t WHERE id = 1`;
+    await expectRejected(await branch(migration, WRITES, base), message);
+    await expectRejected(await branch(WRITES, migration, base), message);
+    const branches = await branch(migration, '', base);
+    for (const _round of [1, 2]) expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(contentsOf(branches.target)).toEqual(contentsOf(branches.source));
+  });
+});
+
+describe('schema changes on both sides', () => {
+  it('conflict if they differ, even if the target’s arrives during the merge', async () => {
+    await expectRejected(
+      await branch('ALTER TABLE t ADD a', 'ALTER TABLE t ADD b'),
+      /table 't' was altered differently/,
+    );
+    await expectRejected(
+      await branch('ALTER TABLE t ADD a', 'DROP TABLE t'),
+      /altered in the source and dropped/,
+    );
+    await expectRejected(
+      await branch('DROP TABLE t', WRITES),
+      /dropped or renamed in the source, and its rows changed/,
+    );
+    const branches = await branch(rebuild(`${COLUMNS} NOT NULL`));
+    branches.racingSql = 'ALTER TABLE t ADD late';
+    await expect(branches.merge()).rejects.toThrow(/altered differently/);
+  });
+
+  it('merge if the source only continued after an earlier merge', async () => {
+    const branches = await branch("ALTER TABLE t ADD a; UPDATE t SET a = 'one' WHERE id = 1");
+    await branches.merge();
+    branches.target.run("UPDATE t SET a = 'two' WHERE id = 2");
+    branches.source.run('ALTER TABLE t ADD b; UPDATE t SET b = id');
+    expect(await branches.merge()).toMatchObject({ applied: true });
+    expect(lines(branches, 'SELECT a, b FROM t')).toEqual(['one|1', 'two|2', '|4']);
+  });
+});
