@@ -11,7 +11,7 @@ import {
 } from '../../compute-node/engine/api.ts';
 import { ChangesetApplier } from '../../compute-node/engine/worker/handle/apply-changeset.ts';
 import { SqliteLibrary } from '../../compute-node/engine/worker/sqlite/sqlite-library.ts';
-import { PlainDatabase, Snapshot, differingPages } from './diff-database.ts';
+import { PlainDatabase, type Snapshot, differingPages } from './diff-database.ts';
 
 const lib = await SqliteLibrary.load();
 const applier = new ChangesetApplier(lib);
@@ -21,8 +21,7 @@ const CODES: Readonly<Record<number, string>> = { 1: 'SQLITE_ERROR', 19: 'SQLITE
 /** Opens a copy of `bytes` with the engine's SQL dialect, and runs `sql` with foreign keys off. */
 export async function databaseFrom(bytes: Uint8Array | null, sql: string): Promise<PlainDatabase> {
   const database = await PlainDatabase.open(bytes, lib);
-  for (const option of DBCONFIG_DQS)
-    lib.sqlite3.capi.sqlite3_db_config(database.db, option as never, 1, 0);
+  for (const option of DBCONFIG_DQS) lib.sqlite3.capi.sqlite3_db_config(database.db, option as never, 1, 0);
   database.run(`PRAGMA foreign_keys = OFF; ${sql}`);
   return database;
 }

@@ -15,7 +15,14 @@ import { type DiffSide, type Row, queryOne } from '../side.ts';
 import { DroppedColumns, rowsText, unmatchedRows } from './lost-writes.ts';
 import { rowKeyOf } from './match-columns.ts';
 import type { MergeInputs, MigrationPlan } from './plan.ts';
-import { type ColumnPlan, type SideName, type TablePlan, expressionOf, isConverted, projectionOf } from './table-plan.ts';
+import {
+  type ColumnPlan,
+  type SideName,
+  type TablePlan,
+  expressionOf,
+  isConverted,
+  projectionOf,
+} from './table-plan.ts';
 
 /** A `skipped` change counts as one of the source's, but leaves nothing to apply. */
 export type ProjectedEvent =
@@ -188,10 +195,20 @@ export class Projector {
   }
 }
 
-async function hasValueInAllBaseRows(sides: MergeInputs, plan: TablePlan, column: ColumnPlan, side: SideName): Promise<boolean> {
+async function hasValueInAllBaseRows(
+  sides: MergeInputs,
+  plan: TablePlan,
+  column: ColumnPlan,
+  side: SideName,
+): Promise<boolean> {
   const table = quoted(plan.name);
   const [key, baseKey] = [keyOn(plan, side), keyOn(plan, 'base')];
-  if (key.length === 0 || baseKey.length === 0 || (await queryOne(sides.base, `SELECT 1 FROM ${table} LIMIT 1`)).length === 0) return false;
+  if (
+    key.length === 0 ||
+    baseKey.length === 0 ||
+    (await queryOne(sides.base, `SELECT 1 FROM ${table} LIMIT 1`)).length === 0
+  )
+    return false;
   const unfilled = await queryOne(
     sides[side],
     `SELECT ${key.join(', ')} FROM ${table} WHERE ${expressionOf(plan, column, side)} IS ?1 LIMIT ${MAX_NEWER_ROWS}`,
@@ -211,7 +228,9 @@ function keyOn(plan: TablePlan, side: SideName): readonly string[] {
   const columns = (plan.key ?? []).flatMap((key) => plan.columns.filter(({ name }) => name === key));
   // A lookup with a converted key could miss a row that exists.
   if (columns.some((column) => isConverted(plan, column, side))) return [];
-  return (columns.length === 0 ? rowKeyOf(plan.shapes[side]) : columns.map((column) => column[side]?.name ?? '')).map(quoted);
+  return (
+    columns.length === 0 ? rowKeyOf(plan.shapes[side]) : columns.map((column) => column[side]?.name ?? '')
+  ).map(quoted);
 }
 
 function changedColumns(

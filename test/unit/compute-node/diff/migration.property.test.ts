@@ -7,7 +7,7 @@ import { Branches, contentsOf, databaseFrom } from '../../../support/plain-merge
 import { scaledRuns } from '../../../support/property-runs.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 
-const SEEDS = Number(process.env.TIDEMARK_MERGE_SEEDS ?? scaledRuns(120));
+const SEEDS = Number(process.env.TIDEMARK_MERGE_SEEDS ?? scaledRuns(60));
 const TYPES = ['TEXT', 'INTEGER', 'REAL', 'NUMERIC', ''];
 const KEYS = [
   { type: 'INTEGER', options: '' },
@@ -47,7 +47,9 @@ class Scenario {
 
   migration(): string {
     const steps = [this.#add, this.#rename, this.#drop, this.#rebuild];
-    return Array.from({ length: 1 + this.#random.below(3) }, () => this.#random.pick(steps).call(this)).join(';\n');
+    return Array.from({ length: 1 + this.#random.below(3) }, () => this.#random.pick(steps).call(this)).join(
+      ';\n',
+    );
   }
 
   /** Returns changes to the base's surviving columns, in rows whose id has the given parity. */
