@@ -1,6 +1,6 @@
 /**
  * Compares points in time of the volumes that this compute node can reach. It is also the entry point for
- * merges (merge.ts) and row restores (restore-rows.ts).
+ * row restores (restore-rows.ts).
  */
 import { seenOnlyBy } from '../../src/timeline/ancestry.ts';
 import { splitPointInTime } from '../../src/timeline/point-in-time.ts';
@@ -12,7 +12,6 @@ import type { Comparer } from './comparer.ts';
 import { type DiffEvent, type Projections, diff } from './diff.ts';
 import { EngineSide } from './engine-side.ts';
 import { Lineage } from './lineage.ts';
-import { type MergeOutcome, type MergeRequest, merge } from './merge.ts';
 import { type RestoreOutcome, type RestoreRequest, restoreRows } from './restore-rows.ts';
 
 /** `from` and `to` are volume names, each with an optional point in time: `dev`, `main@-15m`. */
@@ -79,10 +78,6 @@ export class Differences implements Comparer {
       release();
       throw error;
     }
-  }
-
-  merge(request: MergeRequest): Promise<MergeOutcome> {
-    return this.context.volumes.keepOpen(request.into, () => merge(this, request));
   }
 
   async restoreRows(request: RestoreRequest): Promise<RestoreOutcome> {

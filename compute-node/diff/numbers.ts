@@ -49,3 +49,20 @@ export async function numberChanges(
     return [{ name: known.name, table: known.table, before: old?.value ?? null, after: now?.value ?? null }];
   });
 }
+
+/** Raises the AUTOINCREMENT counter, so that no key allocated on either side is reused. */
+export async function raiseCounter(
+  side: DiffSide,
+  table: string,
+  to: bigint,
+): Promise<readonly NumberChange[]> {
+  const [row] = await queryOne(side, 'SELECT seq FROM sqlite_sequence WHERE name = ?1', [table]);
+  const present = typeof row?.[0] === 'bigint' ? row[0] : null;
+  if (present !== null && present >= to) return [];
+  const sql =
+    row === undefined
+      ? 'INSERT INTO sqlite_sequence(name, seq) VALUES (?1, ?2)'
+      : 'UPDATE sqlite_sequence SET seq = ?2 WHERE name = ?1';
+  await side.query([{ sql, args: [table, to] }]);
+  return [{ name: 'autoincrement', table, before: present, after: to }];
+}

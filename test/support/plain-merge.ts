@@ -1,7 +1,8 @@
 /** Runs the real merge between plain in-memory databases that start from the same bytes, without threads. */
 import { diff, type Projections } from '../../compute-node/diff/diff.ts';
 import type { Comparer } from '../../compute-node/diff/comparer.ts';
-import { type MergeOutcome, merge } from '../../compute-node/diff/merge.ts';
+import { merge } from '../../compute-node/diff/merge/merge.ts';
+import type { MergeOutcome } from '../../compute-node/diff/merge/outcome.ts';
 import type { Row } from '../../compute-node/diff/side.ts';
 import {
   type ConflictPolicy,

@@ -2,7 +2,7 @@
 import type { ChangesetConflict, ConflictPolicy, MergeConnection } from '../../engine/api.ts';
 import { ChangesetWriter, changesetColumns } from '../changeset.ts';
 import { type MergeChanges, rowName } from './changes.ts';
-import type { Conflicts, MergeConflict } from './outcome.ts';
+import type { Conflicts, MergeConflict } from '../migration/conflicts.ts';
 
 export type AppliedRows = Omit<Conflicts, 'add'>;
 

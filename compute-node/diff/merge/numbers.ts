@@ -1,6 +1,6 @@
 /** Merges a database's metadata numbers (numbers.ts) in the open transaction. */
 import type { ConflictPolicy } from '../../engine/api.ts';
-import type { NumberChange } from '../numbers.ts';
+import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { Schema } from '../schema.ts';
 import { type DiffSide, queryOne } from '../side.ts';
 
@@ -35,21 +35,4 @@ export async function mergeNumbers(
     set.push({ ...change, before: present });
   }
   return { set, conflicts };
-}
-
-/** Raises the AUTOINCREMENT counter, so that no key allocated on either side is reused. */
-export async function raiseCounter(
-  side: DiffSide,
-  table: string,
-  to: bigint,
-): Promise<readonly NumberChange[]> {
-  const [row] = await queryOne(side, 'SELECT seq FROM sqlite_sequence WHERE name = ?1', [table]);
-  const present = typeof row?.[0] === 'bigint' ? row[0] : null;
-  if (present !== null && present >= to) return [];
-  const sql =
-    row === undefined
-      ? 'INSERT INTO sqlite_sequence(name, seq) VALUES (?1, ?2)'
-      : 'UPDATE sqlite_sequence SET seq = ?2 WHERE name = ?1';
-  await side.query([{ sql, args: [table, to] }]);
-  return [{ name: 'autoincrement', table, before: present, after: to }];
 }

@@ -1,6 +1,7 @@
-/** Defines the result of a merge and collects its conflicts. */
+/** Defines the result of a merge. */
 import type { Lsn } from '../../../src/log/lsn.ts';
-import type { ChangesetConflict, ConflictPolicy } from '../../engine/api.ts';
+import type { ConflictPolicy } from '../../engine/api.ts';
+import { type MergeConflict, NO_VALUES } from '../migration/conflicts.ts';
 import type { NumberChange } from '../numbers.ts';
 import type { DanglingRow } from './dangling-rows.ts';
 import type { ReassignedRow } from './reassigned-rows.ts';
@@ -10,20 +11,6 @@ export interface TableCounts {
   readonly inserts: number;
   readonly updates: number;
   readonly deletes: number;
-}
-
-export interface MergeConflict extends ChangesetConflict {
-  /** The column names for `key`; `columns` has those for `ours` and `theirs`. Empty if there is no row. */
-  readonly keyColumns: readonly string[];
-  readonly columns: readonly string[];
-  /** The referenced table, in a foreign key conflict. */
-  readonly parent?: string;
-  /** Set in a foreign key conflict if `parent` would have a row with that key, but the other side's row. */
-  readonly isReassigned?: true;
-  /** Set if one side wrote to a column that the other side dropped. */
-  readonly droppedColumn?: string;
-  /** SQLite's message, if the row violates a constraint of a rebuilt table. */
-  readonly reason?: string;
 }
 
 export interface MergeOutcome {
@@ -47,31 +34,6 @@ export interface MergeOutcome {
   /** The LSN of the merge's commit, or null if there is none. */
   readonly lsn: Lsn | null;
 }
-
-/** The maximum number of conflicts that one check lists. The rest are only counted. */
-export const MAX_LISTED = 1_000;
-
-/** The conflicts that one check found. */
-export class Conflicts {
-  readonly listed: MergeConflict[] = [];
-  count = 0;
-  unsettled = 0;
-
-  static of(conflicts: readonly MergeConflict[], isSettled: boolean): Conflicts {
-    const all = new Conflicts();
-    for (const conflict of conflicts) all.add(conflict, isSettled);
-    return all;
-  }
-
-  add(conflict: MergeConflict, isSettled: boolean): void {
-    if (this.listed.length < MAX_LISTED) this.listed.push(conflict);
-    this.count += 1;
-    if (!isSettled) this.unsettled += 1;
-  }
-}
-
-/** The fields of a conflict that names a row but shows none of its values. */
-export const NO_VALUES = { operation: null, columns: [], ours: null, theirs: null } as const;
 
 export function numberConflict({ name, before, after }: NumberChange): MergeConflict {
   return {

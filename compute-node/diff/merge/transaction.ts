@@ -3,11 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy, MergeConnection } from '../../engine/api.ts';
 import { sqlSide } from '../engine-side.ts';
+import { Conflicts, type MergeConflict } from '../migration/conflicts.ts';
 import { refuseBrokenDependents } from '../migration/dependents.ts';
 import { type TargetChanges, lostTargetWrites } from '../migration/lost-writes.ts';
 import type { MergeInputs, MigrationPlan } from '../migration/plan.ts';
 import type { Projector } from '../migration/projector.ts';
-import { SchemaEditor } from '../migration/schema-editor.ts';
+import { Migrator } from '../migration/migrator.ts';
 import { isSameValue } from '../rows.ts';
 import { type Schema, readSchema, schemaChanges } from '../schema.ts';
 import type { DiffSide, Row } from '../side.ts';
@@ -16,14 +17,7 @@ import type { MergeChanges } from './changes.ts';
 import { danglingRows, newDanglingRows, without } from './dangling-rows.ts';
 import { refuseMisfits } from './fit.ts';
 import { mergeNumbers } from './numbers.ts';
-import {
-  Conflicts,
-  type MergeConflict,
-  type MergeOutcome,
-  danglingConflict,
-  numberConflict,
-  reassignedConflict,
-} from './outcome.ts';
+import { type MergeOutcome, danglingConflict, numberConflict, reassignedConflict } from './outcome.ts';
 import { type ContestedReference, contestedReferences, reassignedRows } from './reassigned-rows.ts';
 
 export interface PreparedMerge {
@@ -59,21 +53,21 @@ export async function mergeInTransaction(
       return lostTargetWrites(merge, projector.rewrittenColumns);
     });
 
-    const editor = new SchemaEditor(side, plan);
+    const migrator = new Migrator(side, plan);
     const changedTables = [...changes.tables.keys()].map(({ name }) => name);
-    await editor.beforeRows(changedTables);
+    await migrator.beforeRows(changedTables);
     const loose =
       plan.changes.length === 0 && !plan.altersTables ? plan.schemas.target : await readSchema(side);
-    refuseMisfits(changes.tables.keys(), loose.tables, editor.created, plan.into);
+    refuseMisfits(changes.tables.keys(), loose.tables, migrator.created, plan.into);
     const rows = await applyChanges(connection, changes, policy);
-    const violations = await editor.afterRows(changes.numbers);
+    const violations = await migrator.afterRows(changes.numbers);
     const schema = loose === plan.schemas.target ? loose : await readSchema(side);
     await refuseBrokenDependents(side, plan);
     const numbers = await mergeNumbers(side, schema, changes.numbers, policy);
 
     const isChecked = plan.altersTables && violations.count === 0;
     const orphans = isChecked
-      ? await newDanglingRows(side, sides.target, [...editor.changed, ...changedTables])
+      ? await newDanglingRows(side, sides.target, [...migrator.changed, ...changedTables])
       : [];
     const others = [
       projector.conflicts,

@@ -3,7 +3,7 @@ import { TidemarkError } from '../../../src/base/errors.ts';
 import type { ConflictPolicy, SqlValue } from '../../engine/api.ts';
 import { defaultOf, hasVolatileDefault } from '../defaults.ts';
 import type { DiffEvent } from '../diff.ts';
-import { Conflicts, type MergeConflict } from '../merge/outcome.ts';
+import { Conflicts, type MergeConflict } from './conflicts.ts';
 import { type RowChange, isSameValue } from '../rows.ts';
 import type { DiffSide } from '../side.ts';
 import { type MergeInputs, type MigrationPlan, droppedTables } from './plan.ts';

@@ -2,7 +2,7 @@
  * Plans the schema changes of a merge by comparing the schemas of the base, the source and the target.
  *
  * A table that one side migrated gets that side's definition. The merge gives the target's rows that shape
- * (schema-editor.ts), reads the base and the source in that shape (projector.ts), and then applies the
+ * (migrator.ts), reads the base and the source in that shape (projector.ts), and then applies the
  * differences between those two as it does for any table. A backfill is thus an ordinary update.
  */
 import { TidemarkError } from '../../../src/base/errors.ts';
@@ -10,7 +10,6 @@ import { hasEscapedBytes } from '../../engine/exact-text.ts';
 import { type Schema, type SchemaChange, type SchemaObject, readSchema, schemaChanges } from '../schema.ts';
 import type { DiffSide } from '../side.ts';
 import { isSameName, isSameSql } from './definitions.ts';
-import { refuseOrphanedDependents } from './dependents.ts';
 import { type BySide, type TablePlan, planTable } from './table-plan.ts';
 
 export type MergeInputs = BySide<DiffSide>;
@@ -52,9 +51,7 @@ export async function planMigration(sides: MergeInputs, into: string): Promise<M
     changes.some(
       ({ kind, object: { type } }) => kind !== 'created' && (type === 'table' || type === 'index'),
     );
-  const plan = { into, schemas: { base, source, target }, changes, tables, altersTables };
-  refuseOrphanedDependents(plan);
-  return plan;
+  return { into, schemas: { base, source, target }, changes, tables, altersTables };
 }
 
 /** Rows are compared by the exact name of their table, so a change of its case drops and creates the table. */

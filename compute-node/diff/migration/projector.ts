@@ -9,7 +9,7 @@ import type { ConflictPolicy } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
 import { defaultOf } from '../defaults.ts';
 import type { DiffEvent, Projections } from '../diff.ts';
-import { Conflicts } from '../merge/outcome.ts';
+import { Conflicts } from './conflicts.ts';
 import { type ComparedTable, type RowChange, isSameValue, sizeOfRow } from '../rows.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
 import { DroppedColumns, rowsText, unmatchedRows } from './lost-writes.ts';

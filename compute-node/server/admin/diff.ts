@@ -10,7 +10,8 @@ import { mayRead } from '../access/require.ts';
 import { ChangesetWriter } from '../../diff/changeset.ts';
 import type { DiffOptions } from '../../diff/differences.ts';
 import { firstRows, type RestOfTable } from '../../diff/first-rows.ts';
-import type { MergeOutcome } from '../../diff/merge.ts';
+import { merge } from '../../diff/merge/merge.ts';
+import type { MergeOutcome } from '../../diff/merge/outcome.ts';
 import type { RestoreOutcome } from '../../diff/restore-rows.ts';
 import {
   type DiffEventJson,
@@ -55,8 +56,10 @@ export const DIFF_ROUTES = {
       dryRun: offByDefault,
     }),
     forward: 'primary',
-    handle: async ({ node, body, client }) =>
-      mergeResponse(await node.differences.merge({ ...body, base: body.base ?? null }), client),
+    handle: async ({ node: { differences }, body, client }) => {
+      const run = (): Promise<MergeOutcome> => merge(differences, { ...body, base: body.base ?? null });
+      return mergeResponse(await differences.context.volumes.keepOpen(body.into, run), client);
+    },
   }),
   'POST /-/restore-rows': route({
     what: 'restores rows from a point in time',

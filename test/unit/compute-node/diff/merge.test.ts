@@ -6,7 +6,8 @@ import { decodeExactText, encodeExactText } from '../../../../compute-node/engin
 import { type DiffEvent, type Projections, diff } from '../../../../compute-node/diff/diff.ts';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
 import { EngineSide, runQueries } from '../../../../compute-node/diff/engine-side.ts';
-import { type MergeOutcome, merge } from '../../../../compute-node/diff/merge.ts';
+import { merge } from '../../../../compute-node/diff/merge/merge.ts';
+import type { MergeOutcome } from '../../../../compute-node/diff/merge/outcome.ts';
 import { restoreRows } from '../../../../compute-node/diff/restore-rows.ts';
 import type { Row } from '../../../../compute-node/diff/side.ts';
 import { diffEventToJson } from '../../../../compute-node/diff/json.ts';

@@ -6,26 +6,25 @@
  *
  * Invariants
  * 1. A merge is atomic. If it is not applied, its transaction is rolled back.
- * 2. Nothing is applied that does not match the target's schema (merge/fit.ts), or to a virtual table's
+ * 2. Nothing is applied that does not match the target's schema (fit.ts), or to a virtual table's
  *    shadow table that both sides changed.
- * 3. No policy attaches a row to a parent other than the one that it referred to (merge/reassigned-rows.ts).
+ * 3. No policy attaches a row to a parent other than the one that it referred to (reassigned-rows.ts).
  * 4. A value that one side wrote is never dropped by the other side's migration without a conflict
  *    (migration/lost-writes.ts).
  */
-import { TidemarkError } from '../../src/base/errors.ts';
-import { commonPoint } from '../../src/timeline/ancestry.ts';
-import { type ConflictPolicy, SqlFailure } from '../engine/api.ts';
-import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
-import type { Comparer } from './comparer.ts';
-import { sqlSide } from './engine-side.ts';
-import { Lineage } from './lineage.ts';
-import { collectChanges } from './merge/changes.ts';
-import type { MergeOutcome } from './merge/outcome.ts';
-import { mergeInTransaction } from './merge/transaction.ts';
-import { planMigration } from './migration/plan.ts';
-import { Projector } from './migration/projector.ts';
-
-export type { MergeOutcome };
+import { TidemarkError } from '../../../src/base/errors.ts';
+import { commonPoint } from '../../../src/timeline/ancestry.ts';
+import { type ConflictPolicy, SqlFailure } from '../../engine/api.ts';
+import type { ResolvedPoint } from '../../volumes/timelines/point-in-time-resolver.ts';
+import type { Comparer } from '../comparer.ts';
+import { sqlSide } from '../engine-side.ts';
+import { Lineage } from '../lineage.ts';
+import { collectChanges } from './changes.ts';
+import type { MergeOutcome } from './outcome.ts';
+import { mergeInTransaction } from './transaction.ts';
+import { refuseOrphanedDependents } from '../migration/dependents.ts';
+import { planMigration } from '../migration/plan.ts';
+import { Projector } from '../migration/projector.ts';
 
 export interface MergeRequest {
   /** The source, as NAME or NAME@WHEN. Its changes since it diverged from `into` are merged. */
@@ -75,6 +74,7 @@ export async function merge(differences: Comparer, request: MergeRequest): Promi
     const connection = kept(await engine.connectToMerge());
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
       const plan = await planMigration(sides, into);
+      refuseOrphanedDependents(plan);
       const projector = new Projector(plan, sides, policy);
       const events = differences.comparePoints(lineage, base, theirs, null, projector.projections);
       const changes = await collectChanges(events, projector, policy);

@@ -5,9 +5,8 @@
 import { TidemarkError } from '../../../src/base/errors.ts';
 import { SqlFailure } from '../../engine/api.ts';
 import { quoted } from '../../engine/sql/names.ts';
-import { raiseCounter } from '../merge/numbers.ts';
-import { Conflicts } from '../merge/outcome.ts';
-import type { NumberChange } from '../numbers.ts';
+import { Conflicts } from './conflicts.ts';
+import { type NumberChange, raiseCounter } from '../numbers.ts';
 import type { SchemaObject } from '../schema.ts';
 import { type DiffSide, type Row, queryOne } from '../side.ts';
 import { definitionOf, isSameName, isSameSql } from './definitions.ts';
@@ -15,7 +14,7 @@ import { type MigrationPlan, droppedTables, findObject, isReplaced } from './pla
 import { isConstraintFailure, loosen, tighten } from './rebuild.ts';
 import type { TablePlan } from './table-plan.ts';
 
-export class SchemaEditor {
+export class Migrator {
   /** The tables that the merge created, which have none of the target's rows. */
   readonly created = new Set<string>();
   /** The tables whose new definition may have broken a foreign key. */
