@@ -28,6 +28,7 @@ const COMMANDS: readonly CommandModule[] = [
   { names: ['kill'], load: async () => (await import('./commands/kill.ts')).addKillCommand },
   { names: ['volumes'], load: async () => (await import('./commands/volumes.ts')).addVolumesCommand },
   { names: ['diff'], load: async () => (await import('./commands/diff.ts')).addDiffCommand },
+  { names: ['changes'], load: async () => (await import('./commands/changes.ts')).addChangesCommand },
   { names: ['merge'], load: async () => (await import('./commands/merge.ts')).addMergeCommand },
   {
     names: ['restore-rows'],

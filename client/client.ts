@@ -2,6 +2,9 @@
  * The in-process client, which calls a volume's sessions directly without a wire protocol. Errors, rows and
  * transactions behave as in `@libsql/client`. in-process.ts starts the compute node that it uses.
  */
+import { setMaxListeners } from 'node:events';
+import type { ChangeStreams } from '../compute-node/changes/change-streams.ts';
+import type { ChangeEvent } from '../compute-node/changes/format/events.ts';
 import type { Statement } from '../compute-node/engine/api.ts';
 import { type Consistency, STRONG } from '../compute-node/session/consistency.ts';
 import type { Sessions } from '../compute-node/session/sessions.ts';
@@ -10,11 +13,13 @@ import { assert } from '../src/base/assert.ts';
 import { type Lsn, NO_LSN } from '../src/log/lsn.ts';
 import { toStatement, wellFormed } from './arguments.ts';
 import { beginStep, plainStep, requireStep, resultsOf, transactionSteps } from './batch.ts';
+import { changeEvents } from './changes.ts';
 import { libsqlError, toClientError } from './convert-errors.ts';
 import { resultSetOf, runBatch } from './run-batch.ts';
 import { clientClosed, leavesNothing, Streams } from './streams.ts';
 import { StreamTransaction } from './transaction.ts';
 import type {
+  ChangesOptions,
   Client,
   InArgs,
   InStatement,
@@ -30,6 +35,7 @@ import type {
 export interface ClientNode {
   readonly sessions: Sessions;
   readonly resolveVolume: ResolveVolume;
+  readonly changes: Pick<ChangeStreams, 'open'>;
   createVolume(name: string, options: NewVolumeOptions): Promise<void>;
   /** Closes the node and releases its volumes. */
   close(): Promise<void>;
@@ -62,6 +68,8 @@ export class InProcessClient implements Client {
   #ready: Streams | null = null;
   #isClosed = false;
   #closing: Promise<void> | null = null;
+  /** Ends the change streams when the client is closed. */
+  #closeSignal = new AbortController();
   /** The highest LSN that any result has depended on. `session` reads must include it. */
   #seenLsn: Lsn = NO_LSN;
 
@@ -172,6 +180,7 @@ export class InProcessClient implements Client {
   close(): Promise<void> {
     this.#isClosed = true;
     this.#ready = null;
+    this.#closeSignal.abort();
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -182,6 +191,7 @@ export class InProcessClient implements Client {
     this.#node = reopen === null ? this.#node : before.catch(() => undefined).then(reopen);
     this.#streams = this.#openStreams();
     this.#closing = null;
+    this.#closeSignal = new AbortController();
     this.#isClosed = false;
   }
 
@@ -201,6 +211,27 @@ export class InProcessClient implements Client {
     } catch (error) {
       throw toClientError(error);
     }
+  }
+
+  changes({
+    from,
+    snapshot,
+    table = [],
+    net,
+    signal,
+  }: ChangesOptions = {}): AsyncIterableIterator<ChangeEvent> {
+    const open = async () => {
+      if (this.#isClosed) throw clientClosed();
+      return (await this.#node).changes.open(this.#settings.volume, {
+        from,
+        snapshot,
+        tables: [table].flat(),
+        net,
+      });
+    };
+    // Each stream adds a listener, and a compute node allows more streams than Node.js expects listeners.
+    setMaxListeners(0, this.#closeSignal.signal);
+    return changeEvents(open, [this.#closeSignal.signal, ...(signal === undefined ? [] : [signal])]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

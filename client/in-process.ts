@@ -159,6 +159,7 @@ async function joinCluster(
   return {
     sessions,
     resolveVolume: (name) => sessionsOf(node, name),
+    changes: node.changes,
     createVolume: async (name, options) => void (await node.createVolume(name, options)),
     close: async () => {
       await sessions.closeAll();

@@ -10,6 +10,15 @@ import type { Client } from './types.ts';
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
 export type { OpenBackup, OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
 export type {
+  ChangeEvent,
+  ChangeRow,
+  ChangeValue,
+  CommitEvent,
+  RowEvent,
+  SchemaEvent,
+} from '../compute-node/changes/format/events.ts';
+export type {
+  ChangesOptions,
   Client,
   InArgs,
   InStatement,

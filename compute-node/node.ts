@@ -16,6 +16,7 @@ import type { StorageNodeClient } from '../src/messages/transport.ts';
 import type { ClusterNode } from '../src/register/values.ts';
 import type { Backups } from './backup/backups.ts';
 import type { BackupDestination } from './backup/destination.ts';
+import { ChangeStreams } from './changes/change-streams.ts';
 import { newIncarnation } from './cluster/incarnation.ts';
 import { callComputeNode, type Credentials, type NodeRequest } from './cluster/io/compute-node-request.ts';
 import type { ClusterLevel } from './cluster/io/cluster-level.ts';
@@ -96,6 +97,7 @@ export class ComputeNode {
   readonly bulkLoader: NodeBulkLoader;
   /** Runs diffs and merges, and restores rows. */
   readonly differences: Differences;
+  readonly changes: ChangeStreams;
   /** The backup state, or null if backups are disabled. */
   readonly backup: { readonly destination: BackupDestination; readonly volumes: Backups } | null;
 
@@ -274,6 +276,13 @@ export class ComputeNode {
       giveUp: (named) => this.timelines.giveUp(named),
     });
     this.differences = new Differences(context, this.timelines);
+    this.changes = new ChangeStreams({
+      ...context,
+      timelines: this.timelines,
+      locator: this.#locator,
+      peers: this.#peers,
+      workerUrl: options.workerUrl,
+    });
   }
 
   /** Gives access to the volume's membership at its primary. Opens the volume here if it has no primary. */
@@ -437,6 +446,7 @@ export class ComputeNode {
 
   /** Moves the open volumes to other compute nodes, if there are any. Call it before `close`. */
   async leave(): Promise<void> {
+    await this.changes.close();
     await this.backup?.volumes.stop(0);
     await this.#failovers.leave();
   }
@@ -470,6 +480,7 @@ export class ComputeNode {
   /** Waits a bounded time for submitted commits to become durable, releases the leases, and disconnects. */
   async close(): Promise<void> {
     this.#eraser.stop();
+    await this.changes.close();
     await this.bulkLoader.close();
     await Promise.all([this.timelines.close(), this.#computeNodes.leave()]);
     await this.backup?.volumes.stop(LAST_UPLOADS_MS);

@@ -63,6 +63,15 @@ export class AdminClient {
     yield* this.#messagesOf(await this.#request(route, request, null)) as AsyncGenerator<LineOf<R>>;
   }
 
+  /** Calls a route and returns its response unread. */
+  open<R extends AdminRoute>(
+    route: R,
+    request: AdminRequest<R>,
+    timeoutMs: number,
+  ): Promise<IncomingMessage> {
+    return this.#request(route, request, timeoutMs);
+  }
+
   /** Calls a route and returns its binary response with the headers. */
   async bytes<R extends AdminRoute>(
     route: R,

@@ -72,8 +72,10 @@ export function printableFields<T>(value: T): T {
 
 /** Returns JSON that is safe to print. `JSON.stringify` alone leaves C1 controls and bidi overrides raw. */
 export function printableJson(value: unknown, indent?: number): string {
-  return JSON.stringify(value, null, indent).replace(
-    CONTROL,
-    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
+  return printableJsonText(JSON.stringify(value, null, indent));
+}
+
+/** Does the same for text that is already JSON. */
+export function printableJsonText(json: string): string {
+  return json.replace(CONTROL, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -84,7 +84,7 @@ export function parseTableLeaf(page: number, data: Uint8Array): readonly TableRo
     const size = varint(data, cell);
     const rowid = size === null ? null : varint(data, size.end);
     if (size === null || rowid === null) return null;
-    const payload = payloadAt(data, rowid.end, Number(size.value), MAX_TABLE_LOCAL);
+    const payload = payloadAt(data, rowid.end, Number(size.value), true);
     if (payload === null) return null;
     rows.push({ rowid: rowid.value, ...payload });
   }
@@ -115,7 +115,7 @@ export function parseIndexPage(page: number, data: Uint8Array): IndexPage | null
   for (const cell of cellOffsets(page, data, headerBytes) ?? [-1]) {
     const at = isInterior ? cell + 4 : cell;
     const size = cell < 0 ? null : varint(data, at);
-    const payload = size === null ? null : payloadAt(data, size.end, Number(size.value), MAX_INDEX_LOCAL);
+    const payload = size === null ? null : payloadAt(data, size.end, Number(size.value), false);
     if (payload === null) return null;
     if (isInterior) children.push(u32(data, cell));
     entries.push(payload);
@@ -180,15 +180,19 @@ function cellOffsets(page: number, data: Uint8Array, headerBytes: number): reado
   return offsets;
 }
 
-function payloadAt(data: Uint8Array, at: number, sizeBytes: number, maxLocal: number): Payload | null {
-  if (sizeBytes < 0) return null;
-  if (sizeBytes <= maxLocal) {
-    const end = at + sizeBytes;
-    if (end > PAGE_SIZE_BYTES) return null;
-    return { local: data.subarray(at, end), sizeBytes, overflowPage: 0 };
-  }
+/** Returns how many bytes of a payload its cell stores in its own page. */
+export function localBytes(sizeBytes: number, isOfTable: boolean): number {
+  const maxLocal = isOfTable ? MAX_TABLE_LOCAL : MAX_INDEX_LOCAL;
+  if (sizeBytes <= maxLocal) return sizeBytes;
   const surplus = MIN_LOCAL + ((sizeBytes - MIN_LOCAL) % OVERFLOW_CONTENT_BYTES);
-  const end = at + (surplus <= maxLocal ? surplus : MIN_LOCAL);
+  return surplus <= maxLocal ? surplus : MIN_LOCAL;
+}
+
+function payloadAt(data: Uint8Array, at: number, sizeBytes: number, isOfTable: boolean): Payload | null {
+  if (sizeBytes < 0) return null;
+  const end = at + localBytes(sizeBytes, isOfTable);
+  if (end - at === sizeBytes)
+    return end > PAGE_SIZE_BYTES ? null : { local: data.subarray(at, end), sizeBytes, overflowPage: 0 };
   if (end + 4 > PAGE_SIZE_BYTES) return null;
   const overflowPage = u32(data, end);
   return overflowPage < 2 ? null : { local: data.subarray(at, end), sizeBytes, overflowPage };

@@ -16,6 +16,8 @@ export const LEVELS = {
   zeroPages: 5,
   /** Schemas can use vector functions and indexes (compute-node/engine/worker/vectors). */
   vectors: 5,
+  /** Storage nodes return past records for change streams (storage-node/core/pages/history.ts). */
+  pullHistory: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

@@ -41,3 +41,24 @@ export interface ChangedPagesReply {
   readonly done: boolean;
   readonly refusal: Refusal | null;
 }
+
+/** Requests the PG's records on `run` with afterLsn < LSN ≤ throughLsn, which must all be durable. */
+export interface PullHistoryRequest {
+  readonly clusterId: string;
+  readonly volume: VolumeId;
+  readonly pg: PgIndex;
+  readonly run: RunId;
+  readonly afterLsn: Lsn;
+  readonly throughLsn: Lsn;
+  readonly requiredScl: Lsn;
+  /** If true, a segment without a change index scans all its pages. Otherwise it refuses with UNSUPPORTED. */
+  readonly mayScan: boolean;
+}
+
+export interface PullHistoryReply {
+  /** The records in LSN order (src/log/history-records.ts). */
+  readonly records: Uint8Array;
+  /** The reply has all of the PG's records up to this LSN, which may be below the requested one. */
+  readonly throughLsn: Lsn;
+  readonly refusal: Refusal | null;
+}

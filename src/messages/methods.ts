@@ -18,6 +18,8 @@ import type {
   ChangedPagesRequest,
   FindCommitReply,
   FindCommitRequest,
+  PullHistoryReply,
+  PullHistoryRequest,
 } from './history.ts';
 import type { AppendReply, AppendRequest, PullRecordsReply, PullRecordsRequest } from './log.ts';
 import type { ExchangeMemoryReply, ExchangeMemoryRequest } from './memory.ts';
@@ -70,6 +72,7 @@ export interface StorageNodeMethods {
   exchangeMemory: { request: ExchangeMemoryRequest; reply: ExchangeMemoryReply };
   findCommit: { request: FindCommitRequest; reply: FindCommitReply };
   changedPages: { request: ChangedPagesRequest; reply: ChangedPagesReply };
+  pullHistory: { request: PullHistoryRequest; reply: PullHistoryReply };
   pullPages: { request: PullPagesRequest; reply: PullPagesReply };
   digestPages: { request: DigestPagesRequest; reply: DigestPagesReply };
   beginFilling: { request: BeginFillingRequest; reply: BeginFillingReply };

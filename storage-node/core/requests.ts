@@ -10,6 +10,7 @@ import { onFence, onInstall, onInventory } from './writes/take-over.ts';
 import { onChangedPages } from './pages/change-index.ts';
 import { onFindCommit } from './pages/commit-index.ts';
 import { onDigestPages } from './pages/digests.ts';
+import { onPullHistory } from './pages/history.ts';
 import { onPullPages } from './pages/page-copies.ts';
 import { onReadPages } from './pages/read-requests.ts';
 import type { MemoryExchange } from './recovery/memory-exchange.ts';
@@ -82,6 +83,9 @@ export function serve(
       return;
     case 'changedPages':
       onChangedPages(ctx, { to, body: request.body });
+      return;
+    case 'pullHistory':
+      onPullHistory(ctx, { to, body: request.body });
       return;
     case 'pullRecords':
       onPullRecords(ctx, { to, body: request.body });

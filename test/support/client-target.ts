@@ -63,6 +63,7 @@ export function builtPackage(dist = DIST): Promise<typeof import('../../client/o
 export async function clientOverMemory(): Promise<Client> {
   const engines = new Map([['mine', new MemoryEngine()]]);
   const node = (): ClientNode => ({
+    changes: { open: () => Promise.reject(new Error('volumes in memory have no change stream')) },
     sessions: new Sessions(DEFAULT_SESSION_LIMITS, idleTimers),
     resolveVolume: async (name) => {
       const engine = engines.get(name);

@@ -26,8 +26,8 @@ export type LineOf<R extends AdminRoute> = Extract<ResultOf<R>, Streamed<unknown
 export interface AdminRequest<R extends AdminRoute> {
   /** The value of each NAME in the path. */
   readonly names?: readonly string[];
-  /** Undefined parameters are omitted. */
-  readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
+  /** Undefined parameters are omitted, and a list repeats its parameter. */
+  readonly query?: Readonly<Record<string, string | number | boolean | readonly string[] | undefined>>;
   readonly body?: BodyOf<R>;
 }
 
@@ -47,7 +47,8 @@ export function encodeRequest<R extends AdminRoute>(
   let next = 0;
   const path = pattern.replaceAll('NAME', () => encodeURIComponent(names[next++] ?? ''));
   const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) search.set(name, String(value));
+  for (const [name, value] of Object.entries(query))
+    for (const item of [value ?? []].flat()) search.append(name, String(item));
   return {
     method,
     path: String(search) === '' ? path : `${path}?${search}`,

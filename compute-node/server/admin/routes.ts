@@ -7,6 +7,7 @@
  */
 import { ACCESS_ROUTES } from './access.ts';
 import { BACKUP_ROUTES } from './backup.ts';
+import { CHANGE_ROUTES } from './changes.ts';
 import { DIFF_ROUTES } from './diff.ts';
 import { FILE_ROUTES } from './files.ts';
 import { HISTORY_ROUTES } from './history.ts';
@@ -26,6 +27,7 @@ export const ADMIN_ROUTES = {
   ...TIMELINE_ROUTES,
   ...HISTORY_ROUTES,
   ...DIFF_ROUTES,
+  ...CHANGE_ROUTES,
   ...STATUS_ROUTES,
   ...INSIGHT_ROUTES,
   ...STATEMENT_ROUTES,

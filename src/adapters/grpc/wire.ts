@@ -40,6 +40,7 @@ export const WIRE_METHODS: Readonly<
   exchangeMemory: { name: 'ExchangeMemory', isStream: false },
   findCommit: { name: 'FindCommit', isStream: false },
   changedPages: { name: 'ChangedPages', isStream: false },
+  pullHistory: { name: 'PullHistory', isStream: false },
   pullPages: { name: 'PullPages', isStream: false },
   digestPages: { name: 'DigestPages', isStream: false },
   beginFilling: { name: 'BeginFilling', isStream: false },

@@ -169,6 +169,8 @@ export function refuse(request: NodeRequest, because: Refusal, self: Refuser): N
       return { method, body: { lsn: NO_LSN, commitTimeMicros: 0, refusal: because } };
     case 'changedPages':
       return { method, body: { pages: [], done: false, refusal: because } };
+    case 'pullHistory':
+      return { method, body: { records: new Uint8Array(0), throughLsn: NO_LSN, refusal: because } };
     case 'digestPages':
       return { method, body: { digest: 0, refusal: because } };
     case 'beginFilling':

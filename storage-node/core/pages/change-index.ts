@@ -171,7 +171,8 @@ function* fromIndex(
   return pages;
 }
 
-function decodedRound(values: ValueCodec, { key, value }: Entries[number]): RoundChanges | null {
+/** Returns null for a damaged entry, which counts as a hole. */
+export function decodedRound(values: ValueCodec, { key, value }: Entries[number]): RoundChanges | null {
   try {
     return values.decodeChanges(key, value);
   } catch (error) {

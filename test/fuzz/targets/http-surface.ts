@@ -232,6 +232,8 @@ function exchange(
     socket.on('data', (chunk: Buffer) => {
       const isFirst = text === '';
       text += chunk.toString('latin1');
+      // A change stream never ends by itself.
+      if (text.includes('x-accel-buffering: no')) abort();
       const isUpgraded = text.startsWith('HTTP/1.1 101');
       if (isFirst && isUpgraded) socket.write(Buffer.concat(messages.map(textFrame)));
       // 0x88 begins a close frame.

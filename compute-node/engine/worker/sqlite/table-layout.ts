@@ -104,7 +104,7 @@ export function layoutOf(lib: SqliteLibrary, table: string, sql: string, index: 
  * Formats a DEFAULT for a declaration. SQLite reports it without parentheses, which a bare word must not have
  * and anything longer needs.
  */
-function asDefault(expression: string): string {
+export function asDefault(expression: string): string {
   return tokensOf(expression).length === 2 ? expression : `(${expression}\n)`;
 }
 

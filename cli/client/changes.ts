@@ -1,0 +1,104 @@
+/** Reads a change stream from a compute node, and reconnects where that cannot repeat a line. */
+import type { IncomingMessage } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isTidemarkError, TidemarkError } from '../../src/base/errors.ts';
+import { AdminClient } from './admin.ts';
+import { refusalFromHttp } from './hrana-socket.ts';
+import type { Target } from './target.ts';
+
+/** The compute node sends something at least every five seconds. */
+const SILENCE_TIMEOUT_MS = 30_000;
+/** How long a stream that has begun keeps trying to reconnect. */
+const RECONNECT_TIMEOUT_MS = 30_000;
+const RECONNECT_PAUSE_MS = 500;
+const CURSOR_LINE = /^\{"kind":"(?:commit|heartbeat)","cursor":"([^"]+)"/;
+const ERROR_LINE = '{"kind":"error","error":{';
+
+export interface ChangesQuery {
+  readonly from?: string | undefined;
+  readonly snapshot?: boolean | undefined;
+  readonly table?: readonly string[] | undefined;
+  readonly net?: boolean | undefined;
+  readonly format?: string | undefined;
+  readonly 'with-schema'?: boolean | undefined;
+  readonly keyed?: boolean | undefined;
+}
+
+export interface ReceivedLines {
+  /** Whole lines. */
+  readonly text: string;
+  /** The newest cursor among these and all earlier lines. */
+  readonly cursor: string | undefined;
+}
+
+/** Yields lines until an error ends the stream. `onReconnect` receives the error before a new connection. */
+export async function* followChanges(
+  target: Target,
+  volume: string,
+  query: ChangesQuery,
+  onReconnect: (error: TidemarkError) => void,
+): AsyncGenerator<ReceivedLines> {
+  const admin = new AdminClient(target);
+  // Debezium's format has no lines for cursors. They are requested nevertheless, and left out of the output.
+  const cursors = query.format === 'debezium' || undefined;
+  let cursor: string | undefined;
+  let isInCommit = false;
+  let lostAtMs: number | null = null;
+  for (;;) {
+    try {
+      const request = { names: [volume], query: { ...query, from: cursor ?? query.from, cursors } };
+      const response = await admin.open('GET /-/volumes/NAME/changes', request, SILENCE_TIMEOUT_MS);
+      for await (const lines of batchesOf(response)) {
+        lostAtMs = null;
+        const failure = lines.at(-1)?.startsWith(ERROR_LINE) ? lines.pop() : undefined;
+        let text = '';
+        for (const line of lines) {
+          const found = CURSOR_LINE.exec(line)?.[1];
+          cursor = found ?? cursor;
+          isInCommit = found === undefined;
+          if (found === undefined || cursors === undefined) text += `${line}\n`;
+        }
+        yield { text, cursor };
+        if (failure !== undefined)
+          throw refusalFromHttp(0, JSON.stringify(JSON.parse(failure).error), target.httpOrigin);
+      }
+      throw brokenStream('the compute node ended it');
+    } catch (error) {
+      const isTransient = isTidemarkError(error, 'UNAVAILABLE') || isTidemarkError(error, 'NO_QUORUM');
+      if (!isTransient || cursor === undefined || isInCommit) throw error;
+      if (lostAtMs === null) onReconnect(error);
+      lostAtMs ??= performance.now();
+      if (performance.now() - lostAtMs > RECONNECT_TIMEOUT_MS) throw error;
+      await sleep(RECONNECT_PAUSE_MS);
+    }
+  }
+}
+
+/** Yields the whole lines of each chunk. A line that the connection cuts short is dropped. */
+async function* batchesOf(response: IncomingMessage): AsyncGenerator<string[]> {
+  // Silence counts only while this function waits, because a slow reader of the output also stops the socket.
+  response.socket.setTimeout(0);
+  const watch = () =>
+    setTimeout(() => response.destroy(new Error('the compute node is silent')), SILENCE_TIMEOUT_MS);
+  let timer = watch();
+  let rest = '';
+  try {
+    for await (const chunk of response.setEncoding('utf8') as AsyncIterable<string>) {
+      clearTimeout(timer);
+      const end = chunk.lastIndexOf('\n');
+      if (end >= 0) yield (rest + chunk.slice(0, end)).split('\n').map((line) => line.trimStart());
+      rest = end >= 0 ? chunk.slice(end + 1) : rest + chunk;
+      timer = watch();
+    }
+  } catch (error) {
+    throw brokenStream(error instanceof Error ? error.message : String(error));
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function brokenStream(why: string): TidemarkError {
+  return new TidemarkError('UNAVAILABLE', `the change stream was interrupted: ${why}`, {
+    nextStep: 'Discard the lines after the last cursor, and resume from it with --from or --cursor-file.',
+  });
+}

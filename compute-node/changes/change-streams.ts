@@ -1,0 +1,202 @@
+/** Opens the change streams of a compute node (docs/internals/changes.md). */
+import { TidemarkError } from '../../src/base/errors.ts';
+import { LEVELS } from '../../src/level/levels.ts';
+import type { PointInTime } from '../../src/timeline/point-in-time.ts';
+import { CommitReader } from '../log/read/io/commit-reader.ts';
+import type { HistoryOptions } from '../log/read/io/pull-history.ts';
+import type { TimelineContext } from '../volumes/timelines/context.ts';
+import type { ResolvedPoint } from '../volumes/timelines/point-in-time-resolver.ts';
+import type { TimelinesOnNode } from '../volumes/timelines/timelines.ts';
+import { ChangeStream } from './change-stream.ts';
+import { DecoderThreads } from './decoder-threads.ts';
+import type { ChangeCursor } from './format/cursor.ts';
+import type { ChangeFormat } from './format/encoder.ts';
+import type { CommitSummary } from './format/events.ts';
+import { parseLines } from './format/parse-lines.ts';
+import { LiveEnd, type LiveEndContext } from './live-end.ts';
+import { checkCursor, cursorAt, endOf, parseStart } from './start-position.ts';
+import { StateReader } from './state-reader.ts';
+
+/** The limit on live streams, and separately on bounded ones. Each has a thread and a page cache. */
+export const MAX_CHANGE_STREAMS = 16;
+
+export interface ChangeStreamOptions {
+  /** A cursor or a point in time. Without it, the stream starts now. */
+  readonly from?: string | undefined;
+  /** Begins with all rows at the starting point. It is ignored if `from` is a cursor. */
+  readonly snapshot?: boolean | undefined;
+  /** The tables to stream. If absent or empty, all are streamed except shadow tables. */
+  readonly tables?: readonly string[] | undefined;
+  /** Merges the commits that are waiting for the consumer into one. */
+  readonly net?: boolean | undefined;
+  readonly format?: ChangeFormat | undefined;
+  /** Ends the stream at this point in time, or for null at the newest commit. If absent, the stream is live. */
+  readonly to?: PointInTime | null | undefined;
+}
+
+export interface CommitRange {
+  /** A cursor or a point in time. The range begins after it. */
+  readonly from: string;
+  /** The last point in time of the range, or null for now. */
+  readonly to: PointInTime | null;
+  readonly tables?: readonly string[] | undefined;
+}
+
+export interface ChangeStreamsContext extends Omit<LiveEndContext, 'volumes'>, TimelineContext {
+  readonly timelines: Pick<TimelinesOnNode, 'resolve'>;
+  /** The built SQL worker. The decoder's module is found relative to it. */
+  readonly workerUrl: URL;
+}
+
+export class ChangeStreams {
+  readonly #context: ChangeStreamsContext;
+  readonly #threads: DecoderThreads;
+  readonly #live = new Set<ChangeStream>();
+  readonly #bounded = new Set<ChangeStream>();
+  /** The followed volumes, by id. */
+  readonly #ends = new Map<string, LiveEnd>();
+  #isClosed = false;
+
+  constructor(context: ChangeStreamsContext) {
+    this.#context = context;
+    this.#threads = new DecoderThreads(
+      new URL('../../changes/decoder/worker.js', context.workerUrl),
+      context.timers,
+    );
+  }
+
+  /** The number of live streams. */
+  get count(): number {
+    return this.#live.size;
+  }
+
+  /**
+   * The caller must iterate over the stream or close it. Rejects as `Timelines.resolve` does, and with
+   * BAD_REQUEST, VOLUME_DROPPED, CUT, GONE, OVERLOADED or UNSUPPORTED.
+   */
+  async open(name: string, options: ChangeStreamOptions = {}): Promise<ChangeStream> {
+    const { timelines } = this.#context;
+    if (name.includes('@')) {
+      throw new TidemarkError('BAD_REQUEST', `'${name}' is a point in time, which never changes`, {
+        nextStep: 'Name the volume, and pass the point in time as `from`.',
+      });
+    }
+    const from = options.from === undefined ? null : parseStart(options.from);
+    this.#requireLevel();
+    const isSnapshot = options.snapshot === true;
+    const atPoint =
+      from !== null && 'kind' in from ? cursorAt(await timelines.resolve(name, from), isSnapshot) : null;
+    const now = await timelines.resolve(name, null);
+    const cursor = from === null ? cursorAt(now, isSnapshot) : (atPoint ?? (from as ChangeCursor));
+    if (from !== null) await checkCursor(this.#historyOptions(), now, cursor);
+    const last = options.to == null ? now : await timelines.resolve(name, options.to);
+    const stream = this.#create(last, cursor, options);
+    try {
+      await stream.begin();
+      return stream;
+    } catch (error) {
+      await stream.close();
+      throw error;
+    }
+  }
+
+  /** Yields what each commit and backtrack in the range did, oldest first. Rejects as `open` does. */
+  async *summaries(name: string, range: CommitRange): AsyncGenerator<CommitSummary> {
+    const stream = await this.open(name, { ...range, format: { kind: 'summary' } });
+    for await (const chunk of stream)
+      for (const line of parseLines<CommitSummary | { kind: 'heartbeat' }>(chunk))
+        if (line.kind === 'commit') yield line;
+  }
+
+  /** Ends all streams, and refuses new ones. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#live, ...this.#bounded].map((stream) => stream.close(stopping())));
+    await this.#threads.close();
+  }
+
+  #create(last: ResolvedPoint, cursor: ChangeCursor, options: ChangeStreamOptions): ChangeStream {
+    const { clock, timers } = this.#context;
+    const isLive = options.to === undefined;
+    const streams = isLive ? this.#live : this.#bounded;
+    if (this.#isClosed) throw stopping();
+    if (streams.size >= MAX_CHANGE_STREAMS) {
+      throw new TidemarkError(
+        'OVERLOADED',
+        `this compute node already serves ${MAX_CHANGE_STREAMS} change streams`,
+        {
+          nextStep: 'Close one, or use another compute node. One stream can carry several tables.',
+        },
+      );
+    }
+    const live = isLive ? this.#liveEndOf(last) : null;
+    const thread = this.#threads.take();
+    const { tables = [], format = { kind: 'tidemark' } } = options;
+    const stream: ChangeStream = new ChangeStream({
+      start: {
+        kind: 'start',
+        volumeName: last.name,
+        cursor,
+        tables: tables.length === 0 ? null : tables,
+        // In the past, a table may not have existed yet.
+        mustTablesExist: options.from === undefined,
+        format,
+      },
+      isNet: options.net === true,
+      windowMs: last.retention.windowMs,
+      end: live ?? { current: endOf(last), failure: null },
+      isLive,
+      commits: new CommitReader(this.#historyOptions(), cursor),
+      pages: new StateReader(this.#context, endOf(last)),
+      thread,
+      clock,
+      timers,
+      onClosed: () => {
+        streams.delete(stream);
+        if (live !== null) this.#unwatch(live, stream, cursor.volume);
+        return this.#threads.release(thread);
+      },
+    });
+    streams.add(stream);
+    live?.watchers.add(stream);
+    live?.reportHolds();
+    return stream;
+  }
+
+  #liveEndOf(now: ResolvedPoint): LiveEnd {
+    let end = this.#ends.get(now.point.volume);
+    if (end === undefined || end.failure !== null) {
+      end = new LiveEnd(this.#context, now.name, endOf(now));
+      this.#ends.set(now.point.volume, end);
+    }
+    end.learn(endOf(now));
+    return end;
+  }
+
+  #unwatch(end: LiveEnd, stream: ChangeStream, volume: string): void {
+    end.watchers.delete(stream);
+    end.reportHolds();
+    if (end.watchers.size > 0) return;
+    end.close();
+    if (this.#ends.get(volume) === end) this.#ends.delete(volume);
+  }
+
+  #requireLevel(): void {
+    if (this.#context.directory.level.inForce >= LEVELS.pullHistory) return;
+    throw new TidemarkError('UNSUPPORTED', `change streams need cluster level ${LEVELS.pullHistory}`, {
+      nextStep: 'Update all nodes to this release, then run `tidemark upgrade`.',
+    });
+  }
+
+  #historyOptions(): HistoryOptions {
+    const { clients, clock, timers, directory } = this.#context;
+    const { clusterId, constants } = directory.cluster;
+    return { clients, clock, timers, clusterId, lal: constants.lal };
+  }
+}
+
+function stopping(): TidemarkError {
+  return new TidemarkError('UNAVAILABLE', 'this compute node is stopping', {
+    nextStep: 'Resume from the last cursor at another compute node.',
+  });
+}

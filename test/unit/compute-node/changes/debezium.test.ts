@@ -1,0 +1,99 @@
+import { beforeEach, expect, test } from 'vitest';
+import type { ChangeFormat } from '../../../../compute-node/changes/format/encoder.ts';
+import { MemoryChanges } from '../../../support/memory-changes.ts';
+
+interface Envelope {
+  readonly op: string;
+  readonly source: { readonly cursor: string; readonly snapshot: string };
+}
+
+const PLAIN = { kind: 'debezium', withSchema: false, isKeyed: false, withCursors: false } as const;
+
+let volume: MemoryChanges;
+beforeEach(async () => {
+  volume = await MemoryChanges.open();
+  volume.commit('CREATE TABLE t (id INTEGER PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1), (2, 2)');
+  return () => volume.database.close();
+});
+
+function outputOf(sql: string, format: ChangeFormat = PLAIN) {
+  const [output] = volume.stream({ format }).outputs(volume.commit(sql));
+  const lines = Buffer.from(output?.bytes ?? [])
+    .toString()
+    .split('\n')
+    .slice(0, -1);
+  return { lines, problem: output?.problem, events: () => lines.map((line) => JSON.parse(line) as Envelope) };
+}
+
+test('sends only rows, and the new cursor only with the last', () => {
+  const { events } = outputOf(
+    'DELETE FROM t WHERE id = 1; UPDATE t SET n = 5; INSERT INTO t VALUES (3, NULL); CREATE TABLE u (v)',
+  );
+  const source = {
+    connector: 'tidemark',
+    db: 'main',
+    table: 't',
+    lsn: 2,
+    ts_ms: 2,
+    snapshot: 'false',
+    cursor: 'v.1.1000',
+  };
+  expect(events()).toMatchObject([
+    { op: 'd', before: { id: 1, n: 1 }, after: null, source, transaction: { id: '2', total_order: 1 } },
+    { op: 'u', before: { id: 2, n: 2 }, after: { id: 2, n: 5 }, source, ts_ms: expect.any(Number) },
+    { op: 'c', before: null, after: { id: 3, n: null }, source: { ...source, cursor: 'v.2.2000' } },
+  ]);
+});
+
+test('marks the rows of a snapshot', () => {
+  const stream = volume.stream({ format: PLAIN, cursor: { ...volume.cursor, snapshot: [] } });
+  expect(stream.events<Envelope>({ kind: 'snapshot' })).toMatchObject([
+    { op: 'r', source: { snapshot: 'true', cursor: 'v.1.1000.s' }, transaction: null },
+    { op: 'r', source: { snapshot: 'last', cursor: 'v.1.1000' } },
+  ]);
+});
+
+test('adds keys and schemas, with one type per declared type', () => {
+  volume.commit(
+    'CREATE TABLE "all types" (i BIGINT, r REAL, d DECIMAL(9,2), s VARCHAR(9), b BLOB, f BOOLEAN, at DATETIME, x)',
+  );
+  const sql = `INSERT INTO "all types" VALUES (9223372036854775807, 1.5, 3, 'a\tb', x'00ff', 1, 1700000000, 'x')`;
+  const [line = ''] = outputOf(sql, { ...PLAIN, withSchema: true, isKeyed: true }).lines;
+  expect(line).toContain('"i":9223372036854775807,');
+  const [key, value] = line.split('\t').map((part) => JSON.parse(part));
+  expect(key).toMatchObject({
+    schema: { name: 'main.all_types.Key', fields: [{ field: '_rowid_' }] },
+    payload: { _rowid_: 1 },
+  });
+  expect(value.payload.after).toMatchObject({
+    r: 1.5,
+    d: 3,
+    s: 'a\tb',
+    b: 'AP8=',
+    f: true,
+    at: '1700000000',
+    x: 'x',
+    _rowid_: 1,
+  });
+  expect(value.schema.fields[1].fields.map(({ type }: { type: string }) => type).join()).toBe(
+    'int64,double,double,string,bytes,boolean,string,string,int64',
+  );
+});
+
+test('a value that does not fit stops the stream after the other rows, and no line has the new cursor', () => {
+  const { events, problem } = outputOf("UPDATE t SET n = iif(id = 1, 'many', 7)", {
+    ...PLAIN,
+    withCursors: true,
+  });
+  expect(problem).toBe(
+    `column 'n' of row {"id":1} in table 't' has a value that does not fit its declared type 'INT'`,
+  );
+  expect(events()).toMatchObject([{ after: { id: 2, n: 7 }, source: { cursor: 'v.1.1000' } }]);
+  const corrected = outputOf('UPDATE t SET n = 3 WHERE id = 1');
+  expect(corrected.problem).toBeNull();
+  expect(corrected.events()).toMatchObject([{ before: { id: 1, n: null }, after: { id: 1, n: 3 } }]);
+});
+
+test('a dropped table stops the stream', () => {
+  expect(outputOf('DROP TABLE t').problem).toBe("table 't' was dropped");
+});
