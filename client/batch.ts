@@ -23,8 +23,12 @@ function beginSql(mode: TransactionMode): string {
       return 'BEGIN TRANSACTION READONLY';
     case 'deferred':
       return 'BEGIN DEFERRED';
+    case 'concurrent':
+      return 'BEGIN CONCURRENT';
     default:
-      throw new RangeError('Unknown transaction mode, supported values are "write", "read" and "deferred"');
+      throw new RangeError(
+        'Unknown transaction mode, supported values are "write", "read" and "deferred", and Tidemark\'s "concurrent"',
+      );
   }
 }
 

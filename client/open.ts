@@ -8,6 +8,8 @@ import type { OpenConfig } from './config.ts';
 import type { Client } from './types.ts';
 
 export { LibsqlBatchError, LibsqlError } from './errors.ts';
+export { concurrentTransaction, isConflict, retryOnConflict } from './retry.ts';
+export type { ConcurrentOptions, RetryOptions } from './retry.ts';
 export type { OpenBackup, OpenConfig, OpenTls, StorageNodeAddress } from './config.ts';
 export type {
   ChangeEvent,

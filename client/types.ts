@@ -17,9 +17,10 @@ export type InStatement = { sql: string; args?: InArgs } | string;
 
 /**
  * The kind of transaction. `write` uses BEGIN IMMEDIATE, and `read` is read-only. `deferred` becomes a write
- * transaction at its first write, unless another transaction has committed in the meantime.
+ * transaction at its first write, unless another transaction has changed what it has read. `concurrent`,
+ * which `@libsql/client` lacks, writes without the writer lock and may conflict at its commit.
  */
-export type TransactionMode = 'write' | 'read' | 'deferred';
+export type TransactionMode = 'write' | 'read' | 'deferred' | 'concurrent';
 
 /** A row, accessible by index and by column name. `length` and the indexes are not enumerable. */
 export interface Row {

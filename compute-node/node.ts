@@ -333,7 +333,7 @@ export class ComputeNode {
 
   async createVolume(
     name: string,
-    how: Pick<NewVolume, 'pgPages' | 'foreignKeys'> = {},
+    how: Pick<NewVolume, 'pgPages' | 'foreignKeys' | 'concurrentTransactions'> = {},
   ): Promise<{ name: string; volume: string }> {
     const { pgPages, windowMs } = this.#options;
     const created = await this.#directory.createVolume(name, { pgPages, windowMs, ...how });

@@ -101,8 +101,12 @@ export class AdminClient {
   }
 
   /** Creates a volume. It enforces foreign keys unless `foreignKeys` is false. */
-  createVolume(name: string, foreignKeys?: boolean): Promise<ResponseOf<'POST /-/volumes'>> {
-    return this.call('POST /-/volumes', { body: { name, foreignKeys } });
+  createVolume(
+    name: string,
+    foreignKeys?: boolean,
+    concurrentTransactions?: boolean,
+  ): Promise<ResponseOf<'POST /-/volumes'>> {
+    return this.call('POST /-/volumes', { body: { name, foreignKeys, concurrentTransactions } });
   }
 
   async nodes(): Promise<ResponseOf<'GET /-/nodes'>['nodes']> {

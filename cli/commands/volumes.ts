@@ -1,5 +1,6 @@
 /** `tidemark volumes` lists, creates and configures volumes. */
 import { type Command, Option } from 'commander';
+import { TidemarkError } from '../../src/base/errors.ts';
 import { AdminClient } from '../client/admin.ts';
 import { checkVolume, targetUrl, withVolume } from '../client/target.ts';
 import { TimelinesClient } from '../client/timelines.ts';
@@ -13,6 +14,7 @@ interface VolumesFlags extends TargetFlags {
 
 interface SettingsFlags extends VolumesFlags {
   readonly foreignKeys?: Switch;
+  readonly concurrentTransactions?: Switch;
 }
 
 type Switch = 'on' | 'off';
@@ -38,11 +40,16 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
   addTargetOptions(volumes.command('create').description('Create an empty volume.'))
     .argument('<NAME>', 'volume name, of a–z, 0–9 and "-"')
     .addOption(foreignKeysOption().default('on'))
+    .addOption(concurrentOption())
     .option('--json', 'print JSON')
     .action(async (name: string, flags: SettingsFlags) => {
       checkVolume(name);
       const target = targetOf(flags, context);
-      const created = await new AdminClient(target).createVolume(name, flags.foreignKeys !== 'off');
+      const created = await new AdminClient(target).createVolume(
+        name,
+        flags.foreignKeys !== 'off',
+        isOn(flags.concurrentTransactions),
+      );
       context.stdout.write(
         flags.json === true
           ? `${JSON.stringify(created)}\n`
@@ -51,19 +58,60 @@ export function addVolumesCommand(program: Command, context: CliContext): void {
     });
   addTargetOptions(volumes.command('set').description('Change the settings of a volume.'))
     .argument('<NAME>')
-    .addOption(foreignKeysOption().makeOptionMandatory())
+    .addOption(foreignKeysOption())
+    .addOption(concurrentOption())
     .option('--json', 'print JSON')
-    .action(async (name: string, flags: SettingsFlags) => {
+    .action(async (name: string, flags: SettingsFlags, command: Command) => {
+      const [foreignKeys, concurrentTransactions] = [flags.foreignKeys, flags.concurrentTransactions].map(
+        isOn,
+      );
+      if (foreignKeys === undefined && concurrentTransactions === undefined)
+        command.error('error: specify --foreign-keys or --concurrent-transactions');
       checkVolume(name);
       const client = new TimelinesClient(targetOf(flags, context));
-      const settings = await client.changeSettings(name, { foreignKeys: flags.foreignKeys === 'on' });
-      const { foreignKeys } = settings;
-      context.stdout.write(
-        flags.json === true
-          ? `${JSON.stringify(settings)}\n`
-          : `Volume ${name} ${foreignKeys ? 'enforces foreign keys. Existing rows that violate them are kept: PRAGMA foreign_key_check lists them' : 'does not enforce foreign keys'}.\n`,
-      );
+      const settings = await client.changeSettings(name, { foreignKeys, concurrentTransactions });
+      // An older release ignores the field.
+      if (concurrentTransactions === true && !settings.concurrentTransactions) {
+        throw new TidemarkError(
+          'UNSUPPORTED',
+          'this compute node has no setting for concurrent transactions',
+          {
+            nextStep: 'Update all nodes, then run `tidemark upgrade`.',
+          },
+        );
+      }
+      if (flags.json === true) {
+        context.stdout.write(`${JSON.stringify(settings)}\n`);
+        return;
+      }
+      if (foreignKeys !== undefined)
+        context.stdout.write(`Volume ${name} ${foreignKeysText(foreignKeys)}.\n`);
+      if (concurrentTransactions !== undefined)
+        context.stdout.write(`Volume ${name} ${concurrentText(concurrentTransactions)}.\n`);
     });
+}
+
+function isOn(value: Switch | undefined): boolean | undefined {
+  return value === undefined ? undefined : value === 'on';
+}
+
+function foreignKeysText(isEnforced: boolean): string {
+  return isEnforced
+    ? 'enforces foreign keys. Existing rows that violate them are kept: PRAGMA foreign_key_check lists them'
+    : 'does not enforce foreign keys';
+}
+
+function concurrentText(isConcurrent: boolean): string {
+  return isConcurrent
+    ? 'runs interactive BEGIN IMMEDIATE transactions concurrently. Applications must retry after SQLITE_BUSY_SNAPSHOT'
+    : 'takes the writer lock at BEGIN IMMEDIATE';
+}
+
+function concurrentOption(): Option {
+  return new Option(
+    '--concurrent-transactions <on|off>',
+    'run interactive BEGIN IMMEDIATE transactions concurrently; applications must retry conflicts',
+  ).choices(['on', 'off']);
 }
 
 function foreignKeysOption(): Option {

@@ -10,6 +10,7 @@ const WORTH_REPORTING = 0.1;
 export function insightsText({ statements }: InsightsReport, limit: number, style: Style): string {
   if (statements.length === 0) return 'No statements ran in that period.\n';
   const all = statements.reduce((sum, { totalMs }) => sum + totalMs, 0);
+  const hasConflicts = statements.some(({ conflicts }) => conflicts > 0);
   const rows = statements
     .slice(0, limit)
     .map((statement) => [
@@ -19,14 +20,18 @@ export function insightsText({ statements }: InsightsReport, limit: number, styl
       timeText(statement.p99Ms),
       String(statement.rowsRead),
       String(statement.pagesRead),
+      ...(hasConflicts ? [String(statement.conflicts)] : []),
       waitsText(statement),
       statement.volume,
       lineOf(statement.sql),
     ]);
-  const head = ['time', 'calls', 'p50', 'p99', 'rows read', 'pages read', 'spent on', 'volume', 'statement'];
+  const head = ['time', 'calls', 'p50', 'p99', 'rows read', 'pages read'];
+  if (hasConflicts) head.push('conflicts');
+  const numeric = new Set(head.keys());
+  head.push('spent on', 'volume', 'statement');
   const more = statements.length - rows.length;
   const rest = more === 0 ? '' : `  ${style.dim(`and ${more} more that took less time`)}\n`;
-  return `${tableText(head, rows, new Set([0, 1, 2, 3, 4, 5]), style)}${rest}`;
+  return `${tableText(head, rows, numeric, style)}${rest}`;
 }
 
 /** Lists where a statement's time went, largest share first. */

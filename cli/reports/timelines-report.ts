@@ -15,6 +15,8 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
   // Most volumes enforce foreign keys, so the column appears only if one does not.
   const hasKeyless = volumes.some(({ foreignKeys }) => !foreignKeys);
   if (hasKeyless) head.push('foreign keys');
+  const hasConcurrent = volumes.some(({ concurrentTransactions }) => concurrentTransactions === true);
+  if (hasConcurrent) head.push('concurrent transactions');
   const rows = treeRows(volumes, style).map(({ title, node }) =>
     node === null
       ? [title]
@@ -26,6 +28,7 @@ export function renderVolumes(volumes: readonly VolumeNode[], style: Style): str
           node.snapshots === 0 ? '' : String(node.snapshots),
           node.parent === null ? '' : `lsn:${node.parent.lsn}`,
           ...(hasKeyless ? [node.foreignKeys ? '' : 'off'] : []),
+          ...(hasConcurrent ? [node.concurrentTransactions ? 'on' : ''] : []),
         ],
   );
   return tableText(head, rows, new Set([1, 2, 3, 4]), style);

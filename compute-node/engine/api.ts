@@ -275,6 +275,8 @@ export interface Engine {
    * transactions are not affected.
    */
   enforceForeignKeys(on: boolean): void;
+  /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. Open transactions are not affected. */
+  beginConcurrently(on: boolean): void;
   /** Streams the whole database at the current read point as the bytes of a SQLite file. */
   exportDatabase(onProgress?: (progress: TransferProgress) => void): AsyncIterable<Uint8Array>;
   /**
@@ -322,6 +324,9 @@ export interface EngineStatus {
   readonly databasePages: number;
   readonly statements: number;
   readonly commits: number;
+  /** How often a transaction was run again on a newer state, and how often one got SQLITE_BUSY_SNAPSHOT. */
+  readonly replays: number;
+  readonly conflicts: number;
 }
 
 export interface EngineLimits {

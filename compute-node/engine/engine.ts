@@ -200,6 +200,10 @@ class VolumeEngine implements Engine {
     }
   }
 
+  beginConcurrently(on: boolean): void {
+    if (this.#ended === null) this.#send({ kind: 'concurrency', isDefault: on });
+  }
+
   connectToMerge(): Promise<MergeConnection> {
     return this.#connect({ readonly: false, isInternal: true });
   }
@@ -288,6 +292,8 @@ class VolumeEngine implements Engine {
       databasePages: shared.get('databasePages'),
       statements: shared.get('statements'),
       commits: shared.get('commits'),
+      replays: shared.get('replays'),
+      conflicts: shared.get('conflicts'),
     };
   }
 

@@ -22,6 +22,9 @@ const WIDE = {
   openTransactions: 9,
   /** The worker sets this to 1 while the writer lock is contended, and to 0 otherwise. */
   writerLockWanted: 10,
+  // The worker counts these two as well.
+  replays: 11,
+  conflicts: 12,
 } as const;
 export type WideCell = keyof typeof WIDE;
 

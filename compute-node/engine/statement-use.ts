@@ -2,7 +2,7 @@
  * Collects each statement's resource use and wait times for a StatementMeter. A batch's waits for the quorum
  * and for its client are attributed to its last statement, which is usually the one that commits.
  */
-import type { Column, BatchEvent, ThreadUse } from './api.ts';
+import type { Column, SqlError, BatchEvent, ThreadUse } from './api.ts';
 import type { BatchDone, BatchSource } from './worker-messages.ts';
 
 export interface StatementUse {
@@ -11,6 +11,8 @@ export interface StatementUse {
   /** The result columns. */
   readonly columns: readonly Column[];
   readonly outcome: 'ok' | 'failed' | 'not-understood';
+  /** True if the statement failed with SQLITE_BUSY_SNAPSHOT. */
+  readonly isConflict?: boolean;
   /** The time from sending the statement to the engine until the client had the whole result. */
   readonly elapsedMs: number;
   readonly storageMs: number;
@@ -118,7 +120,7 @@ export class BatchUse {
       // SQLite never parsed the text after the failed statement.
       const outcome = done === null || done.error !== null ? 'not-understood' : 'ok';
       const step = { columns: NO_COLUMNS, rowsReturned: 0, rowsRead: 0, rowsWritten: 0 };
-      this.#reportOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true);
+      this.#reportOne(source.sql, outcome, elapsedMs, done?.use ?? NO_USE, step, true, done?.error);
       return;
     }
     if (source.kind !== 'steps') return;
@@ -136,7 +138,15 @@ export class BatchUse {
       // An error without usage data means that SQLite never started the statement.
       const isKnown = end?.kind !== 'step-error' || end.use !== undefined;
       const outcome = end?.kind === 'step-end' ? 'ok' : isKnown ? 'failed' : 'not-understood';
-      this.#reportOne(sql, outcome, takenMs, end?.use ?? NO_USE, counts, isLast);
+      this.#reportOne(
+        sql,
+        outcome,
+        takenMs,
+        end?.use ?? NO_USE,
+        counts,
+        isLast,
+        end?.kind === 'step-error' ? end.error : null,
+      );
     }
   }
 
@@ -147,12 +157,14 @@ export class BatchUse {
     { pagesRead, pagesFetched, storageMs, lockMs, unwritableMs }: ThreadUse,
     counts: Pick<StatementUse, 'columns' | 'rowsRead' | 'rowsReturned' | 'rowsWritten'>,
     isLast: boolean,
+    error: SqlError | null = null,
   ): void {
     const { columns, rowsRead, rowsReturned, rowsWritten } = counts;
     this.#meter.took({
       sql,
       columns,
       outcome,
+      ...(error?.extendedCode === 'SQLITE_BUSY_SNAPSHOT' ? { isConflict: true } : null),
       elapsedMs,
       storageMs,
       lockMs,

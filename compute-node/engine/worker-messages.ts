@@ -187,6 +187,8 @@ export type ToWorker =
   | { readonly kind: 'news' }
   /** The volume's settings have changed. */
   | { readonly kind: 'settings'; readonly enforcesForeignKeys: boolean }
+  /** Sets whether an interactive BEGIN IMMEDIATE is concurrent. */
+  | { readonly kind: 'concurrency'; readonly isDefault: boolean }
   /** The cluster's level has risen. */
   | { readonly kind: 'level'; readonly level: number }
   /** Reports why the volume accepts no writes. The value is null if that is unknown or no longer so. */

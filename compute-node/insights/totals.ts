@@ -11,6 +11,7 @@ const MICROS_PER_MS = 1_000;
 export const SUMMED = [
   'calls',
   'failures',
+  'conflicts',
   'totalMs',
   'cpuMs',
   'storageMs',
@@ -36,6 +37,8 @@ export interface TotalsJson extends Sums {
 export class Totals implements Sums {
   calls = 0;
   failures = 0;
+  /** The failures that were SQLITE_BUSY_SNAPSHOT. */
+  conflicts = 0;
   totalMs = 0;
   /** The time not spent in any measured wait: running on a CPU or waiting for one. */
   cpuMs = 0;
@@ -54,6 +57,7 @@ export class Totals implements Sums {
   add(use: StatementUse): void {
     this.calls += 1;
     if (use.outcome !== 'ok') this.failures += 1;
+    if (use.isConflict === true) this.conflicts += 1;
     this.totalMs += use.elapsedMs;
     this.cpuMs += cpuMsOf(use);
     this.storageMs += use.storageMs;
@@ -70,7 +74,8 @@ export class Totals implements Sums {
   }
 
   addTotals(others: TotalsJson): void {
-    for (const name of SUMMED) this[name] += others[name];
+    // A compute node of an older release sends no conflicts.
+    for (const name of SUMMED) this[name] += others[name] ?? 0;
     for (const [i, count] of others.buckets.entries()) if (i < BUCKETS) this.#buckets[i]! += count;
   }
 

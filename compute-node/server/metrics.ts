@@ -105,6 +105,16 @@ export function metricsText(
       'Mini-transactions submitted.',
       perVolume(({ engine }) => engine.commits),
     ),
+    counter(
+      'transaction_replays_total',
+      'Replays of concurrent and deferred transactions.',
+      perVolume(({ engine }) => engine.replays),
+    ),
+    counter(
+      'transaction_conflicts_total',
+      'Conflicts between transactions (SQLITE_BUSY_SNAPSHOT).',
+      perVolume(({ engine }) => engine.conflicts),
+    ),
     counter('append_messages_total', 'Messages with redo records, summed over all storage nodes.', [
       [{}, node.appendsSent],
     ]),

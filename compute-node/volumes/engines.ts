@@ -115,8 +115,12 @@ export class SqlEngines implements Engines {
     });
     try {
       const settings = this.#options.settings.read(options.volume.volume);
-      const [engine, { foreignKeys }] = await Promise.all([opening, settings]);
+      const [engine, { foreignKeys, concurrentTransactions = false }] = await Promise.all([
+        opening,
+        settings,
+      ]);
       engine.enforceForeignKeys(foreignKeys);
+      engine.beginConcurrently(concurrentTransactions);
       return engine;
     } catch (error) {
       const engine = await opening.catch(() => null);

@@ -114,7 +114,7 @@ export class Transaction {
 
   /** Runs reads in the transaction. The first call begins it. */
   async read(statements: readonly Statement[]): Promise<readonly Result[]> {
-    const begin = this.#baton === null ? [{ sql: 'BEGIN IMMEDIATE' }] : [];
+    const begin = this.#baton === null ? [{ sql: 'BEGIN EXCLUSIVE' }] : [];
     const { results, baton } = await pipeline(this.#place, this.#baton, [
       batchRequest(marked([...begin, ...statements])),
     ]);

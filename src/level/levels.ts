@@ -18,6 +18,8 @@ export const LEVELS = {
   vectors: 5,
   /** Storage nodes return past records for change streams (storage-node/core/pages/history.ts). */
   pullHistory: 5,
+  /** A volume's settings may turn on concurrent transactions (src/register/codec.ts). */
+  concurrentSetting: 5,
 } as const satisfies Readonly<Record<string, number>>;
 
 export const FIRST_LEVEL: number = LEVELS.first;

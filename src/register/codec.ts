@@ -35,6 +35,8 @@ const NAME: Format = { what: 'name value', tag: 0x11, version: REGISTER_FORMAT }
 const MANIFEST: Format = { what: 'manifest', tag: 0x12, version: REGISTER_FORMAT };
 const RETENTION: Format = { what: 'retention value', tag: 0x13, version: REGISTER_FORMAT };
 const SETTINGS: Format = { what: 'volume settings', tag: 0x16, version: REGISTER_FORMAT };
+/** From level 5 on. It is written only while its third field is true. */
+const SETTINGS_V2: Format = { ...SETTINGS, version: 2 };
 const SECRET: Format = { what: 'cluster secret', tag: 0x17, version: REGISTER_FORMAT };
 const SKEWED_SPANS: Format = { what: 'skewed spans', tag: 0x19, version: REGISTER_FORMAT };
 const COMPUTE_NODES: Format = { what: 'compute nodes', tag: 0x18, version: REGISTER_FORMAT };
@@ -184,16 +186,20 @@ export function decodeRetention(bytes: Uint8Array): RetentionValue {
   return value;
 }
 
-export function encodeSettings({ volume, foreignKeys }: SettingsValue): Uint8Array {
+export function encodeSettings({ volume, foreignKeys, concurrentTransactions }: SettingsValue): Uint8Array {
+  if (concurrentTransactions === true)
+    return encodeEnvelope(SETTINGS_V2, [volume, foreignKeys, true], softCrc32);
   return encodeEnvelope(SETTINGS, [volume, foreignKeys], softCrc32);
 }
 
 export function decodeSettings(bytes: Uint8Array): SettingsValue {
-  const fields = new FieldReader(SETTINGS.what, openEnvelope(SETTINGS, bytes, softCrc32));
+  const format = bytes[0] === SETTINGS_V2.version ? SETTINGS_V2 : SETTINGS;
+  const fields = new FieldReader(format.what, openEnvelope(format, bytes, softCrc32));
   const value: SettingsValue = {
     format: REGISTER_FORMAT,
     volume: fields.string('volume', MAX_ID_CHARS) as VolumeId,
     foreignKeys: fields.bool('foreign keys'),
+    ...(format === SETTINGS_V2 ? { concurrentTransactions: fields.bool('concurrent transactions') } : {}),
   };
   fields.end();
   return value;

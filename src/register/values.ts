@@ -90,6 +90,8 @@ export interface SettingsValue {
   readonly volume: VolumeId;
   /** Whether foreign keys are enforced by default. A client can override it. */
   readonly foreignKeys: boolean;
+  /** Whether an interactive BEGIN IMMEDIATE is concurrent. False if absent. */
+  readonly concurrentTransactions?: boolean;
 }
 
 export interface RetentionValue {

@@ -31,7 +31,14 @@ it('packs the command, the module, its types, the console and the messages of th
 
 it('can be imported and required', async () => {
   const required = createRequire(import.meta.url)('tidemark') as object;
-  expect(Object.keys(required).sort()).toEqual(['LibsqlBatchError', 'LibsqlError', 'open']);
+  expect(Object.keys(required).sort()).toEqual([
+    'LibsqlBatchError',
+    'LibsqlError',
+    'concurrentTransaction',
+    'isConflict',
+    'open',
+    'retryOnConflict',
+  ]);
   const name = 'tidemark';
   expect(Object.keys((await import(name)) as object)).toEqual(expect.arrayContaining(Object.keys(required)));
 });

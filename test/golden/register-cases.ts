@@ -243,4 +243,10 @@ export const LEVEL_5_CASES: readonly GoldenCase[] = [
     decode: decodeSkewedSpans,
     value: SKEWED_SPANS,
   },
+  {
+    name: 'register-settings-concurrent',
+    encode: () => encodeSettings({ ...SETTINGS, concurrentTransactions: true }),
+    decode: decodeSettings,
+    value: { ...SETTINGS, concurrentTransactions: true },
+  },
 ];

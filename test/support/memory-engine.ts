@@ -87,6 +87,8 @@ export class MemoryEngine implements Engine {
   /** Does nothing: the connections are plain SQLite and keep its default. */
   enforceForeignKeys(): void {}
 
+  beginConcurrently(): void {}
+
   /** Acts as if a newer epoch had taken over. */
   depose(): void {
     this.#deposed = true;
@@ -148,6 +150,8 @@ export class MemoryEngine implements Engine {
       databasePages: 0,
       statements: 0,
       commits: this.#lsn,
+      replays: 0,
+      conflicts: 0,
     };
   }
 

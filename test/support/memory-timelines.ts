@@ -29,6 +29,7 @@ interface Held {
 }
 
 export class MemoryTimelines implements Timelines {
+  readonly #concurrent = new Set<string>();
   readonly #volumes = new Map<string, Held>();
   /** The calls that were made, in order. */
   readonly calls: string[] = [];
@@ -129,14 +130,16 @@ export class MemoryTimelines implements Timelines {
 
   async settings(name: string): Promise<VolumeSettings> {
     this.#held(name);
-    return { name, foreignKeys: !this.keyless.has(name) };
+    return { name, foreignKeys: !this.keyless.has(name), concurrentTransactions: this.#concurrent.has(name) };
   }
 
-  async changeSettings(name: string, change: { readonly foreignKeys?: boolean }): Promise<VolumeSettings> {
+  async changeSettings(name: string, change: Partial<Omit<VolumeSettings, 'name'>>): Promise<VolumeSettings> {
     this.calls.push(`settings ${name} ${JSON.stringify(change)}`);
     this.#held(name);
     if (change.foreignKeys === false) this.keyless.add(name);
     else if (change.foreignKeys === true) this.keyless.delete(name);
+    if (change.concurrentTransactions === true) this.#concurrent.add(name);
+    else if (change.concurrentTransactions === false) this.#concurrent.delete(name);
     return this.settings(name);
   }
 
@@ -151,6 +154,7 @@ export class MemoryTimelines implements Timelines {
       windowMs: this.windowMs,
       snapshots: snapshots.size,
       foreignKeys: !this.keyless.has(name),
+      concurrentTransactions: this.#concurrent.has(name),
     }));
   }
 

@@ -81,7 +81,7 @@ export class Stage {
     after: readonly SqlStatement[],
   ): Promise<void> {
     await this.#send();
-    const begin = ['BEGIN IMMEDIATE', 'PRAGMA defer_foreign_keys=ON'].map((sql) => ({ sql }));
+    const begin = ['BEGIN EXCLUSIVE', 'PRAGMA defer_foreign_keys=ON'].map((sql) => ({ sql }));
     const first = [...(this.#isOwnTransaction ? begin : []), ...before];
     const moves: SqlStatement[] = [];
     for (let at = from; at <= to; at += MOVED_ROWS)

@@ -67,7 +67,7 @@ export class ImportRecord {
 
   /** Drops the progress table if it holds no more records. */
   async tidy(client: SqlClient): Promise<void> {
-    await query(client, 'BEGIN IMMEDIATE');
+    await query(client, 'BEGIN EXCLUSIVE');
     const left = await query(client, `SELECT 1 FROM ${RECORDS} LIMIT 1`);
     if (left.length === 0) await query(client, `DROP TABLE ${RECORDS}`);
     await query(client, 'COMMIT');

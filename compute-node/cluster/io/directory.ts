@@ -54,6 +54,8 @@ export interface NewVolume {
   readonly windowMs?: number;
   /** Whether foreign keys are enforced. The default is true. */
   readonly foreignKeys?: boolean;
+  /** Whether an interactive BEGIN IMMEDIATE is concurrent. The default is false. */
+  readonly concurrentTransactions?: boolean;
 }
 
 export interface VolumeDirectory {
@@ -176,7 +178,7 @@ class RegisterDirectory implements VolumeDirectory {
     const { clients } = options;
     const kept = { registers, clients, clusterId: view.value.clusterId, members };
     this.records = new VolumeRecords(kept);
-    this.settings = new VolumeSettingsRegisters(kept);
+    this.settings = new VolumeSettingsRegisters(kept, level);
     this.skewedSpans = new SkewedSpanRegisters(kept);
   }
 
@@ -271,9 +273,10 @@ class RegisterDirectory implements VolumeDirectory {
   async #writeFirstValues(
     volume: VolumeId,
     members: readonly NodeId[],
-    { windowMs, pgPages, foreignKeys }: NewVolume,
+    { windowMs, pgPages, foreignKeys, concurrentTransactions = false }: NewVolume,
   ): Promise<void> {
     const { random } = this.#options;
+    this.settings.refuseUnsupported({ concurrentTransactions });
     const retention: RetentionValue = {
       format: REGISTER_FORMAT,
       volume,
@@ -292,7 +295,7 @@ class RegisterDirectory implements VolumeDirectory {
     await Promise.all([
       this.registers.createVolume('retention', volume, place, encodeRetention(retention)),
       this.registers.createVolume('manifest', volume, place, encodeManifest(manifest)),
-      this.settings.create(volume, { foreignKeys: foreignKeys ?? true }),
+      this.settings.create(volume, { foreignKeys: foreignKeys ?? true, concurrentTransactions }),
     ]);
   }
 

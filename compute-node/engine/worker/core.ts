@@ -76,6 +76,8 @@ export interface CoreStatistics {
   readonly databasePages: number;
   readonly statements: number;
   readonly commits: number;
+  readonly replays: number;
+  readonly conflicts: number;
   readonly openTransactions: number;
   readonly isWriterLockWanted: boolean;
   readonly lowestReadPoint: number;
@@ -231,6 +233,8 @@ export class EngineCore {
       databasePages,
       statements: this.#statements,
       commits: this.#commits,
+      replays: this.#concurrency.replays,
+      conflicts: this.#concurrency.conflicts,
       openTransactions: this.#openTransactions.size,
       isWriterLockWanted: this.#writerLock.isWanted,
       lowestReadPoint,
@@ -290,6 +294,9 @@ export class EngineCore {
       case 'level':
         this.#level = message.level;
         enableVectors(this.#lib, message.level);
+        return;
+      case 'concurrency':
+        this.#concurrency.isDefault = message.isDefault;
         return;
       case 'obstacle':
         this.#obstacle = message.obstacle;

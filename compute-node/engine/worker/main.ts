@@ -215,6 +215,8 @@ function publish(core: EngineCore, shared: SharedState): void {
   shared.set('databasePages', statistics.databasePages);
   shared.set('statements', statistics.statements);
   shared.set('commits', statistics.commits);
+  shared.set('replays', statistics.replays);
+  shared.set('conflicts', statistics.conflicts);
   shared.set('openTransactions', statistics.openTransactions);
   shared.set('writerLockWanted', statistics.isWriterLockWanted ? 1 : 0);
 }

@@ -80,7 +80,7 @@ export class WritePermission {
     this.#env.concurrency.conflicts += 1;
     throw failure(
       'SQLITE_BUSY',
-      'database is locked: another connection has written since this transaction began to read',
+      'database is locked: another connection has written since this transaction began to read (SQLITE_BUSY_SNAPSHOT)',
       { extendedCode: 'SQLITE_BUSY_SNAPSHOT' },
     );
   }

@@ -30,6 +30,7 @@ export const VOLUME_ROUTES = {
       name: text,
       pgPages: v.optional(v.pipe(v.number(PAGES), v.integer(PAGES), v.minValue(1, PAGES))),
       foreignKeys: v.optional(flag),
+      concurrentTransactions: v.optional(flag),
     }),
     status: 201,
     handle: ({ node, body: { name, ...settings } }) => node.createVolume(name, settings),
@@ -49,7 +50,7 @@ export const VOLUME_ROUTES = {
   'PUT /-/volumes/NAME/settings': route({
     what: 'changes the volume settings',
     need: { volume: 'schema' },
-    body: v.object({ foreignKeys: v.optional(flag) }),
+    body: v.object({ foreignKeys: v.optional(flag), concurrentTransactions: v.optional(flag) }),
     handle: ({ node, name, body }) => node.timelines.changeSettings(name, body),
   }),
   // Another compute node sends this request after it has changed the settings.

@@ -61,6 +61,8 @@ export interface VolumeSettings {
   readonly name: string;
   /** True if foreign keys are enforced by default. */
   readonly foreignKeys: boolean;
+  /** True if an interactive BEGIN IMMEDIATE is concurrent. */
+  readonly concurrentTransactions: boolean;
 }
 
 export interface VolumeNode {
@@ -82,6 +84,8 @@ export interface VolumeNode {
   readonly windowMs: number;
   readonly snapshots: number;
   readonly foreignKeys: boolean;
+  /** Absent in the response of an older release. */
+  readonly concurrentTransactions?: boolean;
 }
 
 export interface Timelines {

@@ -16,8 +16,9 @@ export class SettingsOfVolumes {
 
   async read(name: string): Promise<VolumeSettings> {
     const { volume } = await this.#context.volumes.lookup(name);
-    const { foreignKeys } = await this.#context.directory.settings.read(volume);
-    return { name, foreignKeys };
+    const { foreignKeys, concurrentTransactions = false } =
+      await this.#context.directory.settings.read(volume);
+    return { name, foreignKeys, concurrentTransactions };
   }
 
   /**
@@ -27,7 +28,10 @@ export class SettingsOfVolumes {
   async change(name: string, change: SettingsChange): Promise<VolumeSettings> {
     const { directory, primaries, logger, volumes } = this.#context;
     const named = await volumes.lookup(name);
-    const { foreignKeys } = await directory.settings.change(named.volume, change);
+    const { foreignKeys, concurrentTransactions = false } = await directory.settings.change(
+      named.volume,
+      change,
+    );
     if (!(await this.followHere(name))) {
       const primary = await volumes.primaryElsewhere(named);
       if (primary !== null) {
@@ -45,15 +49,18 @@ export class SettingsOfVolumes {
         });
       }
     }
-    return { name, foreignKeys };
+    return { name, foreignKeys, concurrentTransactions };
   }
 
   /** Reloads the settings after a change. Returns false if the volume is not open here. */
   async followHere(name: string): Promise<boolean> {
     const opened = await this.#context.volumes.peek(name)?.catch(() => null);
     if (opened == null) return false;
-    const { foreignKeys } = await this.#context.directory.settings.read(opened.log.volume);
+    const { foreignKeys, concurrentTransactions = false } = await this.#context.directory.settings.read(
+      opened.log.volume,
+    );
     opened.engine.enforceForeignKeys(foreignKeys);
+    opened.engine.beginConcurrently(concurrentTransactions);
     return true;
   }
 }

@@ -52,6 +52,7 @@ export async function volumeTree(context: TimelineContext): Promise<readonly Vol
         windowMs,
         snapshots: pins.filter((pin) => pin.name.startsWith(SNAPSHOT_PIN_PREFIX)).length,
         foreignKeys: settings.get(volume)?.foreignKeys === true,
+        concurrentTransactions: settings.get(volume)?.concurrentTransactions === true,
       },
     ];
   });

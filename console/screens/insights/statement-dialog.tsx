@@ -15,10 +15,11 @@ interface StatementDialogProps {
 }
 
 export function StatementDialog({ from, statement, onClose }: StatementDialogProps) {
-  const { sql, calls, failures, p50Ms, p99Ms, rowsWritten, pagesRead, redoBytes } = statement;
+  const { sql, calls, failures, conflicts, p50Ms, p99Ms, rowsWritten, pagesRead, redoBytes } = statement;
   const facts = {
     Calls: calls.toLocaleString('en'),
     Failed: failures.toLocaleString('en'),
+    ...(conflicts > 0 ? { Conflicts: conflicts.toLocaleString('en') } : {}),
     Median: durationText(p50Ms),
     p99: durationText(p99Ms),
     'Rows written': rowsWritten.toLocaleString('en'),

@@ -3,6 +3,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { Client, Transaction } from '@libsql/client';
 import { drizzle } from 'drizzle-orm/libsql';
 import { integer, sqliteTable } from 'drizzle-orm/sqlite-core';
+import { concurrentTransaction } from '../../../client/retry.ts';
 import { codeOf } from '../errors.ts';
 import { nowMs } from '../history.ts';
 import { FAILING_STATEMENT, insertSql, ROLLBACK_STATEMENTS } from '../schema.ts';
@@ -74,7 +75,12 @@ export function quickScenarios(clientOf: ClientOf): Scenario[] {
   const readBatch: Scenario = (worker, volume) =>
     worker.read(volume, async (sql) => (await clientOf(volume).batch(['SELECT 1', sql], 'read'))[1]!.rows);
 
-  const interactive = [pipelined(clientOf, 100), throughDrizzle(clientOf, 100)];
+  const interactive = [
+    pipelined(clientOf, 100),
+    throughDrizzle(clientOf, 100),
+    concurrent(clientOf),
+    concurrent(clientOf),
+  ];
   return [single, batch, script, survivesFailure, rolledBack, read, read, readBatch, ...interactive];
 }
 
@@ -101,6 +107,20 @@ function pipelined(clientOf: ClientOf, restMs: number): Scenario {
         if (worker.random.chance(0.1)) return transaction.rollback();
         committing();
         await transaction.commit();
+      }),
+    );
+}
+
+/** Some of these read a value that every commit changes. An attempt that conflicts must leave no rows. */
+function concurrent(clientOf: ClientOf): Scenario {
+  return (worker, volume) =>
+    worker.transaction(volume, 'concurrent', ({ id, parts, committing }) =>
+      concurrentTransaction(clientOf(volume), async (transaction) => {
+        if (worker.random.chance(0.5)) await transaction.execute('SELECT max(rowid) FROM entry');
+        await transaction.execute(insertSql(id, 0));
+        await sleep(worker.random.below(300));
+        await pipeline(worker, parts.slice(1), (part) => transaction.execute(insertSql(id, part)));
+        committing();
       }),
     );
 }

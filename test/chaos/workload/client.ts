@@ -137,13 +137,17 @@ abstract class WorkloadClient {
   /** Sends the statements one after another, each in its own request. */
   protected async stepByStep(
     planner: readonly PlannedRequest[],
-    mode: 'read' | 'write' | 'deferred',
+    mode: 'read' | 'write' | 'deferred' | 'concurrent',
     { noted, connection, isTaken }: { noted: OpenTransaction; connection: Connection; isTaken: boolean },
   ): Promise<Outcome> {
     let isCommitSent = false;
     let transaction: Transaction | null = null;
     try {
-      transaction = await connection.within(connection.db.transaction(mode));
+      transaction = await connection.within(
+        connection.db.transaction(mode === 'concurrent' ? 'deferred' : mode),
+      );
+      if (mode === 'concurrent')
+        await connection.within(transaction.batch(['ROLLBACK', 'BEGIN CONCURRENT', 'SELECT 1']));
       for (const planned of planner) {
         if (planned.kind === 'write') noted.did(planned.operation);
         let result: ResultSet | null = null;
@@ -186,7 +190,7 @@ export class Writer extends WorkloadClient {
       if (kind < 6) return this.inBatch(this.wishes.changes(), 'write', { noted, connection });
       if (kind === 6) return this.#impossible(noted, connection);
       if (kind < 9) return this.#alone(noted, connection);
-      const mode = random.chance(0.7) ? 'write' : 'deferred';
+      const mode = random.pick(['write', 'write', 'deferred', 'concurrent', 'concurrent'] as const);
       const isTaken = random.chance(0.75);
       return this.stepByStep(this.wishes.changes(), mode, { noted, connection, isTaken });
     });

@@ -28,6 +28,7 @@ export type SeedBias = Pick<SeedOptions, 'weights' | 'faultCount' | 'scenario'>;
  * - losses: like `take-over`, and nodes lose acknowledged data just before a takeover.
  * - copies: a segment's pages, copied in parts (arenas/copies.ts).
  * - engine: the SQL engine against plain SQLite, with delayed durability (arenas/engine.ts).
+ * - concurrent: concurrent transactions against a serial run in commit order (arenas/concurrent.ts).
  * - readers: reads on a reader thread while other connections commit (arenas/readers.ts).
  * - output: what output a batch releases, and when (arenas/output.ts).
  * - memory: storage nodes whose disks are rolled back (arenas/memory.ts).
@@ -50,6 +51,7 @@ export type ArenaName =
   | 'losses'
   | 'copies'
   | 'engine'
+  | 'concurrent'
   | 'readers'
   | 'output'
   | 'memory'

@@ -3,6 +3,7 @@ import type { Mutant } from './mutant.ts';
 import { BACKUP_MUTANTS } from './table/backups.ts';
 import { BULK_LOAD_MUTANTS } from './table/bulk-load.ts';
 import { REPLICA_MUTANTS } from './table/read-replicas.ts';
+import { CONCURRENT_MUTANTS } from './table/concurrent.ts';
 import { LEVELS } from './table/levels.ts';
 import { MEMBERS } from './table/members.ts';
 import { PEERS_MEMORY } from './table/peers-memory.ts';
@@ -25,6 +26,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBERS,
   ...READS_AND_HISTORY,
   ...READERS,
+  ...CONCURRENT_MUTANTS,
   ...TIMELINE_MUTANTS,
   ...QUORUM_SETS_AND_DAMAGE,
   ...LEVELS,

@@ -77,10 +77,15 @@ class Parser {
       case 'alter-volume': {
         const volume = this.#isWord('SET') ? null : this.#name('the name of a volume, or SET');
         if (!this.#word('SET')) throw this.#expected('SET');
-        if (!this.#word('FOREIGN_KEYS')) throw this.#expected('foreign_keys');
+        const isForeignKeys = this.#word('FOREIGN_KEYS');
+        if (!isForeignKeys && !this.#word('CONCURRENT_TRANSACTIONS'))
+          throw this.#expected('foreign_keys or concurrent_transactions');
         if (this.#peek().text !== '=') throw this.#expected('=');
         this.#next++;
-        return { kind, volume, foreignKeys: this.#switch() };
+        const isOn = this.#switch();
+        return isForeignKeys
+          ? { kind, volume, foreignKeys: isOn }
+          : { kind, volume, concurrentTransactions: isOn };
       }
       case 'drop-volume':
         return { kind, name: this.#name('the name of a volume') };

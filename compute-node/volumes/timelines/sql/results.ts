@@ -38,7 +38,7 @@ const SNAPSHOT_COLUMNS = [text('snapshot'), text('volume'), integer('lsn'), text
 const COLUMNS: Readonly<Record<TimelineStatement['kind'], readonly Column[]>> = {
   'create-clone': [text('volume'), text('parent'), integer('parent_lsn'), text('committed_at')],
   'create-snapshot': SNAPSHOT_COLUMNS,
-  'alter-volume': [text('volume'), integer('foreign_keys')],
+  'alter-volume': [text('volume'), integer('foreign_keys'), integer('concurrent_transactions')],
   'drop-volume': [text('dropped')],
   'drop-snapshot': SNAPSHOT_COLUMNS,
   backtrack: [text('volume'), integer('lsn'), text('committed_at'), text('undo'), text('forward_again')],
@@ -53,6 +53,7 @@ const COLUMNS: Readonly<Record<TimelineStatement['kind'], readonly Column[]>> = 
     integer('window_ms'),
     integer('snapshots'),
     integer('foreign_keys'),
+    integer('concurrent_transactions'),
   ],
   'show-snapshots': SNAPSHOT_COLUMNS,
 };
@@ -79,9 +80,9 @@ export async function runTimelineStatement(
       return [snapshotRow(await timelines.createSnapshot(name, statement.name, pointInTime))];
     }
     case 'alter-volume': {
-      const { foreignKeys } = statement;
-      const set = await timelines.changeSettings(statement.volume ?? volume, { foreignKeys });
-      return [[set.name, set.foreignKeys ? 1n : 0n]];
+      const { kind: _, volume: named, ...change } = statement;
+      const set = await timelines.changeSettings(named ?? volume, change);
+      return [[set.name, set.foreignKeys ? 1n : 0n, set.concurrentTransactions ? 1n : 0n]];
     }
     case 'drop-volume':
       return [[(await timelines.drop(statement.name)).name]];
@@ -115,6 +116,7 @@ export async function runTimelineStatement(
         BigInt(node.windowMs),
         BigInt(node.snapshots),
         node.foreignKeys ? 1n : 0n,
+        node.concurrentTransactions ? 1n : 0n,
       ]);
     case 'show-snapshots':
       return (await timelines.snapshots(statement.of ?? volume)).map(snapshotRow);

@@ -5,7 +5,7 @@
  *
  *   CREATE CLONE name [FROM volume] [AT 'when']
  *   CREATE SNAPSHOT name [OF volume] [AT 'when']
- *   ALTER VOLUME [name] SET foreign_keys = {ON | OFF}
+ *   ALTER VOLUME [name] SET {foreign_keys | concurrent_transactions} = {ON | OFF}
  *   DROP VOLUME name
  *   DROP SNAPSHOT name [OF volume]
  *   BACKTRACK [volume] TO 'when'
@@ -28,7 +28,12 @@ export type TimelineStatement =
       readonly of: string | null;
       readonly at: string | null;
     }
-  | { readonly kind: 'alter-volume'; readonly volume: string | null; readonly foreignKeys: boolean }
+  | {
+      readonly kind: 'alter-volume';
+      readonly volume: string | null;
+      readonly foreignKeys?: boolean;
+      readonly concurrentTransactions?: boolean;
+    }
   | { readonly kind: 'drop-volume'; readonly name: string }
   | { readonly kind: 'drop-snapshot'; readonly name: string; readonly of: string | null }
   | { readonly kind: 'backtrack'; readonly volume: string | null; readonly to: string }

@@ -18,6 +18,8 @@ export async function arenaOf(name: ArenaName, hint: Readonly<Record<string, unk
       return (await import('./copies.ts')).copies;
     case 'engine':
       return (await import('./engine.ts')).engine;
+    case 'concurrent':
+      return (await import('./concurrent.ts')).concurrent;
     case 'readers':
       return (await import('./readers.ts')).readers;
     case 'output':

@@ -122,7 +122,12 @@ describe('commands', () => {
     expect(await json('volumes', 'set', 'main', '--foreign-keys', 'on')).toEqual({
       name: 'main',
       foreignKeys: true,
+      concurrentTransactions: false,
     });
+    expect(await run(['volumes', 'set', 'main', '--concurrent-transactions', 'on'])).toContain(
+      'concurrently',
+    );
+    expect(await run(['volumes'])).toMatch(/concurrent transactions\n.*main .*on/);
     await expect(run(['volumes', 'set', 'nobody', '--foreign-keys', 'on'])).rejects.toEqual(
       code('VOLUME_NOT_FOUND'),
     );

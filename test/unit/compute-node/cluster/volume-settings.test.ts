@@ -1,5 +1,5 @@
 /** The settings of volumes, over real storage-node cores in memory. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../compute-node/cluster/io/directory.ts';
 import type { VolumeId } from '../../../../src/log/lsn.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -35,6 +35,20 @@ function network(): MemoryTransport {
 }
 
 describe('the settings of a volume', () => {
+  it('include concurrent transactions only from level 5 on', async () => {
+    const directory = await directoryOver(network());
+    const { volume } = await directory.createVolume('main', { concurrentTransactions: true });
+    await directory.settings.change(volume, { foreignKeys: false });
+    expect(await directory.settings.read(volume)).toMatchObject({
+      foreignKeys: false,
+      concurrentTransactions: true,
+    });
+    vi.spyOn(directory.level, 'inForce', 'get').mockReturnValue(4);
+    const on = { concurrentTransactions: true };
+    await expect(directory.settings.change(volume, on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+    await expect(directory.createVolume('other', on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  });
+
   it('are as it was made, until somebody changes them, for every compute node', async () => {
     const transport = network();
     const [one, other] = [await directoryOver(transport), await directoryOver(transport)];

@@ -131,6 +131,15 @@ describe('a concurrent transaction', () => {
     expect(h.errorOf(a, 'COMMIT')).toMatchObject({ extendedCode: 'SQLITE_BUSY_SNAPSHOT' });
   });
 
+  it('replaces only an interactive BEGIN IMMEDIATE under the volume setting', async () => {
+    const { h, a, b } = await withTable();
+    h.core.accept({ kind: 'concurrency', isDefault: true });
+    h.ok(b, 'BEGIN EXCLUSIVE');
+    expect(h.script(a, 'BEGIN IMMEDIATE')).toMatchObject({ code: 'SQLITE_BUSY' });
+    expect(h.run(a, 'BEGIN IMMEDIATE', 'COMMIT')[0]?.error).toMatchObject({ code: 'SQLITE_BUSY' });
+    h.ok(a, 'BEGIN IMMEDIATE', 'DELETE FROM t');
+  });
+
   it('only reads for a read-only role', async () => {
     const { h } = await withTable();
     const reader = h.connect(true, 'read');

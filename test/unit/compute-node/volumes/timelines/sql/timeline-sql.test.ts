@@ -108,7 +108,7 @@ describe('statements about timelines', () => {
     ['backtrack', 9, 'incomplete input: the name of a volume, or TO expected'],
     [`backtrack main '-5m'`, 15, 'near "-5m": TO expected'],
     ['alter volume dev foreign_keys = on', 17, 'near "foreign_keys": SET expected'],
-    ['alter volume set window = on', 17, 'near "window": foreign_keys expected'],
+    ['alter volume set window = on', 17, 'near "window": foreign_keys or concurrent_transactions expected'],
     ['alter volume set foreign_keys on', 30, 'near "on": = expected'],
     ['alter volume set foreign_keys = 1', 32, 'near "1": ON or OFF expected'],
     ['show volumes2', 5, 'near "volumes2": VOLUMES expected'],
@@ -235,7 +235,12 @@ describe('a connection with timelines', () => {
     expect(await rows('backtrack other to s')).toMatchObject([{ volume: 'other', lsn: 100n }]);
     expect(await rows('drop snapshot s of other')).toMatchObject([{ snapshot: 's' }]);
     expect(await rows('drop volume other')).toEqual([{ dropped: 'other' }]);
-    expect(await rows('alter volume set foreign_keys = off')).toEqual([{ volume: 'main', foreign_keys: 0n }]);
+    expect(await rows('alter volume set foreign_keys = off')).toEqual([
+      { volume: 'main', foreign_keys: 0n, concurrent_transactions: 0n },
+    ]);
+    expect(await rows('alter volume set concurrent_transactions = on')).toEqual([
+      { volume: 'main', foreign_keys: 0n, concurrent_transactions: 1n },
+    ]);
     expect(await rows(`backtrack to 'lsn:50'`)).toEqual([
       {
         volume: 'main',
@@ -262,6 +267,7 @@ describe('a connection with timelines', () => {
       'window_ms',
       'snapshots',
       'foreign_keys',
+      'concurrent_transactions',
     ]);
   });
 

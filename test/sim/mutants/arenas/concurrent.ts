@@ -1,0 +1,16 @@
+/** Concurrent transactions: fixed schedules, then random ones that are compared with a serial run. */
+import { compareWithSerialRun } from '../../../support/concurrent-scenario.ts';
+import { runSchedule, SCHEDULES } from '../../../support/concurrent-schedules.ts';
+import type { Arena } from './arena.ts';
+
+let hasRunSchedules = false;
+
+export const concurrent: Arena = {
+  async runSeed(seed) {
+    // The schedules do not depend on the seed.
+    if (!hasRunSchedules) for (const schedule of Object.values(SCHEDULES)) await runSchedule(schedule);
+    hasRunSchedules = true;
+    await compareWithSerialRun(seed);
+    return [];
+  },
+};
