@@ -4,14 +4,14 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { DqliteConnection } from '../../../bench/drivers/dqlite.ts';
 
-it('tells a locked database from a put that was done, and from one that failed', async () => {
+it('distinguishes a locked database from a successful put and from a failed one', async () => {
   const responses = ['Error: database is locked', 'done', 'Error: no known leader'];
   const puts: string[] = [];
   const server = createServer(async (request, response) => {
     let value = '';
     for await (const chunk of request) value += String(chunk);
     puts.push(`${request.method} ${request.url} ${value}`);
-    // All of them are answered with 200.
+    // Every response has status 200.
     response.end(`${responses.shift()}\n`);
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');

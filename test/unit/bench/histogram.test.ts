@@ -1,10 +1,10 @@
-/** Percentiles against a sorted list. */
+/** Compares the histogram's percentiles with those of a sorted list. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Histogram } from '../../../bench/histogram.ts';
 
 describe('histogram', () => {
-  it('is off by less than 0.1%, and never to the better', () => {
+  it('is off by less than 0.1%, and never underestimates', () => {
     fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 1e6, noNaN: true }), { minLength: 1, maxLength: 300 }),

@@ -1,4 +1,4 @@
-/** Closed-loop load of operations of several kinds, by a clock of the test's own. */
+/** Tests a closed-loop load with several kinds of operations, on a fake clock. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { placingsIn, type Standing } from '../../../bench/contest.ts';
 import { type LoadOptions, type LoadResult, runLoad } from '../../../bench/load.ts';
@@ -17,7 +17,7 @@ async function run(options: LoadOptions): Promise<LoadResult> {
 describe('load', () => {
   it('counts each kind by itself, and all together, after the warm-up', async () => {
     let turns = 0;
-    // Four turns take 10 ms.
+    // Four iterations take 10 ms.
     const operation = async (): Promise<string> => {
       const isSlow = turns++ % 4 === 0;
       await pause(isSlow ? 7 : 1);
@@ -35,7 +35,7 @@ describe('load', () => {
     expect(placingsIn('unheard of', [standing])).toEqual([]);
   });
 
-  it('knows no kinds of operations that tell none', async () => {
+  it('reports no kinds if the operations name none', async () => {
     const found = await run({ operations: [() => pause(1)], warmUpMs: 0, durationMs: 30 });
     expect(found.kinds).toEqual({});
   });

@@ -4,8 +4,8 @@ import { measure } from '../../../bench/contest.ts';
 import { Metered } from '../../../bench/metered.ts';
 import { cpuTimeMs } from '../../../bench/process-io.ts';
 
-describe.runIf(process.platform === 'linux')('processor time', () => {
-  it('is that of what processes have started, too', async () => {
+describe.runIf(process.platform === 'linux')('CPU time', () => {
+  it('includes child processes', async () => {
     // The shell itself waits.
     const shell = spawn('sh', ['-c', 'while :; do :; done & wait'], { detached: true, stdio: 'ignore' });
     try {
@@ -16,7 +16,7 @@ describe.runIf(process.platform === 'linux')('processor time', () => {
     }
   });
 
-  it('is told for each operation, and each number of clients', async () => {
+  it('is reported per operation, for each number of clients', async () => {
     let user = 0;
     const cpuUsage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user, system: 0 }));
     onTestFinished(() => cpuUsage.mockRestore());

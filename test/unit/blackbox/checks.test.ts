@@ -77,7 +77,7 @@ describe('the errors of the black-box test', () => {
     expect(checkErrors([error(code)], page)).toHaveLength(1);
   });
 
-  it("tells the server's codes from those of a client library", () => {
+  it("distinguishes the server's error codes from a client library's", () => {
     const coded = (code: string, cause?: Error) => Object.assign(new Error('', { cause }), { code });
     expect(codeOf(coded('HRANA_CLOSED_ERROR', coded('STREAM_EXPIRED')))).toBe('STREAM_EXPIRED');
     expect(codeOf(coded('SERVER_ERROR', coded('ECONNRESET')))).toBeNull();

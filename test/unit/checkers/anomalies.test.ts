@@ -1,7 +1,4 @@
-/**
- * Each checker against hand-made histories: every phenomenon once, and beside it the nearest history that has
- * none.
- */
+/** Runs each checker on hand-written histories: one for each anomaly, and the closest history without it. */
 import { describe, expect, it } from 'vitest';
 import { judge } from '../../checkers/judge.ts';
 import { story } from './story.ts';
@@ -104,7 +101,7 @@ describe('good histories', () => {
     expect(rulesIn(text, BANK)).toEqual([]);
   });
 
-  it('with LSNs of some only', () => {
+  it('with LSNs for only some transactions', () => {
     const text = `
       a 0..1 unknown append x 1; write r 1
       b 2..3 lsn=8 list x 1; append x 2
@@ -153,7 +150,7 @@ describe('cycles', () => {
     ['G1b', 'a 0..9 write r 1; write r 2 \n b 0..9 find r 1'],
     ['G1c', 'a 0..9 append x 1; list y 2 \n b 0..9 append y 2; list x 1 \n z 10..11 list x 1; list y 2'],
     ['G1c', 'a 0..9 write r 1; find s 2 \n b 0..9 write s 2; find r 1'],
-    // Read skew, and a lost update.
+    // The next cases are read skew and a lost update.
     ['G-single', 'a 0..9 append x 1; append y 2 \n b 0..9 list x 1; list y \n z 10..11 list x 1; list y 2'],
     ['G-single', 'a 0..9 list x; append x 1 \n b 0..9 list x; append x 2 \n z 10..11 list x 1 2'],
     [
@@ -166,7 +163,7 @@ describe('cycles', () => {
     ],
     ['G2', 'a 0..9 list x; append y 1 \n b 0..9 list y; append x 2 \n z 10..11 list x 2; list y 1'],
     ['G-single-real-time', 'a 0..1 append x 1 \n b 2..3 list x \n z 9..10 list x 1'],
-    // Seen before it was asked for.
+    // The append is seen before it was requested.
     ['G1c-real-time', 'a 2..3 append x 1 \n b 0..1 list x 1 \n z 9..10 list x 1'],
     ['G0-real-time', 'a 0..1 append x 1 \n b 2..3 append x 2 \n z 9..10 list x 2 1'],
     [
@@ -178,7 +175,7 @@ describe('cycles', () => {
       'G-single-session',
       'a 0..1 append x 1 \n b 2..3 list x 1 \n b 4..5 level=snapshot list x \n b 6..7 level=session list x \n z 9..10 list x 1',
     ],
-    // No single object is wrong: a stale pair of reads, by each alone in time.
+    // Each object is correct by itself, but the two readers see the appends in opposite orders.
     [
       'long-fork',
       'a 0..9 append x 1 \n b 0..9 append y 2 \n c 0..9 level=snapshot list x 1; list y \n d 0..9 level=snapshot list x; list y 2 \n z 10..11 list x 1; list y 2',
@@ -221,7 +218,8 @@ describe('the bank', () => {
     ['total', 'a 0..9 transfer p q 3 \n b 0..9 level=snapshot balances p=7 q=10'],
     ['accounts', 'b 0..9 balances p=10 q=10 s=0'],
     ['accounts', 'b 0..9 balances p=20'],
-    // An acknowledged transfer is missing; a rejected one is there; one is there before it was asked for.
+    // The cases: an acknowledged transfer is missing, a rejected one is present, and one is visible before it
+    // was requested.
     ['balance', 'a 0..1 transfer p q 3 \n b 2..3 balances p=10 q=10'],
     ['balance', 'a 0..1 failed transfer p q 3 \n b 2..3 balances p=7 q=13'],
     ['balance', 'a 4..5 transfer p q 3 \n b 2..3 balances p=7 q=13'],
@@ -261,7 +259,7 @@ describe('the replay', () => {
     ['not-as-replayed', 'a 0..1 lsn=5 write r 1 \n b 2..3 level=snapshot lsn=6 find r -'],
     ['not-as-replayed', 'a 0..9 lsn=5 write r 1 \n b 0..9 lsn=6 write r 2 \n c 0..9 lsn=6 find r 1'],
     ['not-as-replayed', 'a 0..1 lsn=5 transfer p q 3 \n b 2..3 level=snapshot lsn=4 balances p=7 q=13'],
-    // Its own MTR is not before it.
+    // A transaction reads the state before its own MTR.
     [
       'not-as-replayed',
       'a 0..9 lsn=5 append x 1 \n b 0..9 lsn=8 list x; append y 2 \n z 10..11 list x 1; list y 2',
@@ -279,7 +277,7 @@ it('refuses histories that cannot be judged', () => {
   expect(() => rulesIn('a 0..1 write r 1 \n b 0..1 write r 1')).toThrow('1 is written twice to r');
 });
 
-it('tells a cycle so that a reader can follow it', () => {
+it('describes a cycle so that a reader can follow it', () => {
   const [violation] = judge(
     story('a 0..1 append x 1 \n b 2..3 list x \n z 9..10 list x 1'),
   ).violations.filter(({ rule }) => rule === 'cycles: G-single-real-time');

@@ -1,4 +1,4 @@
-/** The checkers say of small histories, right and wrong ones, what trying all orders says. */
+/** On small histories, valid and invalid, the checkers agree with a brute-force search of all orders. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { History, MicroOperation } from '../../checkers/history.ts';
@@ -8,7 +8,7 @@ import { hasSerialOrder } from './dumb-twin.ts';
 import { serialHistory } from './serial-executor.ts';
 import { fullRuns } from '../../support/property-runs.ts';
 
-/** What some readers read, and when, is made up. */
+/** Falsifies the results and times of some reads. */
 function disturbed(history: History, random: SeededRandom): History {
   const { transactions } = history;
   const written = transactions.flatMap(({ operations }) =>

@@ -1,6 +1,7 @@
 /**
- * Whether a small history is strictly serializable, by trying: all choices of which unknown transactions
- * happened, and all orders that time allows. Lists and registers only, strong transactions only.
+ * Decides by brute force whether a small history is strictly serializable. It tries every choice of which
+ * unknown transactions happened, and every order that real time allows. It supports only lists, registers and
+ * strong transactions.
  */
 import { type History, isWrite, type Transaction } from '../../checkers/history.ts';
 
@@ -16,7 +17,7 @@ interface Step {
 }
 
 export function hasSerialOrder({ transactions, settledAt }: History): boolean {
-  // What was read was read before the client gave up.
+  // Any read happened before the client gave up.
   const unknown = transactions.filter(
     ({ outcome, operations }) => outcome === 'unknown' && operations.some(isWrite),
   );
@@ -44,7 +45,7 @@ function canGoOn(store: Store, rest: readonly Step[]): boolean {
   return false;
 }
 
-/** Null: it read something else. */
+/** Returns null if the transaction read something other than what the store has. */
 function perform(store: Store, { operations }: Transaction): Store | null {
   const lists = new Map(store.lists);
   const registers = new Map(store.registers);

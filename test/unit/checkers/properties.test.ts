@@ -1,6 +1,5 @@
 /**
- * The checkers against histories that are right by construction, and against the same with one thing made
- * wrong.
+ * Runs the checkers on histories that are correct by construction, and on the same histories with one fault.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -12,14 +11,14 @@ import { fullRuns } from '../../support/property-runs.ts';
 
 const seeds = fc.integer({ min: 0, max: 2 ** 31 - 1 });
 
-/** Looked at for long enough, everything that was written was seen. */
+/** Returns a history with enough reads that every write is observed. */
 function busyHistory(seed: number): History {
   return serialHistory({ random: new SeededRandom(seed), transactions: 300, processes: 6 });
 }
 
 type Place = { readonly transaction: number; readonly operation: number };
 
-/** The operations of which `wanted` is true. */
+/** Finds the operations for which `wanted` is true. */
 function placesOf(
   { transactions }: History,
   wanted: (operation: MicroOperation, transaction: Transaction) => boolean,
@@ -43,7 +42,7 @@ function withOperation(history: History, { transaction, operation }: Place, now:
   }));
 }
 
-/** Without LSNs, so that the other checkers have to see it. */
+/** Removes the LSNs, so that the other checkers must find the fault. */
 function withoutLsns(history: History): History {
   return { ...history, transactions: history.transactions.map((one) => ({ ...one, lsn: null })) };
 }
@@ -230,7 +229,7 @@ describe('histories of a serial executor', () => {
     expect(mutated).toBeGreaterThan(10);
   });
 
-  it('fail when an LSN is another', () => {
+  it('fail when an LSN is changed', () => {
     fc.assert(
       fc.property(seeds, (seed) => {
         const history = busyHistory(seed);
@@ -251,11 +250,11 @@ describe('histories of a serial executor', () => {
     );
   });
 
-  it('are judged in less than a second when they hold 10,000 transactions', () => {
+  it('are checked in under a second with 10,000 transactions', () => {
     const history = serialHistory({ random: new SeededRandom(1), transactions: 10_000, processes: 12 });
     const before = process.cpuUsage();
     expect(judge(history).violations).toEqual([]);
-    // Processor time, because the machine may be busy; it takes a quarter of that.
+    // This measures CPU time, because the machine may be busy. The check needs a quarter of the limit.
     expect(process.cpuUsage(before).user / 1_000).toBeLessThan(1_000);
   });
 });

@@ -1,7 +1,7 @@
 /**
- * Histories that are right by construction: every transaction takes effect at one moment between its begin
- * and its end (an unknown one later, too, or never), on a plain store that remembers all its versions, so
- * that older isolation levels can be shown older ones.
+ * Generates histories that are correct by construction. Every transaction takes effect at one instant between
+ * its start and its end (one with an unknown outcome may do so later, or never). The store keeps all its
+ * versions, so that weaker isolation levels can read older ones.
  */
 import type { History, Isolation, MicroOperation, Outcome, Transaction } from '../../checkers/history.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
@@ -10,9 +10,9 @@ export interface SerialOptions {
   readonly random: SeededRandom;
   readonly transactions: number;
   readonly processes: number;
-  /** Kinds of objects that are used. */
+  /** The kinds of objects to use. */
   readonly objects?: readonly ('lists' | 'registers' | 'bank')[];
-  /** A fresh set of keys every so many transactions keeps lists short. */
+  /** The number of transactions after which new keys are used, which keeps lists short. */
   readonly keysLive?: number;
   readonly registers?: number;
   readonly levels?: readonly Isolation[];
@@ -26,7 +26,7 @@ interface Version<T> {
   readonly value: T;
 }
 
-/** A store of versions; its LSNs are its time. */
+/** A multi-version store that uses LSNs as its time. */
 class VersionedStore {
   readonly #lists = new Map<string, Version<number>[]>();
   readonly #registers = new Map<string, Version<number>[]>();
@@ -78,12 +78,15 @@ interface Plan {
   readonly outcome: Outcome;
   readonly invokedAt: number;
   readonly completedAt: number;
-  /** When it takes effect, or reads; an unknown one may do so after its client gave up. */
+  /**
+   * When the transaction takes effect or reads. With an unknown outcome, this may be after its client gave
+   * up.
+   */
   readonly at: number;
-  /** Its reads, unanswered as yet, and its writes. */
+  /** The transaction's writes, and its reads without their results. */
   readonly selection: readonly Spec[];
   readonly happens: boolean;
-  /** It takes effect after its client gave up, who read nothing then. */
+  /** True if it takes effect after its client gave up, so that the client read nothing. */
   readonly isLate: boolean;
 }
 
@@ -108,7 +111,7 @@ export function serialHistory(options: SerialOptions): History {
     const isWriter = writes.length > 0 && outcome !== 'failed';
     const lsn = isWriter && happens ? store.lsn + 1 + random.below(3) : readLsn;
     if (isWriter && happens) store.apply(writes, lsn);
-    // What was answered tells its LSN, even if the rest of the transaction came to nothing.
+    // Every response carries an LSN, even if the rest of the transaction failed.
     if (one.at <= completedAt)
       sessions.set(process, Math.max(sessions.get(process) ?? 0, outcome === 'ok' ? lsn : readLsn));
     const knownLsn = isWriter && outcome === 'unknown' ? (random.chance(0.5) && happens ? lsn : null) : lsn;
@@ -214,7 +217,7 @@ function plan({ random, transactions, processes, ...options }: SerialOptions): P
       outcome,
       invokedAt,
       completedAt: outcome === 'unknown' && random.chance(0.1) ? Number.POSITIVE_INFINITY : completedAt,
-      // Between two whole numbers, so that no two moments are the same.
+      // The time lies between two integers, so that no two instants are equal.
       at:
         (isLate ? completedAt + random.below(40) : invokedAt + random.below(completedAt - invokedAt)) +
         0.1 +

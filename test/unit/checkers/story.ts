@@ -1,12 +1,13 @@
 /**
- * Histories written by hand, one transaction a line:
+ * Parses hand-written histories, one transaction per line:
  *
  *     a 0..10 append x 1; list y 2 3
  *     b 5..20 unknown session=s level=snapshot lsn=7 write r 5; find r -
  *
- * `z` has the last look. Process, times (`0..` never ends), then what differs from `ok`, `level=strong`, the
- * process's own session and no LSN; then operations: `append KEY ELEMENT`, `list KEY ELEMENT…`, `write KEY
- * VALUE`, `find KEY VALUE|-`, `transfer FROM TO AMOUNT`, `balances NAME=N…`.
+ * Process `z` makes the final read. A line has the process, the times (`0..` never ends), and any deviations
+ * from the defaults (`ok`, `level=strong`, the process's own session, no LSN). The operations follow: `append
+ * KEY ELEMENT`, `list KEY ELEMENT…`, `write KEY VALUE`, `find KEY VALUE|-`, `transfer FROM TO AMOUNT`,
+ * `balances NAME=N…`.
  */
 import type { History, Isolation, MicroOperation, Outcome, Transaction } from '../../checkers/history.ts';
 

@@ -1,6 +1,6 @@
 /**
- * docs/settings.md says what the code does: `npx vitest run FILE -u` writes the flags and the figures of limits
- * anew; rows of limits and of `open` that come or go are the writer's to add.
+ * Checks that docs/settings.md matches the code. `npx vitest run FILE -u` regenerates the flags and the
+ * values of limits. Rows for limits and for options of `open` must be added and removed by hand.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -41,7 +41,7 @@ function commandOf(add: Add): Command {
   return program.commands[0] as Command;
 }
 
-/** Flag, variable and help of each option that `others` has not. */
+/** Returns the flag, variable and help text of each option that `others` lacks. */
 function rowsOf(command: Command, others?: Command): string[] {
   const known = new Set(others?.options.map(({ long }) => long));
   return command.options
@@ -135,7 +135,7 @@ it('has every flag, its variable and its default', async () => {
   await expect(expected).toMatchFileSnapshot(path);
 });
 
-it('tells defaults that the code has', () => {
+it('states the defaults that the code uses', () => {
   const defaults: Readonly<Record<string, number>> = {
     ...ENGINE,
     commitTimeoutMs: DEFAULT_COMMIT_TIMEOUT_MS,
@@ -156,7 +156,7 @@ it('tells defaults that the code has', () => {
   );
 });
 
-it('has every limit that is told here, and no other', () => {
+it('has exactly the limits that this test lists', () => {
   expect(tableOf('Limits').map(firstCell)).toEqual(Object.keys(LIMITS));
 });
 

@@ -9,7 +9,7 @@ it('binds the value that was given, or none', () => {
     1n,
     null,
   ]);
-  // What is left of an emoji that was cut in two.
+  // This is half of an emoji's surrogate pair.
   const half = '🐟'.slice(0, 1);
   for (const value of [half, 2n ** 63n, Number.NaN, Number.POSITIVE_INFINITY]) {
     expect(() => toSqlValue(value)).toThrow(RangeError);

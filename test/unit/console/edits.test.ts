@@ -1,4 +1,4 @@
-/** Edits as SQL: what is reviewed is what runs. */
+/** Edits become SQL, and the SQL that the user reviews is the SQL that runs. */
 import { describe, expect, it } from 'vitest';
 import { integer, text } from '../../../console/api/value.ts';
 import { editSql, withDeletion, withValue } from '../../../console/screens/data/edits.ts';
@@ -28,7 +28,7 @@ describe('an edit', () => {
     expect(editSql(shape, edit!)).toBe(`UPDATE "my table" SET "order" = 'it''s' WHERE id = 7;`);
   });
 
-  it('is gone when the value is taken back, and when a row is not to be deleted after all', () => {
+  it('disappears when the value is reverted or the deletion is cancelled', () => {
     const edited = withValue(new Map(), row, 'order', text('a'));
     expect(withValue(edited, row, 'order', undefined).size).toBe(0);
     const deleted = withDeletion(edited, row);
@@ -38,15 +38,15 @@ describe('an edit', () => {
     expect(withDeletion(deleted, row).size).toBe(0);
   });
 
-  it('keeps all digits of a number, and what is no number in a column of texts', () => {
+  it('keeps all digits of a number, and non-numeric input in a text column', () => {
     expect(typedValue('9007199254740993', 'INTEGER')).toEqual(integer('9007199254740993'));
     expect(typedValue('007', 'TEXT')).toEqual(text('007'));
     expect(typedValue('1.5', '')).toEqual({ type: 'float', value: 1.5 });
   });
 });
 
-describe('a table whose key is no rowid', () => {
-  it('goes by the rowid, whatever name is left for it', () => {
+describe('a table whose key is not the rowid', () => {
+  it('is addressed by the rowid, under a name that no column hides', () => {
     const named = { ...table, columns: [column('rowid', 0), column('order', 0)] };
     expect(shapeOf(named, []).keys).toEqual(['_rowid_']);
     expect(shapeOf(table, [{ origin: 'pk', column: 'id' }]).keys).toEqual(['rowid']);

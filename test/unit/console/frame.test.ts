@@ -1,4 +1,7 @@
-/** What the page knows without a browser: addresses, health in words, the order of volumes, statements of a text. */
+/**
+ * Tests the page's logic without a browser: addresses, health summaries, the order of volumes, and statement
+ * splitting.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Timeline, VolumeNode } from '../../../console/api/admin.ts';
 import { linesOf } from '../../../console/frame/volume-tree.ts';
@@ -31,12 +34,12 @@ describe('the sentence about a volume', () => {
 });
 
 describe('an address', () => {
-  it('comes back as it was', () => {
+  it('round-trips', () => {
     const hash = '#/main@lsn:42/data/my%20table?sort=-size';
     expect(formatPlace(parsePlace(hash))).toBe(hash);
   });
 
-  it('that says nothing shows the tables of main', () => {
+  it('that is empty shows the tables of main', () => {
     expect(parsePlace('')).toEqual({
       volume: 'main',
       pointInTime: null,
@@ -46,7 +49,7 @@ describe('an address', () => {
     });
   });
 
-  it('may be a moment alone, as browsers are sent here', () => {
+  it('may be only a volume at a point in time, as in redirects to the console', () => {
     expect(parsePlace('#/dev@-15m')).toMatchObject({ volume: 'dev', pointInTime: '-15m' });
   });
 });
@@ -62,7 +65,7 @@ describe('volumes', () => {
     volume('lost', 'gone'),
   ];
 
-  it('stand below the one they were cloned from', () => {
+  it('are listed below the one they were cloned from', () => {
     expect(linesOf(all, '').map(({ volume: { name }, depth }) => `${depth} ${name}`)).toEqual([
       '0 app',
       '0 lost',
@@ -91,7 +94,7 @@ describe('the statement at the cursor', () => {
 });
 
 describe('text in a cell', () => {
-  it('shows what nobody would see', () => {
+  it('shows invisible characters', () => {
     expect(partsOf('a\u202eb\n ').map(({ text }) => text)).toEqual(['a', 'U+202E', 'b', '↵', '␠']);
   });
 });
@@ -109,7 +112,7 @@ describe('a run of statements', () => {
 });
 
 describe('backtracks', () => {
-  it('are the ways back and forward, and no take-over', () => {
+  it('include runs that go back or forward, but not takeovers', () => {
     const runs = [
       { run: 0, parent: null, lastLsn: 9, openedAtMicros: 1 },
       { run: 1, parent: { run: 0, lsn: 9 }, lastLsn: 19, openedAtMicros: 2 },

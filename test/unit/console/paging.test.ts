@@ -1,4 +1,4 @@
-/** Pages by key against all rows at once, in the order of SQLite itself. */
+/** Compares keyset pagination with reading all rows at once, in SQLite's own order. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { integer, text, type Value } from '../../../console/api/value.ts';
 import { valueSql } from '../../../console/screens/data/literal.ts';
@@ -123,7 +123,7 @@ describe('pages of a table', () => {
     expect((await run(countQuery(shape, view, null))).rows).toEqual([[integer(String(count))]]);
   });
 
-  it('show long texts cut, and a row by itself as the page had it', async () => {
+  it('truncate long texts, and show a single row as the page had it', async () => {
     const shape = shapeOf(BY_ROWID, []);
     const { rows } = await readPage(shape, { filters: [], sort: null }, null, run);
     const [first] = rows;

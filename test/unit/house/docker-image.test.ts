@@ -1,6 +1,6 @@
 /**
- * What the compiler reads has to reach the image's build; without a Docker engine nothing else here would
- * notice that it does not.
+ * Every file that the compiler reads must reach the image's build. Without a Docker engine, no other test
+ * would notice a missing one.
  */
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';

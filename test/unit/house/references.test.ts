@@ -1,4 +1,4 @@
-/** Files and pages that comments and docs name are there: a reader who follows a name arrives. */
+/** Checks that the files and pages named in comments and docs exist. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';

@@ -19,7 +19,7 @@ function make(name: string, files: Readonly<Record<string, string>>): string {
   return made;
 }
 
-it('replaces what has changed, leaves alone what has not, and takes away what is no more', () => {
+it('replaces changed files, leaves unchanged ones alone, and removes obsolete ones', () => {
   const dist = join(folder, 'dist');
   putInPlace(make('first', { 'cli/main.js': 'a', 'cli/gone.js': 'b', 'old/deep/gone.js': 'c' }), dist);
   const before = statSync(join(dist, 'cli/main.js'));

@@ -1,4 +1,4 @@
-/** Several storage nodes in one process: what becomes of the others when one fails. */
+/** Tests several storage nodes in one process, and what happens to the others when one fails. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { NodeId } from '../../../src/log/lsn.ts';
 import { hostStorageNodes, type NodeHappening, type NodeToHost } from '../../../storage-node/host.ts';
@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => void vi.useRealTimers());
 
-/** Starts unless `refusal` says why not; `fail` as its disk would. */
+/** A node that starts unless `refusal` is set. `fail` imitates a disk failure. */
 class ScriptedNode implements NodeToHost {
   readonly nodeId: NodeId;
   refusal: Error | null = null;
@@ -37,7 +37,7 @@ class ScriptedNode implements NodeToHost {
 
 const news = (): string[] => happenings.splice(0);
 
-it('starts one that failed again, later each time, and leaves its neighbour alone', async () => {
+it('restarts a failed node with increasing delays, and leaves its neighbour alone', async () => {
   const [one, other] = [new ScriptedNode('a'), new ScriptedNode('b')];
   const host = await hostStorageNodes([one, other]);
   expect(host.running.map(({ address }) => address)).toEqual(['a:1', 'b:1']);
@@ -55,7 +55,7 @@ it('starts one that failed again, later each time, and leaves its neighbour alon
   expect(news().sort()).toEqual(['close a', 'close b']);
 });
 
-it('begins with those that start, and tries the others again until it is closed', async () => {
+it('runs with the nodes that start, and retries the others until it is closed', async () => {
   const [one, other] = [new ScriptedNode('a'), new ScriptedNode('b')];
   one.refusal = new Error('no disk');
   const host = await hostStorageNodes([one, other]);
@@ -67,13 +67,13 @@ it('begins with those that start, and tries the others again until it is closed'
     'a not-started: no disk, 250',
     'a not-started: no disk, 500',
   ]);
-  // In the middle of a pause.
+  // The host is closed during a retry delay.
   await host.close();
   await vi.advanceTimersByTimeAsync(60_000);
   expect(news()).toEqual(['close b']);
 });
 
-it('does not begin without any', async () => {
+it('fails if no node starts', async () => {
   const one = new ScriptedNode('a');
   one.refusal = new Error('no disk');
   await expect(hostStorageNodes([one])).rejects.toThrow('no disk');

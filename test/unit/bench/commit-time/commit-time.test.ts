@@ -1,4 +1,4 @@
-/** The parts of a commit's time, from progress that is written down by hand. */
+/** Tests how a commit's time is split into parts, using hand-written progress logs. */
 import { describe, expect, it } from 'vitest';
 import { PARTS, Progress, timeParts } from '../../../../bench/commit-time/parts.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
@@ -10,7 +10,7 @@ function progress(...steps: readonly (readonly [lsn: number, atMs: number])[]): 
 }
 
 describe('progress', () => {
-  it('is when something had got as far, or further', () => {
+  it('returns the time at which an LSN was first reached or passed', () => {
     const made = progress([10, 1], [20, 2], [15, 3], [20, 4], [30, 5]);
     expect([5, 10, 11, 20, 21, 30].map((lsn) => made.reachedMs(toLsn(lsn)))).toEqual([1, 1, 2, 2, 5, 5]);
     expect(made.reachedMs(toLsn(31))).toBeNaN();
@@ -18,7 +18,7 @@ describe('progress', () => {
 });
 
 describe('parts of the time of commits', () => {
-  // The second is handed over while the first is on its way, and waits for it.
+  // The second is submitted while the first is in flight, and waits for it.
   const log = {
     handedOver: progress([2, 1], [4, 2]),
     sent: progress([2, 1.5], [4, 8]),
@@ -36,11 +36,11 @@ describe('parts of the time of commits', () => {
     expect(PARTS.reduce((sum, part) => sum + parts[part], 0)).toBe((8 + 14) / 2);
   });
 
-  it('are never below nothing, though other writes of journals took longer', () => {
+  it('are never negative, even if other journal writes took longer', () => {
     expect(timeParts(commits, log, 100)).toMatchObject({ network: 0, sync: 3.75 });
   });
 
-  it('count a commit as held once it is durable, whoever brought the word', () => {
+  it('count a commit as stored once it is durable, even if the first acknowledgement was logged later', () => {
     const late = { ...log, heldByOne: progress([4, 20]) };
     expect(timeParts(commits, late, 3).quorum).toBe(0);
   });

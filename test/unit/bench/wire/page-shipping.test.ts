@@ -1,4 +1,4 @@
-/** What a system that ships pages would have sent: small logs whose sums can be done by hand. */
+/** Tests the estimate of what a page-shipping system would send, with logs small enough to sum by hand. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BinaryLog } from '../../../../bench/wire/binary-log.ts';
@@ -15,7 +15,7 @@ import { openPlainClient } from '../../../support/plain-client.ts';
 
 const PAGE_TWICE = 2 * 4_096;
 
-/** A commit every `everyMs`, each changing the pages that stand there. */
+/** Returns one commit every `everyMs`; each changes the pages listed for it. */
 function commits(everyMs: number, pages: readonly (readonly number[])[]): LoggedCommit[] {
   return pages.map((changed, i) => ({
     timeMicros: 1_000_000 + i * everyMs * 1_000,
@@ -29,23 +29,23 @@ const logOf = (logged: readonly LoggedCommit[], redoBytes = 0, redoMessages = 0)
   redoMessages,
 });
 
-/** Without logs, and no longer than there are commits. */
+/** Counts pages only, without logs, and only for as long as the commits last. */
 function ship(log: CommitLog, intervalMs: number): Shipped {
   return shipPages(log, 0, intervalMs, () => Number.NaN);
 }
 
 describe('pages shipped at checkpoints', () => {
   it('count once for an interval, however often they changed in it', () => {
-    // Ten commits of one page in the first second, and one that only shows that the second is over.
+    // Ten commits change one page in the first second. The last commit only marks the end of that second.
     const log = logOf(commits(100, [...new Array<number[]>(10).fill([7]), [8]]));
     expect(ship(log, 1_000)).toEqual({ pages: 0.1, bytes: PAGE_TWICE / 10, messages: 0.2 });
   });
 
   it('count again in the next one', () => {
     const log = logOf(commits(100, [...new Array<number[]>(10).fill([7]), [8]]));
-    // Two commits in each of five intervals.
+    // Each of five intervals has two commits.
     expect(ship(log, 200).pages).toBe(0.5);
-    // None shares its interval with another.
+    // Each commit has an interval to itself.
     expect(ship(log, 100).pages).toBe(1);
   });
 
@@ -54,18 +54,18 @@ describe('pages shipped at checkpoints', () => {
     expect(ship(log, 200).pages).toBe(1);
   });
 
-  it('count for intervals without commits as little as there is in them', () => {
+  it('add nothing for intervals without commits', () => {
     const log = logOf([...commits(1, [[1], [2]]), { timeMicros: 11_000_000, pages: [toPageNumber(1)] }]);
     expect(ship(log, 1_000).pages).toBe(1);
   });
 
-  it('are told by the workload when an interval is longer than the log', () => {
+  it('are estimated from the workload when an interval is longer than the log', () => {
     const log = logOf(commits(100, new Array<number[]>(11).fill([7])));
     // Eleven commits in a second make 110 in ten.
     expect(shipPages(log, 0, 10_000, (count) => count / 2)).toMatchObject({ pages: 0.5 });
   });
 
-  it('grow no more with longer intervals', () => {
+  it('never increase with a longer interval', () => {
     const changes = fc.array(fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 4 }), {
       minLength: 65,
       maxLength: 65,
@@ -80,8 +80,8 @@ describe('pages shipped at checkpoints', () => {
   });
 });
 
-describe('pages that updates of any rows change', () => {
-  it('are as many as counted', () => {
+describe('the estimate of pages changed by random updates', () => {
+  it('matches a simulated count', () => {
     const [leaves, updates, rounds] = [50, 80, 400];
     let counted = 0;
     for (let round = 0; round < rounds; round++) {
@@ -93,7 +93,7 @@ describe('pages that updates of any rows change', () => {
 });
 
 describe('logs', () => {
-  it('are written at each commit, whatever the interval, as many commits together as were together', () => {
+  it('are written at each commit regardless of the interval, grouped as the commits were', () => {
     const log = logOf(commits(100, new Array<number[]>(11).fill([])), 1_100, 5);
     for (const intervalMs of [100, 1_000, 60_000]) {
       const { bytes, messages } = shipPages(log, 2_200, intervalMs, () => 0);

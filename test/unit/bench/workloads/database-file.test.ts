@@ -1,4 +1,4 @@
-/** SQLite's own check of the files that are written without it. */
+/** Runs SQLite's integrity check on files that were written without SQLite. */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,8 +16,9 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true, force: true }));
 
 describe('a database file written page by page', () => {
-  // One leaf alone; an interior page, full and one too many for one; rowids of one to four bytes.
-  it.each([1, 2, 408, 409, 1_000, 60_000])('is sound with %i pages of rows', async (leaves) => {
+  // The cases cover a single leaf, a full interior page, one page more than that, and rowids of one to four
+  // bytes.
+  it.each([1, 2, 408, 409, 1_000, 60_000])('is valid with %i pages of rows', async (leaves) => {
     const path = join(directory, `${leaves}.sqlite`);
     const { rows, sizeBytes } = await writeDatabaseFile(path, 't', leaves);
     const bytes = await readFile(path);
@@ -32,7 +33,7 @@ describe('a database file written page by page', () => {
         rows * 100,
       ]);
       expect(db.selectValue('SELECT count(*) FROM t WHERE id = ?', [Math.ceil(rows / 2)])).toBe(1);
-      // Writable as well.
+      // The file is also writable.
       db.exec('UPDATE t SET v = ? WHERE id = 1', { bind: ['changed'] });
       expect(db.selectValue('SELECT v FROM t WHERE id = 1')).toBe('changed');
     } finally {

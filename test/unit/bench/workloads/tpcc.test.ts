@@ -1,6 +1,6 @@
 /**
- * TPC-C's transactions against plain SQLite: what the standard says of the data holds before and after them,
- * and the check sees when it does not.
+ * Runs TPC-C's transactions on plain SQLite. The standard's consistency conditions hold before and after
+ * them, and the check detects violations.
  */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { SqlClient } from '../../../../bench/ways/way.ts';
@@ -29,7 +29,7 @@ const TOTALS = `SELECT (SELECT sum(d_next_o_id) FROM tpcc_district), (SELECT cou
   (SELECT count(*) FROM tpcc_new_order), (SELECT count(*) FROM tpcc_order_line), (SELECT sum(s_ytd) FROM tpcc_stock)`;
 
 describe('the tables at the start', () => {
-  it('hold as much as the standard says, to scale, and are consistent', async () => {
+  it('have the row counts of the standard, scaled, and are consistent', async () => {
     const tables = ['warehouse', 'district', 'customer', 'history', 'orders', 'new_order', 'item', 'stock'];
     const counts = await numbers(
       `SELECT ${tables.map((name) => `(SELECT count(*) FROM tpcc_${name}) AS ${name}`).join(', ')}`,
@@ -49,8 +49,8 @@ describe('the transactions', () => {
       for (let index = 0; index < 20; index++) await perform(client, kind, terminalOf(SCALE, index));
       expect(await findBreaches(client)).toEqual([]);
     }
-    // Of the standard's other conditions those that every transaction has a part in: what customers owe, and
-    // what was delivered.
+    // Checks the standard's other conditions that involve every transaction: customer balances and
+    // deliveries.
     const [owed, delivered] = await numbers(
       `SELECT (SELECT sum(c_balance + c_ytd_payment) FROM tpcc_customer),
         (SELECT sum(ol_amount) FROM tpcc_order_line WHERE ol_delivery_d IS NOT NULL)`,
@@ -95,7 +95,7 @@ describe('the check', () => {
     [2, 'DELETE FROM tpcc_new_order WHERE no_w_id = 2 AND no_d_id = 3 AND no_o_id = 30'],
     [3, 'DELETE FROM tpcc_new_order WHERE no_w_id = 2 AND no_d_id = 3 AND no_o_id = 25'],
     [4, 'DELETE FROM tpcc_order_line WHERE ol_w_id = 2 AND ol_d_id = 3 AND ol_o_id = 7 AND ol_number = 2'],
-  ])('sees that condition %i is broken by: %s', async (condition, sql) => {
+  ])('detects that condition %i is broken by: %s', async (condition, sql) => {
     await client.run(sql, []);
     const found = await findBreaches(client);
     expect(found).toHaveLength(1);

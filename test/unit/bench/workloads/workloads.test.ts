@@ -1,4 +1,4 @@
-/** Draws of the workloads: within their range, and as skewed as they say; and how their tables are filled. */
+/** Tests the range and skew of the workloads' random draws, and how their tables are filled. */
 import { describe, expect, it } from 'vitest';
 import { pickByShare } from '../../../../bench/workloads/mix.ts';
 import { fillTable, insertRows, rowsFrom } from '../../../../bench/workloads/rows.ts';
@@ -17,7 +17,7 @@ describe('the Zipf distribution', () => {
     }
   });
 
-  it('asks for the first of a thousand more than a tenth of the time, and for most at least once', () => {
+  it('draws the first of a thousand more than a tenth of the time, and most values at least once', () => {
     const next = zipf(1_000);
     const counts = new Map<number, number>();
     const draws = 50_000;
@@ -41,7 +41,7 @@ describe('the Zipf distribution', () => {
 });
 
 describe('a mix', () => {
-  it('gives each its share', () => {
+  it('draws each operation according to its share', () => {
     const counts = { often: 0, seldom: 0 };
     const draws = 20_000;
     for (let i = 0; i < draws; i++) {
@@ -90,7 +90,7 @@ describe("TPC-C's draws", () => {
 });
 
 describe('a table', () => {
-  // Less than a statement, exactly one, more than a transaction.
+  // The sizes are less than one statement, exactly one statement, and more than one transaction.
   it.each([1, 100, 5_101])('is filled with %i rows, and grows', async (rows) => {
     const client = await openPlainClient();
     const found = 'SELECT count(*) AS n, min(id), max(id), min(length(v)), max(length(v)) FROM t';
@@ -102,7 +102,7 @@ describe('a table', () => {
   });
 });
 
-describe('rows of an answer', () => {
+describe('rows of a response', () => {
   it.each([
     ['{"type":"close"}', 0],
     ['{"rows":[]}', 0],

@@ -1,4 +1,4 @@
-/** URLs as people and clients write them. */
+/** Tests the parsing of URLs as users and clients write them. */
 import { describe, expect, it } from 'vitest';
 import { parsePlace, parseTarget, targetUrl, withVolume } from '../../../../cli/client/target.ts';
 
@@ -16,7 +16,7 @@ describe('targets', () => {
     expect(parseTarget(text, null)).toEqual({ httpOrigin, wsOrigin, volume, authToken: null });
   });
 
-  it('takes a token from the URL before another', () => {
+  it('prefers a token in the URL to any other', () => {
     expect(parseTarget('http://h?authToken=a', 'b').authToken).toBe('a');
     expect(parseTarget('http://h', 'b').authToken).toBe('b');
   });

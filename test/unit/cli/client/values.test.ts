@@ -1,4 +1,4 @@
-/** SQL literals read back as the same value by SQLite itself; cells and widths are what people see. */
+/** SQLite reads SQL literals back as the same value, and cells and widths match what the terminal shows. */
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -16,7 +16,7 @@ const readBack = (literal: string): unknown => {
 };
 
 describe('literals', () => {
-  it('keep every text, line ends and quotes too, and never hold a line end themselves', () => {
+  it('preserve any text, including line breaks and quotes, and contain no line break themselves', () => {
     const text = fc.string({
       unit: fc.constantFrom('a', "'", '"', '\n', '\r', '\\', '(', ')', 'n', '0', 'é', '中', '😀', ';'),
     });
@@ -74,7 +74,7 @@ describe('names', () => {
 });
 
 describe('cells', () => {
-  it('tell NULL from the text NULL', () => {
+  it('distinguish NULL from the text NULL', () => {
     expect(cellText(null, 'NULL')).toBe('NULL');
     expect(cellText('NULL', 'NULL')).toBe("'NULL'");
     expect(cellText('', '')).toBe('');

@@ -1,4 +1,4 @@
-/** The commands about timelines, through the administration interface, over volumes that are plain lists. */
+/** Tests the timeline commands through the admin API, with volumes that are plain lists. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PassThrough } from 'node:stream';
@@ -31,7 +31,7 @@ beforeEach(async () => {
 
 afterEach(() => new Promise((resolve) => server.close(resolve)));
 
-/** What the command wrote. `answer`: a person at a terminal says it when asked. */
+/** Returns the command's output. `answer` is what the user types at a prompt. */
 async function run(args: readonly string[], answer: string | null = null): Promise<string> {
   let out = '';
   const stdin = new PassThrough() as PassThrough & { isTTY?: boolean };
@@ -70,7 +70,7 @@ const json = async (...args: string[]): Promise<unknown> => JSON.parse(await run
 const code = (expected: string) => expect.objectContaining({ code: expected });
 
 describe('commands', () => {
-  it('clone volumes and moments of them', async () => {
+  it('clone volumes, also at a point in time', async () => {
     expect(await run(['clone', 'main@-40s', 'dev'])).toBe(
       'Volume dev is a clone of main at lsn:60 (1970-01-01T00:01:00Z).\n' +
         `Its URL is ${url}/dev/, and it shares unchanged data with main.\n`,
@@ -87,7 +87,7 @@ describe('commands', () => {
     expect(timelines.calls).toEqual(['clone main@-40s dev', 'clone dev dev-2']);
   });
 
-  it('take a volume back, and tell how to go forward again', async () => {
+  it('backtrack a volume, and print how to undo that', async () => {
     const out = await run(['backtrack', 'main', '--to', 'lsn:50']);
     expect(out).toBe(
       'Backtracked volume main to lsn:50 (1970-01-01T00:00:50Z).\n' +
@@ -133,7 +133,7 @@ describe('commands', () => {
     );
   });
 
-  it('keep, list and drop snapshots', async () => {
+  it('create, list and drop snapshots', async () => {
     expect(await run(['snapshot', 'list'])).toBe('main has no snapshots.\n');
     expect(await run(['snapshot', 'create', 'main@-10s', 'before'])).toBe(
       'Created snapshot main@before at lsn:90 (1970-01-01T00:01:30Z). It is kept until you drop it.\n',
@@ -163,7 +163,7 @@ describe('commands', () => {
     expect(timelines.windowMs).toBe(5_400_000);
   });
 
-  it('show volumes as a tree, those of dropped parents too', async () => {
+  it('show volumes as a tree, including clones of dropped parents', async () => {
     for (const [from, to] of [
       ['main', 'a'],
       ['a', 'b'],
@@ -191,7 +191,7 @@ describe('commands', () => {
     });
   });
 
-  it('refuse what names nothing, each with a code of its own, before anything is asked', async () => {
+  it('refuse invalid names with specific codes before sending a request', async () => {
     await expect(run(['clone', 'main@15 minutes ago', 'dev'])).rejects.toEqual(code('BAD_REQUEST'));
     await expect(run(['clone', 'main', 'Dev'])).rejects.toEqual(code('BAD_NAME'));
     await expect(run(['clone', 'main', 'v2'])).rejects.toEqual(code('BAD_NAME'));

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { AUTH_SETTINGS, authVariables, checkAuthSettings } from '../../../../cli/process/auth-settings.ts';
 import { resolveSharedSettings } from '../../../../cli/process/settings.ts';
 
-it('passes flags and variables on to the compute nodes, flags first', () => {
+it('passes flags and variables to the compute nodes, and flags take precedence', () => {
   const env = { TIDEMARK_AUTH_TOKEN: 'old', TIDEMARK_AUTH_ISSUER: 'ops' };
   const settings = resolveSharedSettings(AUTH_SETTINGS, { authToken: 'new', authAudience: 'db' }, env);
   expect(authVariables(settings)).toEqual({

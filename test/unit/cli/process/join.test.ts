@@ -30,13 +30,13 @@ const self = (nodeId: string, address = `${nodeId}:7100`) => ({
   address,
 });
 
-it('puts the keepers of the cluster’s registers first, and the new node last', async () => {
+it('lists the nodes with the cluster’s registers first, and the new node last', async () => {
   const nodes = await nodesToJoin(await cluster('secret'), self('az2-x'));
   expect(nodes.map(({ nodeId }) => nodeId)).toEqual(['az1-a', 'az1-b', 'az1-c', 'az2-x']);
   expect(nodes.at(-1)).toEqual(self('az2-x'));
 });
 
-it('knows a node that joined before, and refuses its name to another', async () => {
+it('recognizes a node that joined before, and refuses its name to another node', async () => {
   const target = await cluster('secret');
   expect(await nodesToJoin(target, self('az1-c'))).toHaveLength(3);
   await expect(nodesToJoin(target, self('az1-c', 'elsewhere:7100'))).rejects.toThrow(
@@ -44,6 +44,6 @@ it('knows a node that joined before, and refuses its name to another', async () 
   );
 });
 
-it('says so when the cluster does not let it in', async () => {
+it('reports that the cluster rejected the node', async () => {
   await expect(nodesToJoin(await cluster('wrong'), self('az2-x'))).rejects.toThrow();
 });

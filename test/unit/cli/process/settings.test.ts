@@ -1,4 +1,4 @@
-/** Flags before environment before file. */
+/** Flags override the environment, which overrides the file. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ describe('settings', () => {
     expect(resolveSettings(SETTINGS, {}, {})).toEqual({});
   });
 
-  it('are not taken from what Kubernetes tells of a service', () => {
+  it('ignore the variables that Kubernetes sets for a service', () => {
     expect(resolveSettings(SETTINGS, {}, { TIDEMARK_PORT: 'tcp://10.96.0.116:8080' })).toEqual({});
   });
 

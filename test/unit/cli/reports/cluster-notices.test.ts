@@ -4,7 +4,7 @@ import { MIB } from '../../../../src/base/limits.ts';
 
 const shortage = { path: '/data/az1-a', freeBytes: MIB, totalBytes: 900 * MIB, neededBytes: 384 * MIB };
 
-it('tells of a full disk once it has lasted, at the start at once, and when it is over', () => {
+it('reports a full disk once it persists, immediately at startup, and when it is resolved', () => {
   const notices = new ClusterNotices();
   const print = (output: typeof shortage | null) =>
     notices.take('az1-a', { kind: 'shortage', shortage: output });

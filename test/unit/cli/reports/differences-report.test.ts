@@ -1,4 +1,4 @@
-/** Differences, merges and rows brought back, as text. */
+/** Tests the text output of diffs, merges and row restores. */
 import { describe, expect, test } from 'vitest';
 import { DiffText, mergeText, restoreText, valueText } from '../../../../cli/reports/differences-report.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
@@ -34,11 +34,11 @@ log (rowid)
 `);
   });
 
-  test('says so when there is nothing', () => {
+  test('reports an empty diff', () => {
     expect(new DiffText(PLAIN).end()).toBe('No differences.\n');
   });
 
-  test('cuts long values, and tells numbers that JSON cannot', () => {
+  test('truncates long values, and shows numbers that JSON cannot represent', () => {
     expect(valueText('x'.repeat(100))).toBe(`'${'x'.repeat(59)}…'`);
     expect(valueText({ blob: Buffer.alloc(100, 1).toString('base64') })).toMatch(/^x'01.*…' \(100 bytes\)$/);
     expect(valueText({ blob: 'AQI=' })).toBe("x'0102'");
@@ -81,7 +81,7 @@ const MERGE: MergeJson = {
 };
 
 describe('a merge as text', () => {
-  test('lists conflicts and what would settle them', () => {
+  test('lists conflicts and how to resolve them', () => {
     expect(mergeText(MERGE, 'dev', 'main', false, PLAIN)).toBe(`Changes in dev since LSN 8 of main:
   t  1 inserted, 2 changed, 0 deleted
   user_version 1 → 2
@@ -105,7 +105,7 @@ Nothing was merged: 3 conflicts.
   });
 });
 
-describe('rows brought back, as text', () => {
+describe('a row restore as text', () => {
   const RESTORE: RestoreJson = {
     applied: false,
     table: 't',
@@ -120,7 +120,7 @@ describe('rows brought back, as text', () => {
     lsn: null,
   };
 
-  test('names rows that stand in the way', () => {
+  test('names conflicting rows', () => {
     expect(
       restoreText(RESTORE, false, PLAIN),
     ).toBe(`Nothing was restored: 1 row of t now has different values.

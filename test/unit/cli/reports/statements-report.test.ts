@@ -11,7 +11,7 @@ const statement = {
   sql: `SELECT *\n  FROM t -- \u001b[2J\n${'x'.repeat(100)}`,
 };
 
-it('shows the oldest statements, each on one line that cannot drive the terminal', () => {
+it('shows the oldest statements, each on one line without control characters', () => {
   const text = statementsText([statement, ...Array.from({ length: 30 }, () => statement)], style);
   const lines = text.split('\n');
   expect(lines.slice(1, 4)).toEqual([
@@ -23,7 +23,7 @@ it('shows the oldest statements, each on one line that cannot drive the terminal
   expect(statementsText([], style)).toBe('');
 });
 
-it('tells whether a killed statement has ended', () => {
+it('reports whether a killed statement has ended', () => {
   expect(killedText({ ...statement, sql: 'SELECT 1', ended: true })).toBe(
     'Cancelled k7m2qxab-12 of volume main@lsn:7, after 1 min 1 s: SELECT 1\n',
   );

@@ -1,4 +1,4 @@
-/** What Tab offers. */
+/** Tests tab completion. */
 import { describe, expect, it } from 'vitest';
 import { complete } from '../../../../cli/shell/completion.ts';
 
@@ -18,7 +18,7 @@ const dots = {
 const at = (line: string, earlier = '') => complete(line, earlier, names, dots);
 
 describe('completion', () => {
-  it('offers tables where a table stands', () => {
+  it('offers tables where a table is expected', () => {
     expect(at('select * from c').candidates).toEqual(['cities', 'country']);
     expect(at('insert into od').candidates).toEqual(['"odd name"']);
     expect(at('update ci')).toEqual({ candidates: ['cities'], fragment: 'ci' });
@@ -31,14 +31,14 @@ describe('completion', () => {
     expect(at('select nobody.x').candidates).toEqual([]);
   });
 
-  it('offers columns of the tables named, then words, in the case that is typed', () => {
+  it('offers columns of the named tables, then keywords, in the typed case', () => {
     expect(at('select * from cities where la').candidates).toEqual(['lat', 'last', 'last_insert_rowid']);
     expect(at('SEL').candidates).toEqual(['SELECT']);
     expect(at('sel').candidates).toEqual(['select']);
     expect(at('select ').candidates).toEqual([]);
   });
 
-  it('offers volumes where a volume stands', () => {
+  it('offers volumes where a volume is expected', () => {
     expect(at('drop volume d')).toEqual({ candidates: ['dev', 'dev-2'], fragment: 'd' });
     expect(at('create clone mine from dev-').candidates).toEqual(['dev-2']);
     expect(at('BACKTRACK m').candidates).toEqual(['main']);

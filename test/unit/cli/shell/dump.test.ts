@@ -26,7 +26,7 @@ async function dumpOf(h: CoreHarness, c: ReturnType<CoreHarness['connect']>): Pr
   return text.join('');
 }
 
-it('names the export when the time for a dump is over', async () => {
+it('suggests an export when a dump times out', async () => {
   const error = {
     code: 'TRANSACTION_TIMEOUT',
     extendedCode: null,
@@ -47,7 +47,7 @@ it('names the export when the time for a dump is over', async () => {
   });
 });
 
-it('writes virtual tables in a form that the engine takes', async () => {
+it('writes virtual tables in a form that the engine accepts', async () => {
   const h = await CoreHarness.create();
   const c = h.connect();
   h.ok(
@@ -56,7 +56,7 @@ it('writes virtual tables in a form that the engine takes', async () => {
     `INSERT INTO "it's ""bare"""(rowid, body) VALUES (3, 'low tide'), (9, 'high tide')`,
     'CREATE VIRTUAL TABLE place USING rtree(id, x0, x1)',
     'INSERT INTO place VALUES (1, 2, 3)',
-    // Nothing is left of what it is over.
+    // The index's content table is dropped.
     'CREATE TABLE note (body)',
     "INSERT INTO note VALUES ('deep sea')",
     "CREATE VIRTUAL TABLE found USING fts5(body, content='note')",

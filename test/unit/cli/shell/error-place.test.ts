@@ -1,4 +1,4 @@
-/** Errors point at the place. */
+/** Errors point at their position in the statement. */
 import { describe, expect, it } from 'vitest';
 import { describeError, placeOf } from '../../../../cli/shell/error-place.ts';
 import { PLAIN } from '../../../../cli/terminal/style.ts';
@@ -10,14 +10,14 @@ const error = (message: string, offset: number | null = null) => ({
   offset,
 });
 
-describe('the place of an error', () => {
+describe('the position of an error', () => {
   it('is the byte offset, counted in characters', () => {
     const sql = "select 'é中😀', nope";
     const offset = Buffer.byteLength("select 'é中😀', ");
     expect(sql.slice(placeOf(error('no such column: nope', offset), sql)!)).toBe('nope');
   });
 
-  it('is the named token when it stands there once', () => {
+  it('is the named token if it occurs only once', () => {
     expect(placeOf(error('near "fro": syntax error'), 'select * fro t')).toBe(9);
     expect(placeOf(error('no such table: main.nope'), 'select * from nope')).toBe(14);
     expect(placeOf(error('no such column: x'), 'select x, x')).toBeNull();

@@ -1,4 +1,4 @@
-/** Where statements end: as sqlite3_complete() has it, checked against that function itself. */
+/** Statements end where sqlite3_complete() says they do; the tests compare with that function. */
 import sqlite3InitModule from '@sqlite.org/sqlite-wasm';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -36,12 +36,12 @@ describe('statements of a script', () => {
     expect(split(text)).toEqual({ statements, rest: null });
   });
 
-  it('gives what lacks its semicolon at the end', () => {
+  it('returns a last statement that lacks its semicolon', () => {
     expect(split('select 1;\nselect 2')).toEqual({ statements: ['select 1;'], rest: 'select 2' });
     expect(split('select 1; -- only a comment').rest).toBeNull();
   });
 
-  it('tells an unclosed string or comment', () => {
+  it('reports an unclosed string or comment', () => {
     for (const text of ["select 'a", 'select "a', 'select /* a', 'select [a', 'select `a']) {
       const splitter = new SqlSplitter();
       splitter.pushLine(text);
@@ -83,20 +83,20 @@ describe('statements of a script', () => {
       fc.property(fc.array(token, { maxLength: 25 }), (tokens) => {
         const text = tokens.join('');
         const splitter = new SqlSplitter();
-        // A text is complete when its last statement is: nothing pends, and a statement came last.
+        // A text is complete if its last statement is: nothing is pending, and a statement came last.
         let sawSemicolon = false;
         for (const line of text.split('\n')) {
           splitter.pushLine(line);
           sawSemicolon ||= line.includes(';');
         }
         if (!sawSemicolon) return;
-        // Without any token before, sqlite3_complete says "complete" only if a semicolon stood there; that is
-        // no statement here.
+        // Without a preceding token, sqlite3_complete returns "complete" only after a semicolon. The splitter
+        // does not count that as a statement.
         const complete = capi.sqlite3_complete(text) === 1;
         if (complete) expect(splitter.isPending, text).toBe(false);
         else if (splitter.openDelimiter === null && /;[^;]*$/.test(text)) {
-          // Not complete: something pends, unless what is open is nothing but blanks, comments, or an empty
-          // statement.
+          // In an incomplete text something is pending, unless the rest is only whitespace, comments or an
+          // empty statement.
           const pends = splitter.isPending;
           if (!pends) expect(capi.sqlite3_complete(`${text}\n;`), text).toBe(1);
         }
@@ -106,7 +106,7 @@ describe('statements of a script', () => {
   });
 });
 
-it('takes blanks of web pages for blanks, but not within quotes', () => {
+it('treats whitespace from web pages as whitespace, except within quotes', () => {
   const [statement] = new SqlSplitter().pushLine("\ufeffselect\u00a0'a\u00a0b';");
   expect(statement?.text).toBe("select 'a\u00a0b';");
 });

@@ -1,8 +1,8 @@
-/** What the runtime has replaced in arguments is found by the bytes that the system was given. */
+/** Characters that the runtime replaced in arguments are detected from the raw bytes of the command line. */
 import { expect, it } from 'vitest';
 import { checkArguments } from '../../../../cli/text/arguments.ts';
 
-it('refuses arguments that were changed on their way, and no others', () => {
+it('refuses only arguments that were altered by decoding', () => {
   const given = Buffer.from("sql\0-e\0select 'Z\xfcrich'\0", 'latin1');
   const args = ['sql', '-e', given.toString('utf8').split('\0')[2]!];
   expect(() => checkArguments(args, given)).toThrow("not UTF-8 text: …select 'Z\ufffdrich'…");

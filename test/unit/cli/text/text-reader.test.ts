@@ -1,6 +1,6 @@
 /**
- * Text in the encodings that people's files come in: read where it is certain, refused by name where it is
- * not, and never replaced.
+ * Text is read if its encoding is certain, and is otherwise refused with the likely encoding's name.
+ * Characters are never replaced.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -22,7 +22,7 @@ const text = fc.string({ unit: 'binary', maxLength: 40 });
 const steps = fc.integer({ min: 1, max: 9 });
 
 describe('recognised text', () => {
-  it('is UTF-8 with and without a mark, in pieces of any size', () => {
+  it('is UTF-8 with and without a BOM, in chunks of any size', () => {
     fc.assert(
       fc.property(text, steps, fc.boolean(), (value, step, isMarked) => {
         fc.pre(!value.startsWith('\ufeff') && !value.includes('\0'));
@@ -32,10 +32,10 @@ describe('recognised text', () => {
     );
   });
 
-  it('is UTF-16 with a mark, in either order', () => {
+  it('is UTF-16 with a BOM, in either byte order', () => {
     fc.assert(
       fc.property(text, steps, (value, step) => {
-        fc.pre(!value.startsWith('\0')); // with the mark that would be UTF-32's
+        fc.pre(!value.startsWith('\0')); // After the BOM, a NUL would make it UTF-32's BOM.
         expect(read(Buffer.from(`\ufeff${value}`, 'utf16le'), { step })).toBe(value);
         expect(read(utf16be(`\ufeff${value}`), { step })).toBe(value);
       }),
@@ -43,7 +43,7 @@ describe('recognised text', () => {
     );
   });
 
-  it('is UTF-16 without a mark, where it cannot be anything else', () => {
+  it('is UTF-16 without a BOM, where it cannot be anything else', () => {
     const script = "SELECT 'Zürich', '東京';\r\nSELECT 2;\r\n";
     expect(read(Buffer.from(script, 'utf16le'))).toBe(script);
     expect(read(utf16be(script))).toBe(script);
@@ -65,7 +65,7 @@ describe('other text', () => {
     throw new Error('it was read');
   };
 
-  it('is refused with its line, what it may be, and how to have it read', () => {
+  it('is refused with the line, the likely encoding, and how to read it', () => {
     const { message, nextStep } = refusal(Buffer.from('-- Städte\nJörg', 'latin1'));
     expect(message).toBe(
       'a file.sql is not UTF-8 text: line 1 has the byte E4, in windows-1252 it reads "Städte"',
@@ -88,7 +88,7 @@ describe('other text', () => {
     expect(refusal(Buffer.from(bytes, 'latin1')).message).toContain(`in ${name} it reads "${word}"`);
   });
 
-  it('with one wrong byte among right ones is to be mended, not converted', () => {
+  it('with one invalid byte among valid ones gets advice to repair it, not to convert it', () => {
     const bytes = Buffer.concat([Buffer.from('Zürich\nBogotá\n'), Buffer.from('J\xf6rg', 'latin1')]);
     const { message, nextStep } = refusal(bytes);
     expect(message).toContain('UTF-8 text except for a few bytes: line 3 has the byte F6');
@@ -101,7 +101,7 @@ describe('other text', () => {
     expect(() => read(Buffer.from('\ufeffa\ud800b', 'utf16le'))).toThrow('not valid utf-16le text');
   });
 
-  it('is told from files that are none', () => {
+  it('is distinguished from binary files', () => {
     expect(refusal(Buffer.from('SQLite format 3\0\x10\0')).nextStep).toContain('tidemark import');
     expect(refusal(Buffer.from('PK\x03\x04\x14\0\x06\0')).message).toContain('ZIP archive');
     expect(refusal(Buffer.from([0x1f, 0x8b, 8, 0])).message).toContain('gzip');
@@ -122,18 +122,18 @@ describe('a named encoding', () => {
     expect(read(Buffer.from(bytes, 'latin1'), { encoding: encodingNamed(name), step: 1 })).toBe(value);
   });
 
-  it('is refused where bytes have no character in it', () => {
+  it('is refused for bytes that it does not define', () => {
     for (const name of ['windows-1252', 'iso-8859-2', 'shift_jis'])
       expect(() => read(Buffer.of(97, 10, 0x81), { encoding: encodingNamed(name) }), name).toThrow(
         'there are invalid bytes',
       );
   });
 
-  it('gives way to a mark', () => {
+  it('is overridden by a BOM', () => {
     expect(read(Buffer.from('\ufeffé'), { encoding: encodingNamed('cp850') })).toBe('é');
   });
 
-  it('that nobody knows is refused', () => {
+  it('is refused if it is unknown', () => {
     expect(() => encodingNamed('utf-9')).toThrow('"utf-9" is not a supported encoding');
   });
 });

@@ -32,7 +32,10 @@ class Scene {
     await this.isKept();
   }
 
-  /** Gives a living volume a base for today, deletes what has expired, and returns the days of those left. */
+  /**
+   * Adds today's base to a live volume, deletes what has expired, and returns the days of the remaining
+   * bases.
+   */
   async basesLeft(): Promise<readonly number[]> {
     const backup = this.#archive.at({ name: 'main', volume: 'm' as VolumeId, generation: 1 });
     const to = { lsn: toLsn(this.day), micros: (START_MS + this.day * DAY_MS) * 1_000 };
@@ -52,7 +55,7 @@ class Scene {
     return (await this.#archive.names()).includes('old');
   }
 
-  /** The day on which the backup is deleted. */
+  /** Returns the day on which the backup is deleted. */
   async runUntilExpired(restartsDaily = false): Promise<number> {
     for (; this.day < 200 && (await this.isKept()); this.day += 1) if (restartsDaily) this.restart();
     return this.day;
@@ -127,7 +130,7 @@ it.each(['missing', 'damaged'])('counts from the start when the readings are %s'
   expect(await scene.runUntilExpired(true)).toBe(37);
 });
 
-it('trims the history of a living volume by elapsed time, not by a clock that has jumped', async () => {
+it('trims the history of a live volume by elapsed time, not by a clock that has jumped', async () => {
   const scene = new Scene();
   for (const day of [0, 20, 40]) {
     scene.day = day;

@@ -4,7 +4,7 @@ import { nodeClock } from '../../../../src/adapters/clock.ts';
 import { silentLogger } from '../../../../src/adapters/logger.ts';
 import type { Timers } from '../../../../src/env/env.ts';
 
-it('ends without its word where no storage node hears it', async () => {
+it('shuts down without its last announcement if no storage node responds', async () => {
   const never = new Promise<never>(() => {});
   const due: (() => void)[] = [];
   const timer = { cancel: () => {} };

@@ -1,6 +1,6 @@
 /**
- * The directory over real storage-node cores in memory: what becomes of a volume that is given up by others
- * while it is being made.
+ * Tests the directory over real storage-node cores in memory: other nodes abandon a volume while it is being
+ * created.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { openDirectory } from '../../../../compute-node/cluster/io/directory.ts';
@@ -18,8 +18,8 @@ afterEach(() => {
   for (const thing of toClose.splice(0).reverse()) thing.close();
 });
 
-describe('a volume that is being made', () => {
-  it('is not told to be there, and has no name, when it was given up meanwhile', async () => {
+describe('a volume that is being created', () => {
+  it('is not reported as created, and gets no name, if it was abandoned meanwhile', async () => {
     const transport = new MemoryTransport();
     toClose.push(transport);
     const directory = await openDirectory({

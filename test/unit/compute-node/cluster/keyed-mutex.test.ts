@@ -9,8 +9,8 @@ function held() {
   return { work: () => work, release };
 }
 
-describe('turns', () => {
-  it('lets nothing begin before what was asked for earlier about the same is over, failed or not', async () => {
+describe('KeyedMutex', () => {
+  it('starts a task only after earlier tasks with the same key have finished or failed', async () => {
     const turns = new KeyedMutex();
     const first = held();
     const began: string[] = [];
@@ -24,7 +24,7 @@ describe('turns', () => {
     expect(began).toEqual(['other', 'second']);
   });
 
-  it('are settled when all that was asked for is over', async () => {
+  it('settles when all queued tasks have finished', async () => {
     const turns = new KeyedMutex();
     const one = held();
     let isSettled = false;

@@ -20,8 +20,8 @@ function report(
   return reportLevel({ inForce, highest }, { nodes, draining: draining as NodeId[] }, byNode);
 }
 
-describe('how far the level of a cluster can go', () => {
-  it('as far as every storage node knows', () => {
+describe('the highest level that a cluster can reach', () => {
+  it('is the highest that every storage node supports', () => {
     expect(report([reported(3), reported(3), reported(3)])).toEqual({
       level: 1,
       highest: 3,
@@ -36,11 +36,11 @@ describe('how far the level of a cluster can go', () => {
     });
   });
 
-  it('a release that says nothing of levels knows the first', () => {
+  it('is 1 with a release that reports no level', () => {
     expect(report([reported(0), reported(3), reported(3)])).toMatchObject({ possible: 1 });
   });
 
-  it('not past a process that speaks to any of them', () => {
+  it('is limited by every process that connects to a storage node', () => {
     const old = { name: '', host: '10.0.0.7', highestLevel: 0 };
     const named = { name: 'compute node c2', host: '10.0.0.8', highestLevel: 2 };
     expect(report([reported(3), reported(3, [old, named]), reported(3, [old])])).toMatchObject({
@@ -52,7 +52,7 @@ describe('how far the level of a cluster can go', () => {
     });
   });
 
-  it('nowhere while a node does not answer, unless that is being emptied', () => {
+  it('is the current one while a node does not respond, unless that node is draining', () => {
     expect(report([reported(3), null, reported(3)])).toMatchObject({
       possible: 1,
       hindrances: ['storage node b does not respond'],
@@ -66,7 +66,7 @@ describe('how far the level of a cluster can go', () => {
     });
   });
 
-  it('never back', () => {
+  it('is never below the current level', () => {
     expect(report([reported(3), null, reported(3)], { inForce: 2 })).toMatchObject({ level: 2, possible: 2 });
     expect(report([reported(3), null, reported(3)], { inForce: 3 })).toMatchObject({
       possible: 3,

@@ -1,4 +1,4 @@
-/** Who only reads a manifest leaves its writer alone: the register's ballot is the writer's epoch. */
+/** Reading a manifest must not disturb its writer, because the register's ballot is the writer's epoch. */
 import { describe, expect, it } from 'vitest';
 import { Registers, type StorageNodeClients } from '../../../../compute-node/cluster/io/registers.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -13,7 +13,7 @@ const NODES = ['a', 'b', 'c', 'd', 'e', 'f'] as readonly string[] as readonly No
 const EPOCH: Epoch = { number: 7, writerId: 'writer' };
 const PLACE = { members: NODES, generation: 0 };
 
-/** Acceptors that hold version 1 of a writer's manifest; version 2 is on `reached` of them. */
+/** Returns acceptors that have version 1 of a writer's manifest. `reached` of them also have version 2. */
 function acceptors(reached: number) {
   const states = new Map<NodeId, AcceptorState>();
   const put = (node: NodeId, version: number): void => {
@@ -58,7 +58,7 @@ describe('a manifest that is read', () => {
     expect(promises()).toEqual([7, 7, 7, 7, 7, 7]);
   });
 
-  it('and that nobody completes is completed in the end', async () => {
+  it('is eventually completed by the reader if its writer does not complete it', async () => {
     const { read, promises } = acceptors(3);
     const { content } = await read();
     expect(content.value).toEqual(Uint8Array.of(2));

@@ -21,8 +21,8 @@ const tenure = (number: number, rewindTo: NewEpoch['rewindTo'] = null): NewEpoch
 });
 const nothing = { vdl: toLsn(0), tails: [toLsn(0)], lastCommitTimeMicros: 0 };
 
-describe('a volume that nobody ever wrote to', () => {
-  it('has an origin run, which is a manifest like any other to the register', () => {
+describe('a volume that was never written to', () => {
+  it('has an origin run, in a manifest that the register treats like any other', () => {
     expect(decodeManifest(encodeManifest(origin))).toEqual(origin);
     expect(isOrigin(origin)).toBe(true);
   });
@@ -38,10 +38,10 @@ describe('a volume that nobody ever wrote to', () => {
   });
 });
 
-describe('the next term', () => {
+describe('the next epoch', () => {
   const before = manifestOf([run(0, 1, 40, [38, 40]), run(1, 1_041, null)], 2);
 
-  it('closes the head at the VDL with all tails, and opens a run beyond all that its writer may have given out', () => {
+  it('closes the head at the VDL with all tails, and opens a run beyond every LSN that its writer may have allocated', () => {
     const next = nextManifest(
       before,
       { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 },
@@ -60,7 +60,7 @@ describe('the next term', () => {
     expect(decodeManifest(encodeManifest(next))).toEqual(next);
   });
 
-  it('goes on from an older point when asked to, and only from one that exists', () => {
+  it('continues from an older point on request, and only from one that exists', () => {
     const found = { vdl: toLsn(1_050), tails: [toLsn(1_050), toLsn(40)], lastCommitTimeMicros: 9 };
     const to = (runId: number, lsn: number) => tenure(5, { run: toRunId(runId), lsn: toLsn(lsn) });
     const next = nextManifest(before, found, to(0, 17));
@@ -96,13 +96,13 @@ describe('the next term', () => {
     );
   });
 
-  it('knows a PG that came after the last closing by an empty tail', () => {
+  it('gives an empty tail to a PG that was added after the last closing', () => {
     expect(tailsBeforeHead(manifestOf([run(0, 1, 40, [38]), run(1, 1_041, null)], 2))).toEqual([38, 0]);
     expect(tailsBeforeHead(manifestOf([run(0, 1, null)], 2))).toEqual([0, 0]);
   });
 });
 
-it('orders manifests by epoch, and within one term by what was added', () => {
+it('orders manifests by epoch, and within one epoch by what was added', () => {
   const first = manifestOf([run(0, 1, null)]);
   const grown = manifestOf([run(0, 1, null)], 2);
   const later = { ...first, epoch: epoch(2) };

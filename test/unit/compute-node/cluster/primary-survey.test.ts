@@ -1,6 +1,6 @@
 /**
- * Who counts as a volume's live holder before it is taken over: only advice, but bad advice leaves a volume
- * without a writer.
+ * Tests which node counts as a volume's live primary before a takeover. The result is only advice, but bad
+ * advice leaves a volume without a writer.
  */
 import { describe, expect, it } from 'vitest';
 import { summarizeSurvey } from '../../../../compute-node/cluster/io/primary-survey.ts';
@@ -36,7 +36,7 @@ function primaryBy(...seen: readonly Seen[]): string | null {
 const hears: Seen = { holderId: 'a', ageMs: FRESH_MS };
 const deaf: Seen = { holderId: 'a', ageMs: OLD_MS };
 
-describe('the live holder of a volume', () => {
+describe('the live primary of a volume', () => {
   it('is the one whose heartbeats arrive', () => {
     expect(primaryBy(hears, hears, hears)).toBe('a');
     expect(primaryBy(deaf, deaf, deaf)).toBeNull();
@@ -47,7 +47,7 @@ describe('the live holder of a volume', () => {
     expect(primaryBy({ holderId: 'b', ageMs: 300 }, hears, hears, hears)).toBe('a');
   });
 
-  it('stays the holder as long as three nodes may hear it, those that did not answer among them', () => {
+  it('stays the primary while three nodes may hear it, counting those that did not respond', () => {
     expect(primaryBy(hears, hears, hears, deaf, deaf, deaf)).toBe('a');
     expect(primaryBy(hears, deaf, deaf)).toBe('a');
     expect(primaryBy(hears, hears, deaf, deaf)).toBe('a');
@@ -63,7 +63,7 @@ describe('the live holder of a volume', () => {
     expect(primaryBy(hears, started, started, started, started, started)).toBe('a');
   });
 
-  it('has the highest epoch told beside it', () => {
+  it('is reported together with the highest epoch', () => {
     expect(summarizeSurvey(VOLUME, 6, [reply(deaf)]).highestEpochNumber).toBe(7);
   });
 });

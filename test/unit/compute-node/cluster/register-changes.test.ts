@@ -1,4 +1,4 @@
-/** Many changes of one register from one process: clones of one volume all pin a point of it. */
+/** Tests many changes to one register from one process, as when many clones pin a point of one volume. */
 import { describe, expect, it } from 'vitest';
 import { Registers, type StorageNodeClients } from '../../../../compute-node/cluster/io/registers.ts';
 import { nodeClock } from '../../../../src/adapters/clock.ts';
@@ -50,11 +50,11 @@ describe('changes of one register', () => {
     expect(prepares()).toBeLessThanOrEqual((CHANGES + 1) * NODES.length);
   });
 
-  it('tell of what they come after when their turn comes, and not before', async () => {
+  it('report a failed precondition when their turn comes, and not before', async () => {
     const { registers } = setUp(10_000);
     const before = new Promise<void>((resolve) => setTimeout(resolve, 100));
     const first = registers.change('k', NODES, () => Uint8Array.of(1), before);
-    // Nobody listens to it until the first is over: that must not end the process.
+    // The rejection has no handler until the first change has finished. That must not end the process.
     const second = registers.change(
       'k',
       NODES,
@@ -66,7 +66,7 @@ describe('changes of one register', () => {
     expect((await registers.read('k', NODES)).value).toEqual(Uint8Array.of(1));
   });
 
-  it('do not wait for their turn for ever', async () => {
+  it('time out while waiting for their turn', async () => {
     const { registers } = setUp(50, true);
     const ends = await Promise.allSettled(
       Array.from({ length: 5 }, () => registers.change('k', NODES, () => Uint8Array.of(1))),

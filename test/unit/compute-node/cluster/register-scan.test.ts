@@ -1,6 +1,6 @@
 /**
- * Many registers with one question: only what is committed is told, and what the answers leave open is asked
- * for by itself.
+ * A scan reads many registers with one request. It reports only committed values, and reads undecided
+ * registers one by one.
  */
 import { describe, expect, it } from 'vitest';
 import { scanRegisters } from '../../../../compute-node/cluster/io/register-scan.ts';
@@ -15,7 +15,7 @@ function accepted(key: string, number: number): AcceptedRegister {
   return { key, ballot: { number, writerId: 'p' }, version: 1, value: Uint8Array.of(number) };
 }
 
-/** `holds`: per node, what it has accepted; null: it does not answer. Two entries a reply. */
+/** `holds` lists what each node has accepted, or null if it does not respond. A reply has two entries. */
 function cluster(holds: readonly (readonly AcceptedRegister[] | null)[]) {
   const reads: string[] = [];
   const clients = new Map(
@@ -53,14 +53,14 @@ describe('a scan of registers', () => {
     expect(reads).toEqual(['name/b']);
   });
 
-  it('reads what only three hold: the others may not have been told', async () => {
+  it('reads a register that only three nodes have, because the others may have missed it', async () => {
     const a = accepted('name/a', 1);
     const { scan, reads } = cluster([[a], [a], [a], [], null, null]);
     expect((await scan()).get('name/a')?.[0]).toBe(99);
     expect(reads).toEqual(['name/a']);
   });
 
-  it('says nothing when a committed register could be hidden from it', async () => {
+  it('fails when it could have missed a committed register', async () => {
     const a = accepted('name/a', 1);
     await expect(cluster([[a], [a], null, null, null, null]).scan()).rejects.toMatchObject({
       code: 'NO_QUORUM',

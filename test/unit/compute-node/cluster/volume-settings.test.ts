@@ -10,8 +10,8 @@ import { TEST_NODES } from '../../../support/storage-cluster.ts';
 import { MemoryTransport } from '../../../support/writer-memory-transport.ts';
 
 /**
- * What the first release's storage nodes take for a register's key: one of theirs that hears of another is
- * never done with comparing its registers.
+ * The register keys that the first release's storage nodes accept. Such a node never finishes comparing its
+ * registers once it learns of any other key.
  */
 const KEYS_OF_FIRST_RELEASE = /^(cluster|(name|volume|manifest|retention)\/[0-9A-Za-z_-]{1,64})$/;
 
@@ -49,7 +49,7 @@ describe('the settings of a volume', () => {
     await expect(directory.createVolume('other', on)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 
-  it('are as it was made, until somebody changes them, for every compute node', async () => {
+  it('keep their initial values until they are changed, on every compute node', async () => {
     const transport = network();
     const [one, other] = [await directoryOver(transport), await directoryOver(transport)];
     const { volume } = await one.createVolume('main');
@@ -71,7 +71,7 @@ describe('the settings of a volume', () => {
     expect(await directory.settings.change(old, { foreignKeys: true })).toMatchObject({ foreignKeys: true });
   });
 
-  it('are kept under names that storage nodes of the first release take', async () => {
+  it('are stored under keys that storage nodes of the first release accept', async () => {
     const transport = network();
     const directory = await directoryOver(transport);
     await directory.createVolume('main');

@@ -1,6 +1,6 @@
 /**
- * The difference of two states of a database, found by pages, against one found by comparing all rows: random
- * statements of every kind that moves rows about, between two states that lie a few statements or many apart.
+ * Compares the page-based diff of two database states with a comparison of all rows. Random statements of
+ * every kind that moves rows separate the two states, sometimes few and sometimes many.
  */
 import { describe, expect, test } from 'vitest';
 import { ChangesetWriter } from '../../../../compute-node/diff/changeset.ts';
@@ -64,8 +64,8 @@ async function diffText(events: AsyncIterable<DiffEvent>): Promise<string[]> {
 }
 
 /**
- * The left state with the changes applied as a changeset, in the words of its rows; null when the schema
- * changed, which no changeset tells.
+ * Applies the changes to the left state as a changeset and returns its rows. Returns null if the schema
+ * changed, which a changeset cannot express.
  */
 async function applied(
   left: Snapshot,
@@ -105,7 +105,7 @@ describe('the difference of two states', () => {
         }
         const after = await database.snapshot();
         const changedPages = differingPages(before.bytes, after.bytes);
-        // Pages that did not change may be named, too.
+        // The list of changed pages may include pages that did not change.
         if (random.chance(0.3)) changedPages.add(1 + random.below(50));
         for (const [left, right] of [
           [before, after],

@@ -1,4 +1,4 @@
-/** What a diff says of tables whose schema changed, and of rows that are told apart in unusual ways. */
+/** Tests diffs of tables whose schema changed, and of rows with unusual keys. */
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { ChangesetWriter } from '../../../../compute-node/diff/changeset.ts';
@@ -41,7 +41,7 @@ function schemaOf(events: readonly DiffEvent[]): readonly string[] {
   );
 }
 
-test('a table that is on neither side is an error, with the name that was meant', async () => {
+test('a table that is on neither side is an error that suggests the intended name', async () => {
   const before = 'CREATE TABLE invoice (id INTEGER PRIMARY KEY)';
   for (const after of ['INSERT INTO invoice VALUES (1)', '']) {
     await expect(eventsOf(before, after, 'invoices')).rejects.toMatchObject({
@@ -54,7 +54,7 @@ test('a table that is on neither side is an error, with the name that was meant'
   expect(schemaOf(await eventsOf(before, 'DROP TABLE invoice', 'invoice'))).toEqual(['dropped invoice']);
 });
 
-test('numbers that applications keep beside their rows count', async () => {
+test('includes user_version, application_id and AUTOINCREMENT counters', async () => {
   const events = await eventsOf(
     'CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES (5); PRAGMA user_version = 1',
     'INSERT INTO t VALUES (9); DELETE FROM t WHERE id = 9; PRAGMA user_version = 2; PRAGMA application_id = 7',
@@ -122,7 +122,7 @@ describe('a table that was altered', () => {
     expect(rowsOf(events)).toEqual([['update', 't', [2n], [2n, 'two'], [2n, 'dos']]]);
   });
 
-  test('under another name, went and came', async () => {
+  test('is reported as dropped and created if it was renamed', async () => {
     const events = await eventsOf(BEFORE, 'ALTER TABLE t RENAME TO u; DELETE FROM u WHERE id > 1');
     expect(schemaOf(events)).toEqual(['dropped t', 'created u']);
     expect(rowsOf(events).map(([kind, name, key]) => [kind, name, key])).toEqual([
@@ -133,7 +133,7 @@ describe('a table that was altered', () => {
     ]);
   });
 
-  test('with another key, went and came', async () => {
+  test('is reported as dropped and created if its key changed', async () => {
     const events = await eventsOf(
       BEFORE,
       "DROP TABLE t; CREATE TABLE t (id INTEGER, a TEXT PRIMARY KEY) WITHOUT ROWID; INSERT INTO t VALUES (1, 'one')",
@@ -156,7 +156,7 @@ describe('rows', () => {
     expect(rowsOf(events)).toEqual([['update', 't', ['c'], ['c', 3n], ['c', 4n]]]);
   });
 
-  test('with NULL in their key are told by rowid, and left out of changesets', async () => {
+  test('with NULL in their key are identified by rowid, and left out of changesets', async () => {
     const events = await eventsOf(
       "CREATE TABLE t (a, b, v, PRIMARY KEY (a, b)); INSERT INTO t VALUES (NULL, 1, 'x'), (NULL, 1, 'y'), (2, 2, 'z')",
       "UPDATE t SET v = v || '!'",
@@ -198,7 +198,7 @@ describe('rows', () => {
     );
   });
 
-  test('of many tables are told apart by what hangs where', async () => {
+  test('of many tables are each attributed to the right table', async () => {
     const tables = Array.from({ length: 60 }, (_, i) => i);
     const filler =
       'WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 300) INSERT INTO';
@@ -220,11 +220,11 @@ describe('rows', () => {
   });
 });
 
-describe('of a table whose rows all differ, no row is held once it is told', () => {
+describe('the diff of a table whose rows all differ keeps no row after reporting it', () => {
   const rows = (id: string) =>
     `CREATE TABLE t (${id}, v); WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 900) INSERT INTO t SELECT x, 'v' FROM n`;
 
-  /** Rows told before the last one was asked for, at the first change. */
+  /** Returns how many rows had been requested when the first change was reported. */
   async function firstChangeAfter(id: string): Promise<number> {
     const database = await PlainDatabase.open();
     database.run(rows(id));
@@ -262,7 +262,7 @@ describe('of a table whose rows all differ, no row is held once it is told', () 
 });
 
 describe('a changeset', () => {
-  /** Applied to `other` instead of the left side. */
+  /** Applies the changeset to `other` instead of the left side. */
   async function applied(before: string, after: string, other: string, policy: 'abort' | 'ours' | 'theirs') {
     const writer = new ChangesetWriter();
     for (const event of await eventsOf(before, after))
@@ -280,7 +280,7 @@ describe('a changeset', () => {
   const BEFORE =
     "CREATE TABLE t (id INTEGER PRIMARY KEY, a, b UNIQUE); INSERT INTO t VALUES (1, 'a', 'b'), (2, 'c', 'd')";
 
-  test('leaves out what SQLite would pass over: rows without a key beside a column named _rowid_', async () => {
+  test('omits what SQLite would skip: rows without a key in a table with a column named _rowid_', async () => {
     const events = await eventsOf(
       "CREATE TABLE t (a, _rowid_); INSERT INTO t VALUES (1, 'x')",
       "UPDATE t SET a = 2; INSERT INTO t VALUES (3, 'y')",
@@ -292,7 +292,7 @@ describe('a changeset', () => {
     expect(writer.bytes()).toHaveLength(0);
   });
 
-  test('of values larger than what it is gathered in is whole', async () => {
+  test('is complete when values are larger than its buffer', async () => {
     const { code, rows } = await applied(
       BEFORE,
       "UPDATE t SET a = zeroblob(600000) WHERE id = 1; INSERT INTO t VALUES (3, zeroblob(300000), 'f')",
@@ -308,14 +308,14 @@ describe('a changeset', () => {
     ]);
   });
 
-  test('finds nothing wrong with what is there already', async () => {
+  test('reports no conflict for changes that are already applied', async () => {
     const change =
       "UPDATE t SET a = 'x' WHERE id = 1; DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (3, 'e', 'f')";
     const { code, conflictCount } = await applied(BEFORE, change, change, 'abort');
     expect({ code, conflictCount }).toEqual({ code: 0, conflictCount: 0 });
   });
 
-  test('tells what stands against it, in whose words', async () => {
+  test('reports conflicts with the values of each side', async () => {
     const change = "UPDATE t SET a = 'x' WHERE id = 1; UPDATE t SET b = 'taken' WHERE id = 2";
     const other = "UPDATE t SET a = 'y' WHERE id = 1; INSERT INTO t VALUES (9, 'z', 'taken')";
     const { conflicts, rows } = await applied(BEFORE, change, other, 'theirs');

@@ -1,6 +1,5 @@
 /**
- * What a changeset would be passed over for, or settled by SQLite itself, is refused before anything is
- * applied.
+ * A merge is refused before anything is applied if SQLite would skip changes or resolve conflicts by itself.
  */
 import { describe, expect, test } from 'vitest';
 import { refuseMisfits } from '../../../../compute-node/diff/merge/fit.ts';
@@ -37,7 +36,7 @@ function changed(shape: TableShape): ComparedTable {
   };
 }
 
-/** Merges changes of `theirs` into `ours`, as far as their schemas go. */
+/** Checks only whether the schemas allow the changes of `theirs` to be merged into `ours`. */
 async function merged(theirs: string, ours: string, made: readonly string[] = []): Promise<void> {
   const tables = [...(await tablesOf(theirs)).values()].map(changed);
   refuseMisfits(tables, await tablesOf(ours), new Set(made), 'main');
@@ -47,7 +46,7 @@ const conflict = { code: 'MERGE_CONFLICT' };
 const unsupported = { code: 'UNSUPPORTED' };
 
 describe('a table that changed', () => {
-  test('fits one with the same columns and key, and with more columns behind them', async () => {
+  test('fits one with the same columns and key, and with more columns after them', async () => {
     await merged('CREATE TABLE t (a PRIMARY KEY, b)', 'CREATE TABLE t (a PRIMARY KEY, b, c)');
     await merged('CREATE TABLE t (a, b)', 'CREATE TABLE t (a, b)');
   });
@@ -61,7 +60,7 @@ describe('a table that changed', () => {
     ).rejects.toMatchObject(conflict);
   });
 
-  test('does not fit one whose rows go by another key: SQLite would pass over all of them', async () => {
+  test('does not fit one with a different key, because SQLite would skip all rows', async () => {
     const keys = ['a, b', 'a PRIMARY KEY, b', 'a, b PRIMARY KEY', 'a, b, PRIMARY KEY (a, b)'];
     keys.push('a, b, PRIMARY KEY (b, a)');
     for (const theirs of keys)
@@ -72,12 +71,12 @@ describe('a table that changed', () => {
       }
   });
 
-  test('does not fit one whose column hides the rowid that it would go by', async () => {
+  test('does not fit one whose column hides the rowid that identifies its rows', async () => {
     await expect(merged('CREATE TABLE t (a)', 'CREATE TABLE t (a, _RowId_)')).rejects.toMatchObject(conflict);
     await merged('CREATE TABLE t (a PRIMARY KEY)', 'CREATE TABLE t (a PRIMARY KEY, _rowid_)');
   });
 
-  test('is not merged where SQLite would replace or ignore rows by itself, but into a table made just now', async () => {
+  test('is not merged where SQLite would replace or ignore rows by itself, unless the table was just created', async () => {
     for (const table of [
       'CREATE TABLE t (a INTEGER PRIMARY KEY ON CONFLICT REPLACE, b)',
       'CREATE TABLE t (a PRIMARY KEY, b UNIQUE /* or not */ ON\n conflict Ignore)',

@@ -64,7 +64,7 @@ async function openSide({
   return { side, close: () => side.close() };
 }
 
-/** `maxKeys` 0: tables are compared in key order, not by the keys in their pages. */
+/** With `maxKeys` 0, tables are compared in key order, not by the keys in their pages. */
 async function* compare(
   left: { name: string },
   right: { name: string },

@@ -1,4 +1,4 @@
-/** Rows brought back: never more than was asked for, never another in their place, never in other words. */
+/** A row restore never restores more than was requested, replaces other rows, or alters values. */
 import { describe, expect, test } from 'vitest';
 import type { Differences } from '../../../../compute-node/diff/differences.ts';
 import {
@@ -27,7 +27,7 @@ function sideOf(snapshot: Snapshot): DiffSide {
   };
 }
 
-/** As much of a connection as bringing rows back asks for. */
+/** Returns the part of a connection that a row restore needs. */
 function connectionOf(database: PlainDatabase): Pick<EngineConnection, 'run' | 'runScript' | 'close'> {
   const result = { lsn: NO_LSN, isAutocommit: true };
   return {
@@ -75,11 +75,11 @@ async function restored(
   }
 }
 
-describe('rows brought back', () => {
+describe('restored rows', () => {
   const BEFORE =
     "CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')";
 
-  test('are those that the SELECT names, whatever comment it ends in', async () => {
+  test('are those that the SELECT returns, even if it ends in a comment', async () => {
     const { outcome, rows } = await restored(
       BEFORE,
       "DELETE FROM t WHERE id < 3; UPDATE t SET v = 'now' WHERE id = 3",
@@ -120,7 +120,7 @@ describe('rows brought back', () => {
     });
   });
 
-  test('take no place of a row that is there, though the table is declared so', async () => {
+  test('do not replace an existing row, even if the table is declared to do so', async () => {
     const table =
       "CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE ON CONFLICT REPLACE); INSERT INTO t VALUES (1, 'a')";
     const meanwhile = "DELETE FROM t; INSERT INTO t VALUES (7, 'a')";
@@ -138,7 +138,7 @@ describe('rows brought back', () => {
     });
   });
 
-  test('are refused when they have no whole key: one would stand for all of them', async () => {
+  test('are refused if their key is incomplete, because one row would stand for all of them', async () => {
     const table =
       "CREATE TABLE t (a, b, v, PRIMARY KEY (a, b)); INSERT INTO t VALUES (NULL, 1, 'x'), (NULL, 1, 'y')";
     await expect(restored(table, 'DELETE FROM t', 'SELECT * FROM t')).rejects.toMatchObject({
@@ -164,7 +164,7 @@ describe('rows brought back', () => {
     }
   });
 
-  test('are refused when memory is not meant for so many bytes', async () => {
+  test('are refused if they exceed the memory limit', async () => {
     const large = `${BEFORE}; UPDATE t SET v = zeroblob(50000000)`;
     await expect(restored(large, 'DELETE FROM t', 'SELECT * FROM t')).rejects.toMatchObject({
       code: 'TOO_LARGE',

@@ -1,4 +1,4 @@
-/** libSQL's ALTER TABLE … ALTER COLUMN … TO …, which SQLite does not have and `drizzle-kit push` writes. */
+/** Tests libSQL's ALTER TABLE … ALTER COLUMN … TO …, which SQLite lacks and `drizzle-kit push` generates. */
 import { describe, expect, it } from 'vitest';
 import { alterColumn } from '../../../../compute-node/engine/worker/handle/alter-column.ts';
 import { parseColumnChange } from '../../../../compute-node/engine/worker/handle/column-change.ts';
@@ -237,7 +237,7 @@ describe('ALTER COLUMN', () => {
     expect(h.errorOf(c, 'ALTER TABLE t ALTER COLUMN a TO a DEFAULT 1')?.code).toBe('SQLITE_READONLY');
   });
 
-  it('says in a description that it writes', async () => {
+  it('is described as a statement that writes', async () => {
     const { h, c } = await withTable('CREATE TABLE t (a)');
     const run = h.start(c, { kind: 'describe', sql: 'ALTER TABLE t ALTER COLUMN a TO a DEFAULT 1' });
     h.finish(run);

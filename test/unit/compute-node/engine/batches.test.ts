@@ -1,4 +1,4 @@
-/** Programs: batches with conditions, scripts, descriptions, arguments, values, errors, interrupts. */
+/** Tests batches: conditions, scripts, descriptions, arguments, values, errors and interrupts. */
 import { describe, expect, it } from 'vitest';
 import type { Condition, Step } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness, resultsOf, stepOf } from '../../../support/core-harness.ts';
@@ -19,7 +19,7 @@ function runSteps(h: CoreHarness, c: number, steps: readonly Step[]) {
 }
 
 describe('steps', () => {
-  it('run under conditions over earlier ones, as Hrana has them', async () => {
+  it('run under conditions on earlier steps, as Hrana specifies', async () => {
     const { h, c } = await withTable();
     const when = (sql: string, condition: Condition | null): Step => ({ ...stepOf(sql), condition });
     const { results } = runSteps(h, c, [
@@ -110,7 +110,7 @@ describe('steps', () => {
     expect(resultsOf(h.output(run), 1)[0]?.rows.length).toBe(3000);
   });
 
-  it('keep nothing of a write that would return more than can wait for its commit', async () => {
+  it('roll back a write that would return more than can be buffered until its commit', async () => {
     const { h, c } = await withTable();
     const insert =
       'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<40) INSERT INTO t SELECT i, hex(zeroblob(500000)), i FROM g';
@@ -118,7 +118,7 @@ describe('steps', () => {
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[0n]]);
     h.ok(c, 'BEGIN', `${insert} RETURNING *`, 'COMMIT');
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[40n]]);
-    // What the steps before have returned does not count.
+    // Rows that earlier steps returned do not count toward the limit.
     const one = 'INSERT INTO t SELECT NULL, hex(zeroblob(7000000)), 1 RETURNING v';
     h.ok(c, one, one, one);
   });
@@ -135,7 +135,7 @@ describe('steps', () => {
     expect(pieces).toBeGreaterThan(3);
     expect(pieces).toBeLessThan(12);
     expect(h.isDone(run)).toBe(false);
-    // Others are served meanwhile.
+    // Other clients are served meanwhile.
     expect(h.rows(h.connect(), 'SELECT count(*) FROM t')).toEqual([[20000n]]);
     for (let i = 0; i < 200 && !h.isDone(run); i += 1) {
       h.core.accept({ kind: 'credit', connection: c, run, bytes: 256 * 1024 });
@@ -146,7 +146,7 @@ describe('steps', () => {
     expect(h.output(run).needsConfirmation.every((needs) => needs)).toBe(true);
   });
 
-  it('take turns: a long result does not hold up others', async () => {
+  it('are time-sliced, so a long result does not block other clients', async () => {
     const { h, c } = await withTable();
     h.tickMs = 0.5;
     const other = h.connect();
@@ -263,7 +263,7 @@ describe('arguments and values', () => {
 });
 
 describe('errors', () => {
-  it("carry SQLite's names, and point at the place", async () => {
+  it("carry SQLite's names and the position in the statement", async () => {
     const { h, c } = await withTable();
     expect(h.errorOf(c, 'SELECT * FORM t')).toEqual({
       code: 'SQLITE_ERROR',
@@ -376,7 +376,7 @@ describe('scripts and descriptions', () => {
     };
     expect(described(c)).toMatchObject({ lsn: h.volume.headLsn, done: { error: null } });
     h.disconnect(c);
-    // With the same SQLite handle, which knows the table.
+    // The next client gets the same SQLite handle, which knows the table.
     const next = h.connect();
     expect(described(next)).toMatchObject({
       lsn: h.volume.vdl,
@@ -388,7 +388,7 @@ describe('scripts and descriptions', () => {
 });
 
 describe('interrupts and limits', () => {
-  it('an interrupt stops a running statement; what follows in the program does not run', async () => {
+  it('an interrupt stops a running statement, and the rest of the batch does not run', async () => {
     const { h, c } = await withTable();
     const run = h.startSteps(c, ENDLESS, "INSERT INTO t VALUES (1, 'a', 1)");
     h.interrupted.set(c, run);
@@ -399,7 +399,7 @@ describe('interrupts and limits', () => {
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[0n]]);
   });
 
-  it('an interrupted transaction can still be rolled back by the same program', async () => {
+  it('an interrupted transaction can still be rolled back by the same batch', async () => {
     const { h, c } = await withTable();
     h.ok(c, 'BEGIN IMMEDIATE');
     const run = h.startSteps(c, ENDLESS, 'ROLLBACK');
@@ -409,7 +409,7 @@ describe('interrupts and limits', () => {
     h.ok(h.connect(), "INSERT INTO t VALUES (1, 'a', 1)");
   });
 
-  it('an interrupt between the rows that a write returns takes the write back', async () => {
+  it('an interrupt between the rows that a write returns rolls the write back', async () => {
     const { h, c } = await withTable();
     h.ok(c, "INSERT INTO t VALUES (1, hex(zeroblob(900000)), 1), (2, '', 1)", 'BEGIN');
     const run = h.startSteps(c, 'UPDATE t SET n = 2 RETURNING *');
@@ -417,16 +417,16 @@ describe('interrupts and limits', () => {
     expect(h.isDone(run)).toBe(false);
     h.core.accept({ kind: 'cancel', connection: c, run });
     h.finish(run);
-    // As in SQLite, all of the transaction is gone.
+    // As in SQLite, the whole transaction is rolled back.
     expect(h.output(run).done).toMatchObject({ isAutocommit: true, holdsWriterLock: false });
     expect(h.rows(h.connect(), 'SELECT n FROM t')).toEqual([[1n], [1n]]);
-    // What was meant for it does not run outside of it.
+    // The transaction's remaining statements do not run outside it.
     expect(h.errorOf(c, "INSERT INTO t VALUES (3, '', 3)")).toMatchObject({ code: 'TRANSACTION_LOST' });
     h.ok(c, 'ROLLBACK');
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[2n]]);
   });
 
-  it('a write that runs into the end of its transaction takes what follows with it', async () => {
+  it('a write that hits the end of its transaction also fails the steps after it', async () => {
     const { h, c } = await withTable({ transactionTimeoutMs: 1_000 });
     h.ok(c, 'BEGIN IMMEDIATE');
     h.tickMs = 1;
@@ -438,7 +438,7 @@ describe('interrupts and limits', () => {
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[0n]]);
   });
 
-  it('a cancelled program that waits for the lock leaves the queue', async () => {
+  it('a cancelled batch that waits for the lock leaves the queue', async () => {
     const { h, c } = await withTable();
     const other = h.connect();
     h.ok(other, 'BEGIN IMMEDIATE');
@@ -481,14 +481,14 @@ describe('interrupts and limits', () => {
     expect(h.errorOf(c, 'SELECT zeroblob(5000)')).toMatchObject({ code: 'SQLITE_TOOBIG' });
     expect(h.errorOf(c, 'SELECT ?', 'x'.repeat(5_000))).toMatchObject({ code: 'SQLITE_TOOBIG' });
     expect(h.errorOf(c, 'SELECT ?', 'x'.repeat(50_000))).toMatchObject({ code: 'SQLITE_TOOBIG' });
-    // A script is as long as it likes.
+    // The limit does not apply to the length of a script.
     expect(h.script(c, "INSERT INTO t VALUES (NULL, 'a', 1);".repeat(100))).toBe(null);
     expect(h.rows(c, 'SELECT count(*) FROM t')).toEqual([[100n]]);
   });
 });
 
 describe('many connections', () => {
-  it('share a bounded number of SQLite handles, and keep what is theirs', async () => {
+  it('share a bounded number of SQLite handles, and keep their own state', async () => {
     const { h } = await withTable();
     const temporary = h.connect();
     h.ok(temporary, 'CREATE TEMP TABLE mine (x)', 'INSERT INTO mine VALUES (42)');
@@ -504,7 +504,7 @@ describe('many connections', () => {
         [BigInt(i + 1), 1n, 1n],
       ]);
     expect(h.rows(temporary, 'SELECT x FROM mine')).toEqual([[42n]]);
-    // What a client has seen, it goes on to see, with another handle too.
+    // A client still sees what it has seen before, even with another handle.
     const writer = all[0] as number;
     h.volume.hold();
     h.ok(writer, "UPDATE t SET v = 'new' WHERE id = 1");
@@ -513,7 +513,7 @@ describe('many connections', () => {
     expect(h.rows(all[1] as number, 'SELECT v FROM t WHERE id = 1')).toEqual([['a']]);
   });
 
-  it('cannot take more memory than there is for them', async () => {
+  it('cannot exceed their memory budget', async () => {
     const { h, c } = await withTable({ sqlMemoryBytes: 64 * 1024 * 1024 });
     h.ok(c, 'CREATE TEMP TABLE hog (x)');
     const error = h.errorOf(
@@ -567,7 +567,7 @@ describe('policy', () => {
     expect(h.errorOf(c, 'UPDATE sqlite_dbpage SET data = zeroblob(4096) WHERE pgno = 1')).not.toBe(null);
   });
 
-  it('answers PRAGMAs about files with the one value there is', async () => {
+  it('answers PRAGMAs about files with their only possible value', async () => {
     const { h, c } = await withTable();
     const respond = (sql: string) => h.rows(c, sql)[0]?.[0];
     expect(respond('PRAGMA journal_mode = WAL')).toBe('memory');
@@ -582,7 +582,7 @@ describe('policy', () => {
     expect(respond('PRAGMA page_size')).toBe(4096n);
   });
 
-  it('hands no connection on with traces of its last client', async () => {
+  it('reuses no connection with state from its last client', async () => {
     const { h, c } = await withTable();
     h.ok(c, 'PRAGMA foreign_keys = OFF', 'CREATE TEMP TABLE secret (x)', "INSERT INTO t VALUES (77, 'a', 1)");
     h.disconnect(c);

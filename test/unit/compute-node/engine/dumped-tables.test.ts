@@ -1,6 +1,6 @@
 /**
- * Dumps of the sqlite3 tool with virtual tables: entries in sqlite_schema by hand, and the tables behind them
- * as they were.
+ * Tests sqlite3 dumps with virtual tables, which insert directly into sqlite_schema and copy the shadow
+ * tables unchanged.
  */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
@@ -8,7 +8,7 @@ import { CoreHarness } from '../../../support/core-harness.ts';
 const entry = (name: string, definition: string): string =>
   `INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table','${name}','${name}',0,'${definition.replaceAll("'", "''")}');`;
 
-/** As the tool writes it: taken from a table that was filled in the usual way. */
+/** Returns a dump in the tool's format, taken from a table that was filled in the usual way. */
 async function dumped(make: readonly string[], name: string): Promise<string[]> {
   const h = await CoreHarness.create();
   const c = h.connect();
@@ -36,10 +36,10 @@ const CONTENTLESS = [
 const FIND = "SELECT rowid FROM f WHERE f MATCH 'low'";
 
 describe('a dump with a virtual table', () => {
-  it('is read back, as a script and statement by statement, and everybody sees the table', async () => {
+  it('is read back, as a script and statement by statement, and every client sees the table', async () => {
     const lines = await dumped(CONTENTLESS, 'f');
     const isEntry = (line: string) => line.startsWith('INSERT INTO sqlite_schema');
-    // After a VACUUM the entry stands behind the tables that it keeps.
+    // After a VACUUM, the entry comes after its shadow tables.
     for (const order of [lines, [...lines.filter((line) => !isEntry(line)), ...lines.filter(isEntry)]]) {
       const all = [
         'BEGIN TRANSACTION;',
@@ -69,7 +69,7 @@ describe('a dump with a virtual table', () => {
     }
   });
 
-  it('is seen by others, too, when nothing but the table was made', async () => {
+  it('is visible to other clients even if only the table was created', async () => {
     const h = await CoreHarness.create();
     const [other, c] = [h.connect(), h.connect()];
     expect(h.errorOf(other, 'SELECT count(*) FROM s')).not.toBe(null);
@@ -106,7 +106,7 @@ describe('a dump with a virtual table', () => {
     h.ok(c, 'PRAGMA writable_schema=OFF');
     expect(h.errorOf(c, entry('f', fts))?.message).toContain('may not be modified');
     expect(h.rows(c, 'SELECT name FROM sqlite_schema')).toEqual([['t']]);
-    // Nor does the right to write stay with the connection.
+    // The connection does not keep the permission to write to the schema.
     expect(h.errorOf(c, "UPDATE sqlite_schema SET sql = 'x'")?.message).toContain('may not be modified');
   });
 });

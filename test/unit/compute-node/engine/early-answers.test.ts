@@ -1,12 +1,15 @@
-/** An answer waits for what it saw, not for all that there is: interactive writers keep their pace. */
+/** A response waits only for the commits that it saw, so interactive writers are not slowed down. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { checkEarlyResponses } from '../../../support/early-answers.ts';
 
-describe('an answer inside a transaction', () => {
-  it.each([1, 2, 3, 4])('that leaves early is true whatever is lost (seed %i)', async (seed) => {
-    expect(await checkEarlyResponses(seed)).toBeGreaterThan(0);
-  });
+describe('a response inside a transaction', () => {
+  it.each([1, 2, 3, 4])(
+    'that is sent early stays true whichever commits are lost (seed %i)',
+    async (seed) => {
+      expect(await checkEarlyResponses(seed)).toBeGreaterThan(0);
+    },
+  );
 
   it('does not wait for a commit that it saw nothing of', async () => {
     const h = await CoreHarness.create();
@@ -25,7 +28,7 @@ describe('an answer inside a transaction', () => {
   });
 
   it.each(['PRAGMA data_version', 'SELECT * FROM pragma_data_version'])(
-    'waits for what %s tells',
+    'waits for the commit that %s reveals',
     async (sql) => {
       const h = await CoreHarness.create();
       const [a, b] = [h.connect(), h.connect()];

@@ -20,7 +20,7 @@ async function vacuumed() {
 }
 
 describe('erasing pages', () => {
-  it('spares those that the database has taken back since they were chosen', async () => {
+  it('skips pages that the database has reused since they were chosen', async () => {
     const { h, c, erase, withContent } = await vacuumed();
     h.ok(c, 'INSERT INTO t VALUES (randomblob(10000))');
     expect(erase()).toBe(true);

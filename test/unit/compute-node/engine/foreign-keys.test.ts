@@ -1,4 +1,4 @@
-/** Foreign keys are enforced as the volume has it, until a client says otherwise for itself. */
+/** Foreign keys follow the volume's setting until a client overrides it for its own connection. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
@@ -41,7 +41,7 @@ describe('foreign keys', () => {
     expect(h.rows(other, 'PRAGMA foreign_key_check')).toEqual([['line', 2n, 'invoice', 0n]]);
   });
 
-  it('follow the volume when that is changed, but for whom has said otherwise', async () => {
+  it("follow a change of the volume's setting, except for clients that overrode it", async () => {
     const { h, c, set, isOn } = await invoices();
     const own = h.connect();
     h.ok(own, 'PRAGMA foreign_keys = ON');
@@ -57,12 +57,12 @@ describe('foreign keys', () => {
   it('stay as a client has set them when its connection is lent to others meanwhile', async () => {
     const { h, c, isOn } = await invoices();
     h.ok(c, 'PRAGMA foreign_keys = OFF');
-    // More than there are SQLite connections.
+    // These are more clients than there are SQLite connections.
     for (let i = 0; i < 300; i += 1) h.ok(h.connect(), 'SELECT 1');
     expect(isOn(c)).toBe(0n);
   });
 
-  it('let a dump in whose children come first', async () => {
+  it('allow a dump in which child rows come first', async () => {
     const { h, c, isOn } = await invoices();
     const dump = `PRAGMA foreign_keys=OFF; BEGIN TRANSACTION;
       CREATE TABLE child (a REFERENCES parent); INSERT INTO child VALUES (1);

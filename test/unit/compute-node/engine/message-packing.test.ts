@@ -10,7 +10,7 @@ import {
 import type { FromWorker, ToWorker } from '../../../../compute-node/engine/worker-messages.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 
-/** What goes through a thread's port. */
+/** Returns the messages as they pass through a thread's port. */
 function post<M extends ToWorker | FromWorker>(messages: readonly M[]) {
   let posted: Posted<M> | null = null;
   postMessages<M>(
@@ -61,7 +61,7 @@ function outputOf(rows: readonly (readonly SqlValue[])[], bytes = 100): FromWork
 const sqlValue: fc.Arbitrary<SqlValue> = fc.oneof(
   fc.constant(null),
   fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
-  // A negative zero does not go packed.
+  // A negative zero is not packed.
   fc.double().map((value) => (value === 0 ? 0 : value)),
   fc.maxSafeInteger(),
   fc.string({ unit: 'binary', maxLength: 300 }),
@@ -70,7 +70,7 @@ const sqlValue: fc.Arbitrary<SqlValue> = fc.oneof(
 );
 
 describe('messages between main thread and SQL worker', () => {
-  it('come out as they went in, integers and reals apart', () => {
+  it('round-trip, and keep integers and reals distinct', () => {
     fc.assert(
       fc.property(fc.array(fc.array(sqlValue), { maxLength: 5 }), (rows) => {
         const messages = [outputOf(rows), ...rows.map((row) => runOf(...row))];
@@ -99,14 +99,14 @@ describe('messages between main thread and SQL worker', () => {
     expect(post([output]).received).toStrictEqual([output]);
   });
 
-  it('give byte strings that are nobody else’s', () => {
+  it('return byte strings that share no memory', () => {
     const { received } = post([runOf(Uint8Array.of(1, 2, 3), Uint8Array.of(4))]);
     const [run] = received as readonly Extract<ToWorker, { kind: 'run' }>[];
     const [first] = run!.source.kind === 'steps' ? run!.source.steps[0]!.statement.args : [];
     expect((first as Uint8Array).buffer.byteLength).toBe(3);
   });
 
-  it('go as they are when one of them is large, and an MTR then without a copy', () => {
+  it('are sent unpacked if one of them is large, and an MTR is then not copied', () => {
     const changes = new Uint8Array(2 ** 20).fill(7);
     const { isPacked, received } = post<FromWorker>([
       { kind: 'mtr', connection: 1, run: 2, cpl: toLsn(9), changes, inLine: 3 },

@@ -1,4 +1,4 @@
-/** What becomes an MTR, and what never does. */
+/** Tests which changes become an MTR and which never do. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { hasStockSqlite, stockQuery } from '../../../support/stock-sqlite.ts';
@@ -24,8 +24,8 @@ describe('the MTR boundary', () => {
 
   it('makes small deltas of a one-row update', async () => {
     const { h, c } = await withTable();
-    // The same texts every time, out of order: with random ones the row's place in the index is at times a
-    // full page, which SQLite splits.
+    // The texts are deterministic and unordered. With random texts, the row's index page is sometimes full,
+    // and SQLite splits it.
     h.ok(c, [FILL.replace('hex(randomblob(200))', "printf('%0400d', i * 7919 % 10007)"), 500n]);
     h.ok(c, "UPDATE t SET v = 'changed' WHERE id = 77");
     const changes = h.volume.mtrs.at(-1)?.mtr.changes ?? [];
@@ -46,7 +46,7 @@ describe('the MTR boundary', () => {
   it('makes none of a rollback, not even after the cache spilled', async () => {
     const { h, c, mtrs } = await withTable();
     h.ok(c, [FILL, 3000n]);
-    // Free pages, which SQLite takes without journalling them.
+    // This creates free pages, which SQLite reuses without journalling them.
     h.ok(c, 'DELETE FROM t WHERE id > 1000');
     const before = mtrs();
     const rows = h.rows(c, 'SELECT count(*), sum(id), max(v) FROM t');
@@ -54,7 +54,7 @@ describe('the MTR boundary', () => {
     expect(mtrs()).toBe(before);
     expect(h.rows(c, 'SELECT count(*), sum(id), max(v) FROM t')).toEqual(rows);
     expect(h.rows(c, 'PRAGMA integrity_check')).toEqual([['ok']]);
-    // The same connection writes again, over what it had in its cache.
+    // The same connection writes again, over the pages in its cache.
     h.ok(c, [FILL, 500n]);
     const other = h.connect();
     expect(h.rows(other, 'PRAGMA integrity_check')).toEqual([['ok']]);
@@ -136,7 +136,7 @@ describe('the MTR boundary', () => {
     expect(error).toMatchObject({ code: 'SQLITE_FULL' });
     expect(error?.message).toContain('100 pages');
     expect(mtrs()).toBe(before);
-    // In a transaction: all of it is rolled back, as SQLite does when the disk is full.
+    // Inside a transaction, everything is rolled back, as SQLite does when the disk is full.
     h.ok(c, 'BEGIN', "INSERT INTO t VALUES (2, 'lost')");
     expect(h.errorOf(c, FILL, 5000n)).toMatchObject({ code: 'SQLITE_FULL' });
     h.run(c, 'ROLLBACK');
@@ -147,7 +147,7 @@ describe('the MTR boundary', () => {
   });
 
   it('refuses at the commit too, where the last pages are written', async () => {
-    // Few enough pages not to spill from SQLite's own cache, more than the limit.
+    // The transaction exceeds the limit, but is too small to spill from SQLite's own cache.
     const { h, c, mtrs } = await withTable({ maxTransactionBytes: 20 * 4096 });
     const before = mtrs();
     h.ok(c, 'BEGIN', [FILL, 150n]);

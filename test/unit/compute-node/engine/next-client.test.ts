@@ -1,12 +1,9 @@
-/**
- * Clients have SQLite connections one after another. Whatever one does with it, the next finds it as if it
- * were new.
- */
+/** Clients reuse SQLite connections. Whatever one client does with a connection, it looks new to the next. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
-/** PRAGMAs that answer for the database or the whole build, or do something. */
+/** PRAGMAs that describe the database or the build, or that perform an action. */
 const NOT_OF_THE_CONNECTION: ReadonlySet<string> = new Set([
   'application_id',
   'data_version',
@@ -23,16 +20,16 @@ const NOT_OF_THE_CONNECTION: ReadonlySet<string> = new Set([
   'user_version',
   'wal_checkpoint',
 ]);
-/** Something in here means a change to every one that can be changed. */
+/** For every PRAGMA that can be set, at least one of these values changes it. */
 const VALUES = ['0', '1', '2', '7', '-64', 'ON', 'OFF', 'FULL', 'EXCLUSIVE', "'UTF-16'"];
 
 const LOOKS = [
   'SELECT changes(), total_changes(), last_insert_rowid()',
   "SELECT 'a' LIKE 'A'",
   'SELECT * FROM sqlite_temp_schema',
-  // In two parts, or it would find itself.
+  // The word is split so that the query does not find itself.
   "SELECT sql FROM sqlite_stmt WHERE sql LIKE '%conf' || 'idential%'",
-  // What a connection may do to it, and what happens then.
+  // These statements show how the connection behaves when it writes.
   'INSERT INTO child VALUES (777)',
   'INSERT INTO t VALUES (1) RETURNING a, (SELECT count(*) FROM log)',
   'SELECT what FROM log',
@@ -67,7 +64,7 @@ describe('the next client', () => {
   let looks: readonly string[];
   let asNew: ReturnType<typeof seen>;
 
-  /** By a new client, with whatever connection it gets. */
+  /** Returns what a new client sees, with whichever connection it gets. */
   function seen(): Readonly<Record<string, SqlValue[][] | string>> {
     h.ok(owner, 'DELETE FROM t', 'DELETE FROM log');
     const client = h.connect();
@@ -90,7 +87,7 @@ describe('the next client', () => {
       'CREATE TABLE log (what)',
       'CREATE TABLE parent (id INTEGER PRIMARY KEY)',
       'CREATE TABLE child (parent REFERENCES parent)',
-      // What changes() says before the first statement of a trigger is what the connection remembers.
+      // Before a trigger's first statement, changes() returns the count that the connection remembers.
       'CREATE TRIGGER counted AFTER INSERT ON t BEGIN INSERT INTO log VALUES (changes()); END',
     );
     pragmas = h.rows(owner, 'SELECT name FROM pragma_pragma_list').map(([name]) => String(name));
@@ -99,14 +96,14 @@ describe('the next client', () => {
     asNew = seen();
   });
 
-  it.each(HABITS)('sees nothing of one who %s', (_, ...statements) => {
+  it.each(HABITS)('sees nothing of a client that %s', (_, ...statements) => {
     const client = h.connect();
     h.run(client, ...statements);
     h.disconnect(client);
     expect(seen()).toEqual(asNew);
   });
 
-  it('sees nothing of one who sets PRAGMAs, whichever there are', () => {
+  it('sees nothing of a client that sets any PRAGMA', () => {
     for (const name of pragmas) {
       const client = h.connect();
       for (const value of VALUES) h.run(client, `PRAGMA ${name} = ${value}`);
@@ -115,7 +112,7 @@ describe('the next client', () => {
     }
   });
 
-  it('finds as much of one who had the same stream before', () => {
+  it('sees nothing of a client that used the same stream before', () => {
     const client = h.connect();
     h.ok(client, 'INSERT INTO t VALUES (1), (2)', 'PRAGMA busy_timeout = 7', 'PRAGMA foreign_keys = OFF');
     h.core.accept({ kind: 'renew', connection: client });
@@ -127,7 +124,7 @@ describe('the next client', () => {
     for (const sql of requested) expect(h.rows(client, sql), sql).toEqual(asNew[sql]);
   });
 
-  it('is told by data_version when others have committed, with whichever connection', () => {
+  it('learns from data_version that others have committed, on any connection', () => {
     const client = h.connect();
     const version = (): SqlValue | undefined => h.rows(client, 'PRAGMA data_version')[0]?.[0];
     const before = version();
@@ -138,7 +135,7 @@ describe('the next client', () => {
     expect(after).not.toBe(before);
     expect(h.rows(client, 'PRAGMA main.data_version')).toEqual([[after]]);
     h.disconnect(client);
-    // SQLite would count anew in a new connection, and come to the same number again.
+    // In a new connection SQLite would restart the count and reach the same number again.
     const [first, second] = [h.connect(), h.connect()];
     const requested = (of: number): SqlValue[][] => h.rows(of, 'PRAGMA data_version');
     expect(requested(first)).toEqual(requested(second));

@@ -1,6 +1,6 @@
 /**
- * A commit whose fate is open must never be reported as if it had failed: the next writer recovers what this
- * one has handed over.
+ * A commit with an unknown outcome must never be reported as failed, because the next writer recovers what
+ * this one has submitted.
  */
 import { describe, expect, it } from 'vitest';
 import type { BatchEvent, Step } from '../../../../compute-node/engine/api.ts';
@@ -18,7 +18,7 @@ class Bench {
   readonly volume = new MemoryVolume();
   readonly sent: ToWorker[] = [];
   ended: TidemarkError | null = null;
-  /** Nothing begins any more; the worker still ends what it has begun. */
+  /** If true, nothing new starts, but the worker finishes what it has started. */
   isLeaving = false;
   #lastRun = 0;
   readonly connection = new ClientConnection(
@@ -56,7 +56,7 @@ class Bench {
     );
   }
 
-  /** The worker hands over an MTR of the program. */
+  /** The worker submits an MTR of the batch. */
   commit(): void {
     this.connection.onCommitted(this.#lastRun);
   }
@@ -87,7 +87,7 @@ class Bench {
 
 const CPL: Lsn = toLsn(1);
 
-describe('a program whose engine ends', () => {
+describe('a batch whose engine ends', () => {
   it('is unknown when its commit waits for the quorum', async () => {
     const bench = new Bench();
     const outcome = bench.run('INSERT INTO t VALUES (1)');
@@ -97,7 +97,7 @@ describe('a program whose engine ends', () => {
     expect(await outcome).toBe('OUTCOME_UNKNOWN');
   });
 
-  it('is unknown when it committed, and is still at work', async () => {
+  it('is unknown when it has committed and is still running', async () => {
     const bench = new Bench();
     const outcome = bench.run('INSERT INTO t VALUES (1)', 'SELECT 1');
     await Promise.resolve();
@@ -106,7 +106,7 @@ describe('a program whose engine ends', () => {
     expect(await outcome).toBe('OUTCOME_UNKNOWN');
   });
 
-  it('has failed for certain when nothing of it was handed over: what comes later is dropped', async () => {
+  it('has definitely failed when none of it was submitted, and later MTRs are dropped', async () => {
     const bench = new Bench();
     const outcome = bench.run('INSERT INTO t VALUES (1)');
     await Promise.resolve();
@@ -114,7 +114,7 @@ describe('a program whose engine ends', () => {
     expect(await outcome).toBe('DEPOSED');
   });
 
-  it('has failed for certain when the worker told that it wrote nothing', async () => {
+  it('has definitely failed when the worker reported that it wrote nothing', async () => {
     const bench = new Bench();
     const outcome = bench.run('UPDATE t SET a = 1 WHERE 0');
     bench.answer({ lsn: CPL });
@@ -132,7 +132,7 @@ describe('a program whose engine ends', () => {
     expect(await outcome).toBe('OUTCOME_UNKNOWN');
   });
 
-  it('is told what became of it when its connection is closed while the engine is leaving', async () => {
+  it('gets its outcome when its connection is closed while the engine shuts down', async () => {
     const bench = new Bench();
     const outcome = bench.run('INSERT INTO t VALUES (1)');
     await Promise.resolve();
@@ -155,7 +155,7 @@ describe('a program whose engine ends', () => {
     expect(await outcome).toBe('OUTCOME_UNKNOWN');
   });
 
-  it('lets a connection that was being closed go', async () => {
+  it('releases a connection that was being closed', async () => {
     const bench = new Bench();
     const closed = bench.connection.close();
     bench.depose();
@@ -163,8 +163,8 @@ describe('a program whose engine ends', () => {
   });
 });
 
-describe('the LSN that a client is told', () => {
-  it('is durable, and not below what it has seen before, though less would do for the answer', async () => {
+describe('the LSN that a client receives', () => {
+  it('is durable, and not below what the client has seen, even if the response needs less', async () => {
     const bench = new Bench();
     const answered = async (fields: Partial<Output>): Promise<Lsn> => {
       const result = bench.connection.run([stepOf('SELECT 1')], { consistency: 'strong', onEvent: () => {} });

@@ -1,4 +1,4 @@
-/** Programs read PRAGMAs by SQLite's names: `row.journal_mode`, `row.timeout`. */
+/** Applications read PRAGMA results by SQLite's column names: `row.journal_mode`, `row.timeout`. */
 import { expect, it } from 'vitest';
 import type { SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
@@ -14,7 +14,7 @@ it('names and types every PRAGMA as SQLite does', async () => {
   plain.run('CREATE TABLE t (a)');
   const pragmas = plain.rows('SELECT name FROM pragma_pragma_list').map(([name]) => String(name));
   expect(pragmas).toContain('journal_mode');
-  // This build of SQLite maps no memory, and says nothing of it.
+  // This build of SQLite has no memory mapping, and returns nothing for that PRAGMA.
   for (const name of pragmas.filter((pragma) => pragma !== 'mmap_size')) {
     const [ours] = h.run(client, `PRAGMA ${name}`);
     const theirs = plain.query(`PRAGMA ${name}`);
@@ -46,7 +46,7 @@ it.each([
 });
 
 it.each(['synchronous = OFF', 'cache_size = 100', "encoding = 'UTF-16'", 'foreign_keys = ON'])(
-  'takes PRAGMA %s without a row',
+  'accepts PRAGMA %s and returns no row',
   async (pragma) => {
     const h = await CoreHarness.create();
     expect(h.run(h.connect(), `PRAGMA ${pragma}`)).toMatchObject([{ error: null, columns: [], rows: [] }]);

@@ -1,7 +1,7 @@
 /**
- * Random SQL through the engine and through plain SQLite: the same rows after every transaction, a sound
- * database, and a log whose replay is that database. Tiny caches, so that pages come from storage; VDL held
- * back at random, so that states above it are kept.
+ * Runs random SQL through the engine and through plain SQLite. The rows must match after every transaction,
+ * the database must be valid, and a replay of the log must reproduce it. Tiny caches force reads from
+ * storage, and VDL is held back at random so that states above it are kept.
  */
 import { describe, it } from 'vitest';
 import { compareWithPlainSqlite } from '../../../support/random-sql.ts';

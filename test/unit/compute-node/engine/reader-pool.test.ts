@@ -1,4 +1,4 @@
-/** Who gets a thread for a long read, and when; who waits, and for how long. */
+/** Tests which long reads get a thread and when, and how long the others wait. */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { EngineThread } from '../../../../compute-node/engine/engine-thread.ts';
 import type { OutputMessage } from '../../../../compute-node/engine/batch-run.ts';
@@ -97,7 +97,7 @@ describe('threads for long reads', () => {
     expect([reads(0), [...ends]]).toEqual([[1, 2], [[1, 'ok']]]);
   });
 
-  it('are more than usual only for a read that has waited', async () => {
+  it('exceed their usual number only for a read that has waited', async () => {
     const { threads, run } = bench();
     for (let i = 1; i <= 9; i += 1) await run(i);
     const usual = threads.length;
@@ -107,7 +107,7 @@ describe('threads for long reads', () => {
     expect(threads).toHaveLength(9);
   });
 
-  it('start one after the other: the first may be enough for all in line', async () => {
+  it('start one at a time, because the first may be enough for the whole queue', async () => {
     const { threads, run, end, reads } = bench(9, true);
     for (let i = 1; i <= 4; i += 1) await run(i);
     await vi.advanceTimersByTimeAsync(3_000);
@@ -153,7 +153,7 @@ describe('threads for long reads', () => {
     expect(reads(0)).toEqual([1, 2]);
   });
 
-  it('hear of a read that nobody wants any more, in line or under way', async () => {
+  it('cancel an abandoned read, whether it is queued or running', async () => {
     const { pool, threads, ends, outputs, run } = bench(1);
     await run(1);
     await run(2);
@@ -166,14 +166,14 @@ describe('threads for long reads', () => {
     expect(threads[0]?.sent.at(-1)).toEqual({ kind: 'cancel', connection: 1, run: 10 });
   });
 
-  it('are not asked for by a read that was interrupted before it came', async () => {
+  it('are not requested for a read that was interrupted before it arrived', async () => {
     const { threads, ends, interrupted, run } = bench();
     interrupted.add(10);
     await run(1);
     expect([threads.length, ends.get(1)]).toEqual([0, 'error']);
   });
 
-  it('let a program go on once its client has taken most of what its reads have said', async () => {
+  it('let a batch continue once its client has consumed most of its output', async () => {
     const { pool, threads, credits, ends, run, end } = bench();
     const rows = { kind: 'output', events: [], lsn: NO_LSN, needsConfirmation: false, done: null } as const;
     for (const connection of [1, 2]) {
@@ -188,7 +188,7 @@ describe('threads for long reads', () => {
     expect(ends.get(2)).toBe('ok');
   });
 
-  it('are first for reads that may be short, which go home once there is time for them', async () => {
+  it("prefer reads that may be short, which return to the writer's thread once it has time", async () => {
     const { pool, ends, end, reads } = bench(1);
     for (const [connection, isLong] of [true, true, false, false].entries()) {
       await pool.run({ ...readOf(connection), isLong }, ({ outcome }) => ends.set(connection, outcome));
@@ -204,7 +204,7 @@ describe('threads for long reads', () => {
     expect(reads(0)).toEqual([0, 2, 1]);
   });
 
-  it('leave a transaction the time that its read has not waited', async () => {
+  it("deduct a read's waiting time from its transaction's remaining time", async () => {
     const { pool, threads, run, end } = bench(1);
     await run(1);
     await pool.run({ ...readOf(2), timeLeftMs: 5_000 }, () => {});
@@ -213,7 +213,7 @@ describe('threads for long reads', () => {
     expect(threads[0]?.sent.at(-1)).toMatchObject({ kind: 'read', read: { timeLeftMs: 3_000 } });
   });
 
-  it('begin with a read once its read point is durable, unless it was interrupted', async () => {
+  it('start a read once its read point is durable, unless it was interrupted', async () => {
     const { pool, volume, ends, run, reads } = bench();
     volume.hold();
     const change = { page: 1, kind: 'image', body: new Uint8Array(4_096) } as never;

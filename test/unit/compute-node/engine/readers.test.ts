@@ -4,7 +4,7 @@ import { ReaderScenario } from '../../../support/reader-scenario.ts';
 
 describe('reads in another thread', () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
-    it(`are whole, and of their own read point (seed ${seed})`, async () => {
+    it(`are complete, and see their own read point (seed ${seed})`, async () => {
       const scenario = await ReaderScenario.create(seed);
       for (let i = 0; i < 60; i += 1) scenario.step();
     });

@@ -1,4 +1,4 @@
-/** What a statement says is the same in whichever thread it runs: events, outcome, and the LSN that it tells. */
+/** A statement gives the same events, outcome and LSN in whichever thread it runs. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { BatchEvent, SqlValue } from '../../../../compute-node/engine/api.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
@@ -116,11 +116,11 @@ const CASES: Readonly<Record<string, readonly Statement[]>> = {
   ],
 };
 
-/** As its client gets it, whatever pieces it came in. */
+/** Returns the events as the client sees them, however they were split. */
 function reported(events: readonly BatchEvent[]): unknown[] {
   return events.flatMap((event): unknown[] => {
     if (event.kind === 'rows') return [...event.rows];
-    // What it took is for insights, and depends on what each thread's SQLite has at hand.
+    // Resource use is only for insights, and depends on what each thread's SQLite has cached.
     return [{ ...event, durationMs: 0, use: null }];
   });
 }
@@ -138,7 +138,7 @@ describe('a read in another thread', () => {
   });
 
   for (const [name, statements] of Object.entries(CASES)) {
-    it(`says what it would have said at home: ${name}`, () => {
+    it(`returns what it would in the writer's thread: ${name}`, () => {
       const before = reader.outcomes.length;
       const [a, b] = [here.connect(), there.connect()];
       for (const statement of statements) {
@@ -156,7 +156,7 @@ describe('a read in another thread', () => {
     });
   }
 
-  it('goes there again after its client has looked at sqlite_stmt', () => {
+  it('moves to another thread again after its client has queried sqlite_stmt', () => {
     const client = there.connect();
     there.rows(client, 'SELECT id FROM t');
     there.rows(client, 'SELECT sql FROM sqlite_stmt');

@@ -1,6 +1,6 @@
 /**
- * Which reads go to another thread, when storage is slow: a follower has to fetch pages after each write of
- * the holder.
+ * Tests which reads move to another thread when storage is slow. A read replica must fetch pages after each
+ * write at the primary.
  */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LongReads } from '../../../../compute-node/engine/worker/long-reads.ts';
@@ -27,20 +27,20 @@ describe('a read whose pages come from storage', () => {
     };
   });
 
-  it('stays when it waits for what an index finds', () => {
+  it('stays in its thread while it waits for an index lookup', () => {
     core.pageMs = SLOW_PAGE_MS;
     expect(core.rows(client, 'SELECT id FROM t WHERE id = 150')).toEqual([[150n]]);
     expect(core.nowMs).toBeGreaterThan(2 * SLOW_PAGE_MS);
     expect(offloaded).toEqual([]);
   });
 
-  it('goes to another thread when it reads on and on', () => {
+  it('moves to another thread when it keeps reading', () => {
     core.pageMs = SLOW_PAGE_MS;
     core.rows(client, 'SELECT sum(length(v)) FROM t');
     expect(offloaded).toHaveLength(1);
   });
 
-  it('goes to another thread when storage does not answer soon', () => {
+  it('moves to another thread when storage responds slowly', () => {
     core.pageMs = 200;
     core.rows(client, 'SELECT id FROM t WHERE id = 150');
     expect(offloaded).toHaveLength(1);

@@ -27,7 +27,7 @@ it.each([
   ['SELECT sum(v) FROM t', 3_000],
   ['SELECT * FROM t ORDER BY v', 3_000],
   ['SELECT sum(v) FROM t WHERE k = 2', 1_000],
-  // The first entry behind the range is read, too.
+  // The first entry after the range is read, too.
   ['SELECT sum(v) FROM t WHERE k = 1', 1_001],
   ['SELECT count(*) FROM t WHERE id > 2000', 1_000],
   ['SELECT * FROM t WHERE k = 2 ORDER BY v', 1_000],

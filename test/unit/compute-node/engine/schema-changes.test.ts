@@ -1,7 +1,6 @@
 /**
- * After a change of the schema every stream that is opened knows it, whichever SQLite handle it gets, and
- * whatever it asks first; before the change is durable, none does. Plain SQLite, opened for the occasion,
- * says what is right.
+ * After a schema change, every new stream sees it, whichever SQLite handle it gets and whatever it runs
+ * first. No stream sees it before it is durable. A freshly opened plain SQLite gives the expected results.
  */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
@@ -11,7 +10,7 @@ interface Change {
   readonly what: string;
   readonly before: readonly string[];
   readonly change: readonly string[];
-  /** Each is asked by streams of its own, and taken back. */
+  /** Each statement runs in streams of its own, and is rolled back. */
   readonly asked: readonly string[];
 }
 
@@ -130,7 +129,7 @@ const CHANGES: readonly Change[] = [
 ];
 
 interface Responses {
-  /** Columns, or why there are none. */
+  /** The columns, or the error that explains why there are none. */
   readonly described: readonly unknown[];
   readonly answered: readonly unknown[];
 }
@@ -143,7 +142,7 @@ function orError<T>(request: () => T): T | { readonly error: string } {
   }
 }
 
-/** What plain SQLite says to each question after `script`. */
+/** Returns plain SQLite's response to each statement after `script`. */
 async function rightResponses(script: readonly string[], requested: readonly string[]): Promise<Responses> {
   const plain = await openPlainDatabase();
   for (const sql of script) plain.run(sql);
@@ -159,8 +158,8 @@ async function rightResponses(script: readonly string[], requested: readonly str
 }
 
 /**
- * Every question in a stream of its own, all open at the same time. In a transaction it goes by the newest
- * state, described by what is durable.
+ * Runs each statement in its own stream, with all streams open at once. A transaction uses the newest state,
+ * and a description uses the durable state.
  */
 function responsesOf(h: CoreHarness, requested: readonly string[]): Responses {
   const clients = requested.map(() => h.connect());
@@ -191,7 +190,7 @@ describe('after a change of the schema', () => {
     h.ok(owner, ...before);
     const old = await rightResponses(before, asked);
     const right = await rightResponses([...before, ...change], asked);
-    // As many handles as there are questions learn the old schema, and how to answer by it.
+    // One handle per statement learns the old schema and prepares against it.
     expect(responsesOf(h, asked)).toEqual(old);
     const { handles } = h.core;
 

@@ -1,4 +1,4 @@
-/** Read points, the writer lock and what waits for what. */
+/** Tests read points, the writer lock, and what waits for what. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness, resultsOf } from '../../../support/core-harness.ts';
 
@@ -10,7 +10,7 @@ async function withRows(limits = {}) {
 }
 
 describe('read points', () => {
-  it('an autocommit read sees VDL, not what is handed over above it', async () => {
+  it('an autocommit read sees VDL, not what was submitted above it', async () => {
     const { h, a, b } = await withRows();
     h.volume.hold();
     h.ok(a, 'UPDATE t SET v = 11 WHERE id = 1');
@@ -30,7 +30,7 @@ describe('read points', () => {
     expect(h.output(run).lsn).toBeGreaterThan(h.volume.vdl);
   });
 
-  it('who has seen the head keeps seeing at least that', async () => {
+  it('a client that has seen the head never sees an older state', async () => {
     const { h, a, b } = await withRows();
     h.volume.hold();
     h.ok(a, 'UPDATE t SET v = 11 WHERE id = 1');
@@ -41,7 +41,7 @@ describe('read points', () => {
     expect(h.rows(b, 'SELECT v FROM t WHERE id = 1')).toEqual([[11n]]);
   });
 
-  it('a handle that is lent on does not carry what its last client had seen', async () => {
+  it('a reused handle does not expose what its last client had seen', async () => {
     const { h, a } = await withRows();
     h.volume.hold();
     h.ok(a, 'UPDATE t SET v = 11 WHERE id = 1');
@@ -65,7 +65,7 @@ describe('read points', () => {
     expect(h.rows(b, 'SELECT * FROM u')).toEqual([]);
   });
 
-  it('a deferred transaction reads the newest handed-over state', async () => {
+  it('a deferred transaction reads the newest submitted state', async () => {
     const { h, a, b } = await withRows();
     h.volume.hold();
     h.ok(a, 'UPDATE t SET v = 11 WHERE id = 1');
@@ -74,7 +74,7 @@ describe('read points', () => {
     h.finish(run);
     expect(resultsOf(h.output(run), 1)[0]?.rows).toEqual([[11n]]);
     expect(h.output(run).lsn).toBe(h.volume.headLsn);
-    // So it may write: nobody came in between.
+    // It may write, because no other client committed in between.
     h.ok(b, 'UPDATE t SET v = v + 1 WHERE id = 1', 'COMMIT');
     expect(h.rows(b, 'SELECT v FROM t WHERE id = 1')).toEqual([[12n]]);
   });
@@ -89,7 +89,7 @@ describe('read points', () => {
       code: 'SQLITE_BUSY',
       extendedCode: 'SQLITE_BUSY_SNAPSHOT',
     });
-    // It goes on reading, and holds up nobody.
+    // It can still read, and it blocks no other client.
     expect(h.rows(b, 'SELECT v FROM t WHERE id = 1')).toEqual([[10n]]);
     h.ok(a, 'UPDATE t SET v = 12 WHERE id = 1');
     h.run(b, 'COMMIT');
@@ -123,7 +123,7 @@ describe('read points', () => {
     h.ok(b, 'BEGIN', 'DELETE FROM t WHERE id = 2', 'COMMIT');
   });
 
-  it('a read-only connection cannot write, and waits for nobody', async () => {
+  it('a read-only connection cannot write, and never waits for other clients', async () => {
     const { h, a } = await withRows();
     const r = h.connect(true);
     h.ok(a, 'BEGIN IMMEDIATE');
@@ -170,7 +170,7 @@ describe('the writer lock', () => {
     expect(h.rows(b, 'SELECT count(*) FROM t')).toEqual([[2n]]);
   });
 
-  it('ends in SQLITE_BUSY after the busy timeout, saying who and how long', async () => {
+  it("ends in SQLITE_BUSY after the busy timeout, naming the lock's owner and the duration", async () => {
     const { h, a, b } = await withRows({ busyTimeoutMs: 700 });
     h.ok(a, 'BEGIN IMMEDIATE');
     const start = h.nowMs;
@@ -194,7 +194,7 @@ describe('the writer lock', () => {
     expect(h.rows(b, 'PRAGMA busy_timeout = 99999')).toEqual([[700n]]);
   });
 
-  it('is let go when its holder disconnects, and left when a waiter does', async () => {
+  it('is released when its owner disconnects, and a waiter that disconnects leaves the queue', async () => {
     const { h, a, b } = await withRows();
     h.ok(a, 'BEGIN IMMEDIATE', 'INSERT INTO t VALUES (100, 0)');
     const c = h.connect();
@@ -229,7 +229,7 @@ describe('the writer lock', () => {
     expect(h.isDone(run)).toBe(true);
     h.writable = false;
     expect(h.errorOf(a, 'DELETE FROM t')).toMatchObject({ code: 'NO_QUORUM' });
-    // What is open may be committed: its MTR was counted on already.
+    // An open transaction may commit, because room for its MTR was already reserved.
     h.writable = true;
     h.ok(a, 'BEGIN', 'INSERT INTO t VALUES (5, 5)');
     h.writable = false;
@@ -245,7 +245,7 @@ describe('a volume that takes no writes', () => {
     isLasting: true,
   } as const;
 
-  it('refuses them at once where waiting is of no use, and says why; reads go on', async () => {
+  it('refuses writes immediately when waiting cannot help, says why, and still serves reads', async () => {
     const { h, a, b } = await withRows();
     h.writable = false;
     const waiting = h.startSteps(a, 'DELETE FROM t');
@@ -265,7 +265,7 @@ describe('a volume that takes no writes', () => {
     h.ok(a, 'DELETE FROM t');
   });
 
-  it('names what is in the way when it has waited in vain', async () => {
+  it('names the obstacle after a wait times out', async () => {
     const { h, a } = await withRows();
     h.writable = false;
     const passing = { ...obstacle, code: 'NO_QUORUM', isLasting: false } as const;
@@ -276,7 +276,7 @@ describe('a volume that takes no writes', () => {
     });
   });
 
-  it('is what every writer is told, not that another one is in its way', async () => {
+  it('is the reason that every writer gets, instead of a busy writer lock', async () => {
     const { h, a, b } = await withRows({ busyTimeoutMs: 100 });
     h.writable = false;
     const runs = [h.startSteps(a, 'DELETE FROM t'), h.startSteps(b, 'DELETE FROM t')];
@@ -287,7 +287,7 @@ describe('a volume that takes no writes', () => {
     ]);
   });
 
-  it('starts no write when it stops while one stands in line', async () => {
+  it('starts no queued write after it stops taking writes', async () => {
     const { h, a, b } = await withRows({ busyTimeoutMs: 100_000 });
     h.ok(a, 'BEGIN IMMEDIATE', 'INSERT INTO t VALUES (9, 9)');
     const run = h.startSteps(b, 'DELETE FROM t');
@@ -320,7 +320,7 @@ describe('a transaction that stays open too long', () => {
     expect(h.rows(a, 'SELECT id FROM t')).toEqual([[1n], [2n], [3n]]);
   });
 
-  it('a ROLLBACK is a success then, and a BEGIN starts over', async () => {
+  it('a ROLLBACK then succeeds, and a BEGIN starts a new transaction', async () => {
     const { h, a } = await withRows({ transactionTimeoutMs: 5_000 });
     h.ok(a, 'BEGIN', 'DELETE FROM t');
     h.nowMs += 5_000;

@@ -1,12 +1,9 @@
-/**
- * Text in results: SQLite keeps any bytes as text, and clients get the text that is there, or are told that
- * it is none.
- */
+/** SQLite stores any bytes as text. Clients get the stored text, or an error if it is not valid text. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../support/core-harness.ts';
 
 describe('text that is not UTF-8', () => {
-  it('fails the statement that would return it, by the name of its column', async () => {
+  it('fails the statement that would return it, and names the column', async () => {
     const h = await CoreHarness.create();
     const c = h.connect();
     h.ok(c, 'CREATE TABLE t (id INTEGER PRIMARY KEY, name)');
@@ -22,7 +19,7 @@ describe('text that is not UTF-8', () => {
     ]);
   });
 
-  it('takes back what a statement has written that returns it', async () => {
+  it('rolls back the writes of a statement that returns it', async () => {
     const h = await CoreHarness.create();
     const c = h.connect();
     h.ok(c, 'CREATE TABLE t (a)');

@@ -1,11 +1,13 @@
-/** What the volume is told of clients that wait for each other, so that their commits can share boxcars. */
+/**
+ * Tests what the engine reports to the volume about queued writers, so that their commits can share boxcars.
+ */
 import { describe, expect, it } from 'vitest';
 import { BatchRun } from '../../../../compute-node/engine/batch-run.ts';
 import { toLsn } from '../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../support/core-harness.ts';
 import { MemoryVolume } from '../../../support/memory-volume.ts';
 
-describe('writers in line', () => {
+describe('queued writers', () => {
   it('are counted with each commit', async () => {
     const h = await CoreHarness.create();
     const [a, b, c] = [h.connect(), h.connect(), h.connect()];

@@ -67,7 +67,7 @@ describe('insights', () => {
     expect(report('other').statements).toEqual([]);
   });
 
-  it('keep so many patterns a minute, for an hour', () => {
+  it('keep a limited number of patterns per minute, for an hour', () => {
     const { insights, report, pass } = setUp();
     const meter = insights.meterOf('main');
     for (let i = 0; i < 1_000; i += 1) meter.took(use(`SELECT c${'x'.repeat(i)}`));
@@ -91,7 +91,7 @@ describe('insights', () => {
     expect(report().statements).toMatchObject([{ sql: NOT_UNDERSTOOD, failures: 1 }]);
   });
 
-  it('tell the load by what was waited for, without gaps', () => {
+  it('report the load by wait type, without gaps', () => {
     const { insights, report, pass } = setUp();
     const meter = insights.meterOf('main');
     meter.took(use('COMMIT', { elapsedMs: 5_000, quorumMs: 4_000, redoBytes: 10 }));

@@ -46,7 +46,7 @@ describe('a pattern', () => {
       expect(isWhole(sql), sql).toBe(false);
   });
 
-  it('never has a literal in it, however long the text, or whole', () => {
+  it('never contains a literal, even if the text is long or incomplete', () => {
     const secret = fc.stringMatching(/^[0-9]{9}$|^[a-z]{3}[0-9]{9}[a-z]{3}$/);
     const quoted = fc
       .constantFrom("'", '"')

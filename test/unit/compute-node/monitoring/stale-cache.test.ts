@@ -4,7 +4,7 @@ import type { Timers } from '../../../../src/env/env.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { ManualTimers } from '../../../support/manual-timers.ts';
 
-it('waits for what answered soon, and tells the last answer of what did not', async () => {
+it('waits for a fast source, and returns the cached value of a slow one', async () => {
   const clock = new ManualClock();
   const timers = new ManualTimers();
   const cached = new StaleCache(clock, timers as unknown as Timers);
@@ -27,7 +27,7 @@ it('waits for what answered soon, and tells the last answer of what did not', as
   await pass(1_500);
   respond('gone');
   expect(await first).toBe('gone');
-  // It took long: now nobody waits for it any more.
+  // The source was slow, so requests no longer wait for it.
   const second = request();
   await pass(60);
   expect(await second).toBe('gone');
@@ -37,11 +37,11 @@ it('waits for what answered soon, and tells the last answer of what did not', as
   expect(await third).toBe('gone');
   respond('back');
   await pass(0);
-  // An answer that comes in time is told at once.
+  // A response that arrives in time is returned immediately.
   const fourth = request();
   respond('well');
   expect(await fourth).toBe('well');
-  // And is waited for again.
+  // Requests now wait for the source again.
   const fifth = request();
   await pass(100);
   respond('busy');

@@ -1,4 +1,7 @@
-/** Whether something of a program may last, as its text tells: a client is told so when nobody can ask. */
+/**
+ * Tests whether a batch may commit, judging by its text. The client gets this verdict when the real outcome
+ * is unavailable.
+ */
 import { describe, expect, it } from 'vitest';
 import { isReadBatch, mayCommit } from '../../../../compute-node/peers/classify-batch.ts';
 
@@ -35,7 +38,7 @@ describe('a batch that any compute node can run', () => {
   });
 });
 
-describe('a program that nobody can ask about any more', () => {
+describe('a batch whose outcome can no longer be queried', () => {
   it.each([
     ['a write of its own', ofSteps('INSERT INTO t VALUES (1)'), true, true],
     ['a write in a transaction that goes on', ofSteps('INSERT INTO t VALUES (1)'), false, false],

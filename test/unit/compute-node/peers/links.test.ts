@@ -1,6 +1,6 @@
 /**
- * Programs that run at another compute node, over a link that breaks whenever it likes: what the client is told
- * is true of what was done, and a slow client holds up whoever makes its results.
+ * Tests batches that run on another compute node, over a link that can break at any time. The outcome that
+ * the client gets is true, and a slow client applies backpressure to the producer of its results.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -22,7 +22,7 @@ import type { Timers } from '../../../../src/env/env.ts';
 import type { Lsn } from '../../../../src/log/lsn.ts';
 import { scaledRuns } from '../../../support/property-runs.ts';
 
-/** Only intervals, which pass when they are told to. */
+/** Timers that support only intervals, which fire on demand. */
 class Intervals implements Timers {
   readonly #running = new Set<() => void>();
 
@@ -44,7 +44,7 @@ class Intervals implements Timers {
   }
 }
 
-/** Carries messages when it is told to. */
+/** One direction of a link, which delivers messages on demand. */
 class Way<Sent, Received> implements PeerChannel<Sent, Received> {
   onMessages: (messages: readonly Received[]) => void = () => undefined;
   onClosed: (why: string) => void = () => undefined;
@@ -61,7 +61,7 @@ class Way<Sent, Received> implements PeerChannel<Sent, Received> {
   }
 }
 
-/** Gives out as many rows as the program has arguments, and has committed a write before the last of them. */
+/** Returns one row per argument of the batch, and commits a write before the last row. */
 class FakeConnection implements EngineConnection {
   readonly isAutocommit = true;
   readonly hasEnded = false;
@@ -108,7 +108,7 @@ class Linked {
   readonly engine = new FakeConnection();
   readonly client: EngineConnection;
   readonly intervals = new Intervals();
-  /** What the holder is told that wants to know whether it still is one. */
+  /** The result that the primary gets when it checks that it is still the primary. */
   proof: Promise<void> = Promise.resolve();
   vcl = 0;
   readonly bugs: unknown[] = [];
@@ -119,7 +119,7 @@ class Linked {
     const link = new PeerLink({ channel: this.there, timers, onClosed: () => undefined });
     const engine = { connect: async () => this.engine } as unknown as Engine;
     const listen = () => () => undefined;
-    // With a commit that never hardens, so that its followers wait for their feed to begin.
+    // The log has a commit that never becomes durable, so read replicas wait for their feed to start.
     const log = {
       name: 'app',
       confirmReadable: () => this.proof,
@@ -149,7 +149,7 @@ class Linked {
     this.client = link.connect('app', 'admin');
   }
 
-  /** Up to so many messages arrive, and what they make happen happens. */
+  /** Delivers up to `count` messages, and lets their effects run. */
   async carry(way: 'there' | 'back', count: number): Promise<void> {
     if (way === 'there') this.back.onMessages(this.there.outbox.splice(0, count));
     else this.there.onMessages(this.back.outbox.splice(0, count));
@@ -181,8 +181,8 @@ function batch(sql: string, rows: number): readonly Step[] {
 
 const strong = (onEvent: RunOptions['onEvent']): RunOptions => ({ consistency: 'strong', onEvent });
 
-describe('a program at another compute node', () => {
-  it('has the outcome that its client is told, wherever the link breaks', async () => {
+describe('a batch on another compute node', () => {
+  it('has the outcome that its client receives, wherever the link breaks', async () => {
     const carried = fc.tuple(
       fc.constantFrom('there' as const, 'back' as const),
       fc.integer({ min: 1, max: 4 }),
@@ -226,7 +226,7 @@ describe('a program at another compute node', () => {
     );
   });
 
-  it('goes no further ahead of a client that does not take its rows than is allowed', async () => {
+  it('stays within the allowed distance ahead of a client that does not read its rows', async () => {
     const linked = new Linked();
     let take = (): void => undefined;
     let taken = 0;
@@ -252,7 +252,7 @@ describe('a program at another compute node', () => {
     expect(furthest).toBeLessThan(32);
   }, 30_000);
 
-  it('is stopped when its client does not want it any more, and says so', async () => {
+  it('is stopped when its client cancels it, and reports that', async () => {
     const linked = new Linked();
     const stopper = new AbortController();
     const running = linked.client.run(batch('INSERT 1', 100), {
@@ -288,7 +288,7 @@ describe('a program at another compute node', () => {
   it.each([
     ['SELECT 1', 'UNAVAILABLE'],
     ['INSERT 1', 'OUTCOME_UNKNOWN'],
-  ] as const)('is given up by a holder that cannot prove to be one: %s', async (sql, code) => {
+  ] as const)('is abandoned by a primary that cannot confirm its role: %s', async (sql, code) => {
     const linked = new Linked();
     const outcome = linked.client.run(
       batch(sql, 100),
@@ -301,7 +301,8 @@ describe('a program at another compute node', () => {
     }
     expect(linked.client.hasEnded).toBe(false);
     linked.proof = new Promise(() => undefined);
-    // Not while its records become durable: the proof waits behind them.
+    // The primary keeps the batch while its records become durable, because the confirmation waits behind
+    // them.
     for (let i = 0; i < 20; i += 1) {
       linked.vcl += 1;
       linked.intervals.pass();
@@ -316,7 +317,7 @@ describe('a program at another compute node', () => {
     expect([linked.client.hasEnded, linked.engine.closed]).toEqual([true, 1]);
   });
 
-  it('ends at the holder when nothing comes from its client’s compute node any more', async () => {
+  it('ends at the primary when its client’s compute node goes silent', async () => {
     const linked = new Linked();
     await linked.carryAll();
     for (let i = 0; i < 8; i += 1) linked.intervals.pass();
@@ -324,7 +325,7 @@ describe('a program at another compute node', () => {
     expect(linked.engine.closed).toBe(1);
   });
 
-  it('is not begun where the volume is not held', async () => {
+  it('is not started on a node that is not the primary', async () => {
     const linked = new Linked(false);
     const outcome = linked.client.run(
       batch('INSERT 1', 1),
@@ -337,8 +338,8 @@ describe('a program at another compute node', () => {
   });
 });
 
-describe('a holder', () => {
-  it('turns the sixteenth follower away, until one has left', async () => {
+describe('a primary', () => {
+  it('rejects the sixteenth read replica until another has left', async () => {
     const linked = new Linked();
     const follow = async (feed: number): Promise<readonly FromPrimary[]> => {
       linked.there.send({ kind: 'follow', feed, volume: 'app' });

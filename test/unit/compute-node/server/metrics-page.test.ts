@@ -1,6 +1,6 @@
 /**
- * docs/metrics.md names every figure of /metrics, of compute and storage nodes: `npx vitest run FILE -u` writes it
- * anew. What stands in docs/prometheus asks for none that is not there.
+ * Checks that docs/metrics.md lists every metric of compute and storage nodes; `npx vitest run FILE -u`
+ * regenerates it. The files in docs/prometheus may use only metrics that exist.
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -25,7 +25,7 @@ function figuresOf(source: string): readonly Figure[] {
   });
 }
 
-it('stands in docs/metrics.md', async () => {
+it('is listed in docs/metrics.md', async () => {
   const tables = SOURCES.map((source) => {
     const figures = figuresOf(source);
     expect(figures.length).toBeGreaterThanOrEqual(15);
@@ -40,14 +40,14 @@ it('stands in docs/metrics.md', async () => {
   await expect(written).toMatchFileSnapshot(join(root, 'docs/metrics.md'));
 });
 
-it('is named as Prometheus wants it', () => {
+it('follows Prometheus naming conventions', () => {
   for (const { kind, name } of SOURCES.flatMap(figuresOf)) {
     expect(name.endsWith('_total'), name).toBe(kind === 'counter');
     expect(name).not.toMatch(/_(?:ms|millis|micros|kib|mib)(?:_|$)/);
   }
 });
 
-it.each(['alerts.yml', 'dashboard.json'])('has all that %s asks for', (file) => {
+it.each(['alerts.yml', 'dashboard.json'])('has every metric that %s uses', (file) => {
   const known = new Set(SOURCES.flatMap(figuresOf).map(({ name }) => name));
   const requested = read(`docs/prometheus/${file}`).match(/\btidemark_\w+/g) ?? [];
   expect(requested.length).toBeGreaterThan(8);

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { ANYBODY } from '../../../../compute-node/server/access/caller.ts';
 import { RequestProxy } from '../../../../compute-node/server/peers/proxy-request.ts';
 
-it('asks nobody for a client that is gone already', async () => {
+it('sends no request for a client that has already disconnected', async () => {
   const other = createServer(() => expect.unreachable('it was asked'));
   const entry = createServer();
   for (const server of [other, entry]) await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -24,7 +24,7 @@ it('asks nobody for a client that is gone already', async () => {
   for (const body of [new Uint8Array(1), null]) {
     await requestProxy.pass({ to, client: { ...ANYBODY, from: null }, body, request, response });
   }
-  // What is thrown outside of the call would come by now.
+  // An exception thrown outside the call would have surfaced by now.
   await new Promise((resolve) => setTimeout(resolve, 50));
   requestProxy.close();
   for (const server of [other, entry]) await once(server.close(), 'close');

@@ -39,7 +39,7 @@ function steps(...sqls: string[]): Step[] {
   }));
 }
 
-/** The first column of all rows; throws the first step's error. */
+/** Returns the first column of all rows, or throws the first step's error. */
 async function run(stream: SessionStream, ...sqls: string[]): Promise<unknown[]> {
   const values: unknown[] = [];
   let failure: Error | null = null;
@@ -80,7 +80,7 @@ describe('the order of requests', () => {
     expect(engine.connects).toBe(before + 1);
   });
 
-  it('closes in order after what was asked before', async () => {
+  it('closes in order, after earlier requests', async () => {
     const stream = open();
     const [rows] = await Promise.all([run(stream, 'select 7'), stream.closeInOrder()]);
     expect(rows).toEqual([7n]);
@@ -142,7 +142,7 @@ describe('close', () => {
 });
 
 describe('bounds', () => {
-  it('refuses streams past the limit and takes them again after one was closed', async () => {
+  it('refuses streams past the limit and accepts them again after one was closed', async () => {
     const streams = [open(), open(), open()];
     expect(open).toThrow(code('OVERLOADED'));
     await streams[0]!.close();
@@ -157,7 +157,7 @@ describe('an idle write transaction', () => {
     return stream;
   };
 
-  /** Somebody else wants to write until it is over. */
+  /** Keeps another client waiting to write until the transaction has expired. */
   const expire = async (): Promise<void> => {
     const other = open();
     const next = run(other, 'begin immediate', 'rollback');
@@ -167,7 +167,7 @@ describe('an idle write transaction', () => {
     await other.close();
   };
 
-  it('is left alone as long as nobody else wants to write, and not much longer', async () => {
+  it('is left alone while no other client wants to write, and not much longer', async () => {
     const [first, second] = [await begun(), open()];
     await timers.pass(20 * IDLE_MS);
     await run(first, 'insert into t values (2)', 'commit', 'begin immediate');
@@ -200,7 +200,7 @@ describe('an idle write transaction', () => {
     expect(timers.pending).toBe(0);
   });
 
-  it('runs none of its statements outside of it afterwards, whatever is under way', async () => {
+  it('runs none of its statements outside it afterwards, even those in flight', async () => {
     const stream = await begun();
     await expire();
     const results = await Promise.allSettled([
@@ -214,7 +214,7 @@ describe('an idle write transaction', () => {
     expect(await run(stream, 'select count(*) from t')).toEqual([0n]);
   });
 
-  it('is told on the next request, naming the limit', async () => {
+  it('is reported on the next request, naming the limit', async () => {
     const stream = await begun();
     await expire();
     await expect(run(stream, 'select 1')).rejects.toThrow(`${IDLE_MS} ms`);
@@ -228,7 +228,7 @@ describe('an idle write transaction', () => {
     expect(await run(stream, 'select a from t')).toEqual([9n]);
   });
 
-  it('lets another one begin once the end of the first was told', async () => {
+  it('lets another one begin once the end of the first was reported', async () => {
     const stream = await begun();
     await expire();
     await expect(run(stream, 'begin')).rejects.toEqual(code('TRANSACTION_TIMEOUT'));
@@ -309,7 +309,7 @@ describe('an engine that ends', () => {
 });
 
 describe('a BEGIN that does not run', () => {
-  it('takes the statements queued behind it along', async () => {
+  it('fails the statements queued behind it', async () => {
     let connects = 0;
     const stream = sessions.open(async () => {
       connects += 1;

@@ -103,7 +103,7 @@ describe('StoredSql', () => {
 });
 
 describe('reportError', () => {
-  it('tells what clients and the cluster can cause, and hides the details of bugs', () => {
+  it('reports errors that clients and the cluster can cause, and hides the details of bugs', () => {
     const sql = { code: 'SQLITE_ERROR', extendedCode: null, message: 'no', offset: 3 };
     expect(reportError(new SqlFailure(sql))).toEqual({ ...sql, nextStep: null });
     const tidemark = new TidemarkError('NO_QUORUM', 'alone', { nextStep: 'wait' });

@@ -1,4 +1,7 @@
-/** A commit that the end of its engine left open: the stream goes on with the volume's next engine. */
+/**
+ * When an engine ends and leaves a commit's outcome unknown, the stream continues with the volume's next
+ * engine.
+ */
 import { describe, expect, it } from 'vitest';
 import type { EngineConnection } from '../../../../compute-node/engine/api.ts';
 import { STRONG } from '../../../../compute-node/session/consistency.ts';
@@ -65,7 +68,7 @@ describe('a stream whose commit has an unknown outcome', () => {
     expect(await twoRequests(one, ['RELEASE nested'])).toEqual(['OUTCOME_UNKNOWN', 'TRANSACTION_LOST', 1]);
   });
 
-  it('says so although the stream was closed meanwhile', async () => {
+  it('reports the unknown outcome even if the stream was closed meanwhile', async () => {
     const sessions = new Sessions(DEFAULT_SESSION_LIMITS, new ManualTimers());
     const stream = sessions.open(async () =>
       connectionThat(async () => {

@@ -86,8 +86,8 @@ const commit = async (log: VolumeLog): Promise<number> => {
 };
 
 describe('open volumes', () => {
-  it('are left to a successor that has fenced them, and is not heard yet', async () => {
-    // Its patience outlasts the test, however busy this machine is.
+  it('are left to a successor that has fenced them and whose heartbeats have not arrived yet', async () => {
+    // With this clock the timeout outlasts the test, however busy this machine is.
     const clock = {
       ...nodeClock,
       now: () => ({ ...nodeClock.now(), monotonicMs: nodeClock.now().monotonicMs / 50 }),
@@ -111,7 +111,7 @@ describe('open volumes', () => {
     expect(await again).toMatchObject({ code: 'VOLUME_HELD' });
   });
 
-  it('are not left half open by an engine that does not start: the next who asks opens them anew', async () => {
+  it('are not left half open by an engine that fails to start, and the next request reopens them', async () => {
     const logs: VolumeLog[] = [];
     const volumes = computeNode('c1', {
       open: async (log) => {
@@ -126,7 +126,7 @@ describe('open volumes', () => {
     await commit((await volumes.get('main')).log);
   });
 
-  it('tell who has a volume, and leave it there', async () => {
+  it("report a volume's primary, and leave the volume there", async () => {
     const [holding, other] = [computeNode('c1'), computeNode('c2')];
     const named = await holding.lookup('main');
     expect(await other.holder(named)).toBe(null);

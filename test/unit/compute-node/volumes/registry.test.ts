@@ -37,7 +37,7 @@ function registryOf(openings: Opening[], maxOpenVolumes = 10): VolumeRegistry {
 }
 
 describe('the volumes open on a compute node', () => {
-  it('opens a volume once for all who ask', async () => {
+  it('opens a volume once for all callers', async () => {
     const openings: Opening[] = [];
     const registry = registryOf(openings);
     const [one, two] = await Promise.all([registry.get('main'), registry.get('main')]);
@@ -45,23 +45,20 @@ describe('the volumes open on a compute node', () => {
     expect(openings.length).toBe(1);
   });
 
-  it.each(['DEPOSED', 'UNAVAILABLE'] as const)(
-    'opens it anew after its engine ended with %s',
-    async (code) => {
-      const openings: Opening[] = [];
-      const registry = registryOf(openings);
-      const first = await registry.get('main');
-      openings[0]?.onEnded(new TidemarkError(code, 'over'));
-      const second = await registry.get('main');
-      expect(second).not.toBe(first);
-      expect(openings[0]?.closed).toEqual(['engine', 'log']);
-      // Heard twice, or late, it does not touch the next one.
-      openings[0]?.onEnded(new TidemarkError(code, 'over'));
-      expect(await registry.get('main')).toBe(second);
-    },
-  );
+  it.each(['DEPOSED', 'UNAVAILABLE'] as const)('reopens it after its engine ended with %s', async (code) => {
+    const openings: Opening[] = [];
+    const registry = registryOf(openings);
+    const first = await registry.get('main');
+    openings[0]?.onEnded(new TidemarkError(code, 'over'));
+    const second = await registry.get('main');
+    expect(second).not.toBe(first);
+    expect(openings[0]?.closed).toEqual(['engine', 'log']);
+    // A duplicate or late notification does not affect the next engine.
+    openings[0]?.onEnded(new TidemarkError(code, 'over'));
+    expect(await registry.get('main')).toBe(second);
+  });
 
-  it('opens it anew when its engine ended before it was fully open', async () => {
+  it('reopens it when its engine ended before it was fully open', async () => {
     const openings: Opening[] = [];
     const registry = registryOf(openings);
     const opening = registry.get('main');
@@ -90,7 +87,7 @@ describe('the volumes open on a compute node', () => {
     expect(openings.map(({ closed }) => closed.length)).toEqual([0, 2, 0]);
   });
 
-  it('counts moments with the volumes, and closes the longest idle of either', async () => {
+  it('counts points in time together with volumes, and closes the longest idle of either', async () => {
     const openings: Opening[] = [];
     const registry = registryOf(openings, 2);
     const closed: string[] = [];
@@ -99,7 +96,7 @@ describe('the volumes open on a compute node', () => {
     const first = await registry.holdPast('v@1', open('v@1'));
     await registry.get('b');
     expect(openings[0]?.closed).toEqual(['engine', 'log']);
-    // One that is held is not idle; one that is not, is.
+    // An entry is idle only after it is released.
     first.release();
     await registry.get('c');
     expect(closed).toEqual(['v@1']);
@@ -114,7 +111,7 @@ describe('the volumes open on a compute node', () => {
     expect(registry.openPointsInTime().map(({ name }) => name)).toEqual(['v@3']);
   });
 
-  it('opens a moment once for all who name it, and again after it could not be opened', async () => {
+  it('opens a point in time once for all callers, and again after a failure', async () => {
     const registry = registryOf([]);
     let openings = 0;
     const open = async () => {
@@ -128,7 +125,7 @@ describe('the volumes open on a compute node', () => {
     expect(openings).toBe(2);
   });
 
-  it('closes moments that were idle for a while, and those of one volume on demand', async () => {
+  it('closes points in time that were idle for a while, and those of one volume on demand', async () => {
     const registry = registryOf([]);
     const closed: string[] = [];
     const over = new TidemarkError('VOLUME_DROPPED', 'it was dropped');

@@ -1,4 +1,4 @@
-/** docs/access.md has the table of what takes which role: `npx vitest run FILE -u` writes it anew. */
+/** Checks the table of required roles in docs/access.md. `npx vitest run FILE -u` regenerates it. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -32,7 +32,7 @@ function timelineRole({ on, example }: TimelineEntry): string {
   return roles.length === 0 ? 'any role; lists only the volumes that the client may read' : roles.join(', ');
 }
 
-it('stands in docs/access.md', async () => {
+it('is in docs/access.md', async () => {
   const routes = ALL_ROUTES.map(([route, need]) => `| \`${route}\` | ${roleText(need)} | ${need.what} |\n`);
   const statements = (Object.entries(STATEMENTS) as [string, StatementEntry][]).map(
     ([kind, { role, pragmas = [] }]) => {

@@ -10,7 +10,7 @@ const names = fc
   .map((parts) => parts.join(''));
 
 describe('roles', () => {
-  it('are given where a pattern fits, as a regular expression has it', () => {
+  it('are granted where a pattern matches, as a regular expression would', () => {
     fc.assert(
       fc.property(patterns, names, (volumes, name) => {
         const twin = new RegExp(`^${volumes.replaceAll('*', '.*')}$`);
@@ -19,7 +19,7 @@ describe('roles', () => {
     );
   });
 
-  it('are the highest of all that fit, and each may do what those before it may', () => {
+  it('are the highest of all that match, and each includes the lower ones', () => {
     const grants: Grant[] = [
       { volumes: 'app-*', role: 'read' },
       { volumes: 'app-1', role: 'schema' },
@@ -41,7 +41,7 @@ describe('roles', () => {
     expect(roleAt([{ volumes: '*', role: 'admin' }], '*')).toBe('admin');
   });
 
-  it('are for volumes that there can be', () => {
+  it('apply only to valid volume names', () => {
     expect(['main', 'app-*', '*'].every(isVolumePattern)).toBe(true);
     expect(['', 'Main', 'a b', '-a', 'a'.repeat(64), 'a@b', 7, null].some(isVolumePattern)).toBe(false);
   });

@@ -21,8 +21,8 @@ function thrownBy(work: () => unknown): unknown {
   throw new Error('nothing was thrown');
 }
 
-describe('what stands in the way of a directory', () => {
-  it('is named: a file, a link to nowhere', () => {
+describe('the reason why a directory cannot be used', () => {
+  it('is named: a file, a dangling link', () => {
     const file = join(folder, 'file');
     writeFileSync(file, '');
     const inFile = thrownBy(() => mkdirSync(join(file, 'data'), { recursive: true }));
@@ -39,14 +39,14 @@ describe('what stands in the way of a directory', () => {
     );
   });
 
-  it('is named: its owner, who has to run this or give it away', () => {
+  it('is named: its owner, who must run the command or transfer ownership', () => {
     const place = join(folder, 'theirs');
     mkdirSync(place);
     const own = process.getuid?.();
     expect(fileError('no start', place, system('EACCES')).message).toContain(
       `has no permission to write to ${place}`,
     );
-    // Only root can make something that is another user's; for everybody else the root directory is.
+    // Only root can create a file that another user owns. For other users, the root directory is such a file.
     if (own === 0) chownSync(place, 12_345, 12_345);
     const theirs = own === 0 ? place : '/';
     const error = fileError('no start', join(theirs, 'new'), system('EACCES', join(theirs, 'new')));
@@ -70,7 +70,7 @@ describe('what stands in the way of a directory', () => {
   });
 });
 
-it('takes no other error for one of files', () => {
+it('does not mistake other errors for file errors', () => {
   expect(isFileError(thrownBy(() => readFileSync(join(folder, 'none'))))).toBe(true);
   expect(isFileError(new TypeError('a bug'))).toBe(false);
   expect(isFileError(Object.assign(new Error('connect'), { code: 'ECONNREFUSED', syscall: 'connect' }))).toBe(

@@ -3,7 +3,7 @@ import { freeSpaceOf } from '../../../../src/adapters/free-space.ts';
 import { GIB, KIB, MIB } from '../../../../src/base/limits.ts';
 
 const HEAD = 'Filesystem     1024-blocks      Used Available Capacity Mounted on\n';
-/** 64 GiB in units of 4 KiB, 16 GiB of them left; a good read takes 1 MiB. */
+/** The file system has 64 GiB in units of 4 KiB, with 16 GiB free. Its preferred read size is 1 MiB. */
 const VIRTIOFS = { bsize: MIB, blocks: 16_777_216, bavail: 4_194_304 };
 const requested = (df: () => Promise<string>, counts: object = VIRTIOFS) =>
   freeSpaceOf('/data', { statfs: async () => ({ ...VIRTIOFS, ...counts }), df })();
@@ -15,7 +15,7 @@ it('counts in the unit that the system counts in', async () => {
   expect(await requested(async () => HEAD + line)).toEqual(space);
 });
 
-it('is cautious where nobody tells the unit, and trusts a file system that tells nothing', async () => {
+it('is conservative when the unit is unknown, and trusts a file system that reports nothing', async () => {
   expect((await requested(() => Promise.reject(new Error('no df here')))).freeBytes).toBe(16 * GIB);
   expect((await requested(async () => '', { blocks: 0, bavail: 0 })).freeBytes).toBe(
     Number.POSITIVE_INFINITY,

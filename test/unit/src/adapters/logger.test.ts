@@ -19,7 +19,7 @@ function capture(
 }
 
 describe('logger', () => {
-  it('writes one JSON line per happening, with errors down to their causes', () => {
+  it('writes one JSON line per event, including the causes of errors', () => {
     const { lines, logger } = capture('json');
     const cause = new TidemarkError('IO_ERROR', 'disk', { nextStep: 'Replace it.', cause: new Error('EIO') });
     logger
@@ -37,14 +37,14 @@ describe('logger', () => {
     });
   });
 
-  it('has no place for fields that are named like what every line has', () => {
+  it('rejects, by type, fields named like the standard fields of a line', () => {
     const { lines, logger } = capture('json');
     // @ts-expect-error: the line would have no level any more.
     logger.log('info', 'raised', { level: 3 });
     expect(lines).toHaveLength(1);
   });
 
-  it('writes text for people', () => {
+  it('writes human-readable text', () => {
     const { lines, logger } = capture('text', 'debug');
     logger.log('debug', 'ready', { bytes: new Uint8Array(3), why: 'two words' });
     expect(lines).toEqual(['00:00:00.000 debug ready node=az1-a bytes="3 bytes" why="two words"\n']);

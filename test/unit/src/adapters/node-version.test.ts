@@ -11,14 +11,14 @@ it('names the version that is needed, and the one that runs', () => {
     expect(nodeTooOld(version)).toContain(`needs Node.js >= 20.19; this is ${version}.`);
 });
 
-it('asks for what package.json asks for', () => {
+it('requires the version that package.json requires', () => {
   expect(read('package.json').engines.node).toBe(`>=${NEEDED_NODE.join('.')}`);
 });
 
 /**
- * npm warns of every package whose `engines` ask for more than there is, and refuses with `engine-strict`.
- * @sqlite.org/sqlite-wasm asks for 22, needlessly: all tests run on 20. `npm ci` goes by the lockfile, so
- * there it may say what is true.
+ * npm warns about every package whose `engines` require a newer Node.js, and refuses it with `engine-strict`.
+ * @sqlite.org/sqlite-wasm requires 22 needlessly: all tests run on 20. `npm ci` uses the lockfile, so the
+ * lockfile can state the real requirement.
  */
 it('locks no package that npm would not install on the oldest Node.js', () => {
   const tooNew = Object.entries<{ engines?: { node?: string } }>(read('package-lock.json').packages)

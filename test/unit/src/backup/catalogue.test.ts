@@ -27,7 +27,7 @@ const anyPieces = fc.array(
   { maxLength: 25, size: 'max' },
 );
 
-/** The dumb twin: state by state. */
+/** The reference model, which walks state by state. */
 function reached(pieces: readonly Piece[]): number[] {
   const states: number[] = [];
   for (const lsn of LSNS) {
@@ -40,7 +40,7 @@ function reached(pieces: readonly Piece[]): number[] {
   return states;
 }
 
-it('calls restorable exactly what pieces lead to, and knows a way to each', () => {
+it('reports as restorable exactly the states that pieces lead to, and finds a route to each', () => {
   fc.assert(
     fc.property(anyPieces, (pieces) => {
       const catalogue = new Catalogue(pieces);
@@ -52,7 +52,7 @@ it('calls restorable exactly what pieces lead to, and knows a way to each', () =
   );
 });
 
-it('lets nothing expire that a moment since the horizon, or a snapshot, stands on', () => {
+it('expires nothing that a snapshot or a point in time since the horizon depends on', () => {
   fc.assert(
     fc.property(anyPieces, fc.nat(28), fc.nat(28), (pieces, horizon, snapshot) => {
       const expired = expiryOf(new Catalogue(pieces), 10 * horizon, [toLsn(snapshot)])?.expired ?? [];
@@ -70,7 +70,7 @@ it('lets all else expire', () => {
   expect(expiryOf(catalogue, 80, [])?.expired).toEqual(old);
 });
 
-it('has a gap where pages stand for commits, and none at a backtrack', () => {
+it('has a gap where a jump replaces commits, and none at a backtrack', () => {
   const pieces = [piece('base', 0), piece('log', 0, 2), piece('rewind', 2, 10), piece('jump', 10, 20)];
   const catalogue = new Catalogue(pieces);
   expect(gapsOf(catalogue.spans)).toEqual([{ from: state(10), to: state(20) }]);

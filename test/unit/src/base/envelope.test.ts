@@ -7,7 +7,7 @@ const apple: Format = { what: 'apple', tag: 7, version: 1 };
 describe('envelope', () => {
   const sealed = encodeEnvelope(apple, ['red', 3], softCrc32);
 
-  it('opens what it sealed', () => {
+  it('decodes what it encoded', () => {
     expect(openEnvelope(apple, sealed, softCrc32)).toEqual(['red', 3]);
   });
 
@@ -21,7 +21,7 @@ describe('envelope', () => {
     }
   });
 
-  it('does not take one kind of value for another', () => {
+  it('does not mistake one kind of value for another', () => {
     expect(() => openEnvelope({ ...apple, what: 'pear', tag: 8 }, sealed, softCrc32)).toThrow(
       expect.objectContaining({ code: 'CORRUPT' }),
     );

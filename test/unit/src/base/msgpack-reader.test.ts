@@ -49,7 +49,7 @@ describe('MsgpackReader', () => {
     expect(errorOf(() => new MsgpackReader(text).byteString())).toBe('CORRUPT');
     expect(errorOf(() => new MsgpackReader(text).arrayLength())).toBe('CORRUPT');
     expect(errorOf(() => new MsgpackReader(packStrict(5)).text())).toBe('CORRUPT');
-    // An array that claims more values than there are bytes.
+    // This array claims more values than there are bytes.
     expect(errorOf(() => new MsgpackReader(Uint8Array.of(0xdd, 0xff, 0xff, 0xff, 0xff)).arrayLength())).toBe(
       'CORRUPT',
     );

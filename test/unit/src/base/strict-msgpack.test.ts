@@ -28,7 +28,7 @@ function codeOf(bytes: Uint8Array): string {
 }
 
 describe('strict MessagePack', () => {
-  it('gives back what it was given', () => {
+  it('round-trips values', () => {
     fc.assert(
       fc.property(plain, (value) => {
         expect(unpackStrict(packStrict(value))).toEqual(value);
@@ -54,7 +54,7 @@ describe('strict MessagePack', () => {
     );
   });
 
-  it('answers any bytes with a value or CORRUPT', () => {
+  it('returns a value or CORRUPT for any bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         expect(['ok', 'CORRUPT']).toContain(codeOf(bytes));

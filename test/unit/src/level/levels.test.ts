@@ -9,7 +9,7 @@ interface Message {
   readonly level?: number;
 }
 
-/** A process whose disk keeps a level when the test says so. */
+/** Returns a process whose disk persists a level only when the test allows it. */
 function slowProcess(highest: number) {
   const keyManager: { readonly level: number; readonly then: Completion }[] = [];
   const level = new ProcessLevel({
@@ -21,7 +21,7 @@ function slowProcess(highest: number) {
 }
 
 describe('the level of a process', () => {
-  it('is in force only when it is kept', () => {
+  it('takes effect only once it is persisted', () => {
     const { level, keyManager } = slowProcess(3);
     const reported: (Error | null)[] = [];
     level.rise(2, (why) => reported.push(why));
@@ -30,7 +30,7 @@ describe('the level of a process', () => {
     expect([level.inForce, reported]).toEqual([2, [null]]);
   });
 
-  it('stays where it was when it cannot be kept, and is tried again when asked again', () => {
+  it('stays unchanged if it cannot be persisted, and is retried on the next request', () => {
     const { level, keyManager } = slowProcess(2);
     const reported: (Error | null)[] = [];
     level.rise(2, (why) => reported.push(why));
@@ -41,7 +41,7 @@ describe('the level of a process', () => {
     expect([level.inForce, reported[1]]).toEqual([2, null]);
   });
 
-  it('keeps one at a time, and all who wait are told', () => {
+  it('is persisted one at a time, and all waiters are notified', () => {
     const { level, keyManager } = slowProcess(3);
     const reported: string[] = [];
     level.rise(2, () => reported.push('two'));
@@ -65,7 +65,7 @@ describe('the level of a process', () => {
     expect(level.inForce).toBe(1);
   });
 
-  it('keeps away from processes that do not know it', () => {
+  it('rejects processes that do not support it', () => {
     const level = new ProcessLevel({ who: 'c', highest: 2, inForce: 2 });
     expect(level.whyNotWith({ who: 'old', highest: FIRST_LEVEL })?.message).toContain(
       'old supports only level 1',
@@ -75,7 +75,7 @@ describe('the level of a process', () => {
 });
 
 describe('levels on a stream', () => {
-  it('are told in the first message since they rose', () => {
+  it('are announced in the first message after they rose', () => {
     const level = new ProcessLevel({ who: 'c', highest: 3 });
     const teller = new LevelTeller(level);
     expect(teller.levelled({ text: 'a' })).toEqual({ text: 'a' });
@@ -105,7 +105,7 @@ describe('levels on a stream', () => {
     expect(taken).toEqual(['a at 1', 'b at 2', 'c at 2', 'd at 3', 'e at 3']);
   });
 
-  it('keep the order when a message brings about another', () => {
+  it('keep the order when a message triggers another', () => {
     const level = new ProcessLevel({ who: 'c', highest: 2 });
     const taken: string[] = [];
     const gate = new LevelGate<Message>(

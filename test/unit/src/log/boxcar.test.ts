@@ -20,7 +20,7 @@ describe('boxcars', () => {
     );
   });
 
-  it('cut to an LSN range by the dumb rule: after < LSN ≤ through', () => {
+  it('are cut to an LSN range by the simple rule: after < LSN ≤ through', () => {
     fc.assert(
       fc.property(boxcars, fc.nat(), fc.nat(), (boxcar, a, b) => {
         const lsns = [firstRecord(boxcar).prevLsn, ...boxcar.records.map((record) => record.lsn)];
@@ -32,7 +32,7 @@ describe('boxcars', () => {
     );
   });
 
-  it('follow on only in the same chain and term, at the very next record', () => {
+  it('follow on only in the same chain and epoch, at the very next record', () => {
     fc.assert(
       fc.property(boxcars, (boxcar) => {
         const pieces = splitBoxcar(boxcar, 1);
@@ -50,7 +50,7 @@ describe('boxcars', () => {
     );
   });
 
-  it('are made anew from loose records, one per unbroken chain', () => {
+  it('are rebuilt from individual records, one per unbroken chain', () => {
     fc.assert(
       fc.property(boxcars, fc.array(fc.boolean(), { minLength: 20, maxLength: 20 }), (boxcar, keep) => {
         const { records, ...head } = boxcar;

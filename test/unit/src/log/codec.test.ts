@@ -47,7 +47,7 @@ function record(overrides: Partial<Parameters<typeof checksumRecord>[0]> = {}) {
   };
 }
 
-/** The flat fields of one good boxcar, to be bent. */
+/** Returns the flat fields of a valid boxcar, for tests to corrupt. */
 function goodFields(): unknown[] {
   const context = recordContext(VOLUME, toPgIndex(0), EPOCH, nodeCrc32);
   const { checksum, body } = checksumRecord(record(), context, nodeCrc32);
@@ -55,7 +55,7 @@ function goodFields(): unknown[] {
 }
 
 describe('boxcar codec', () => {
-  it('gives back what it was given', () => {
+  it('round-trips boxcars', () => {
     fc.assert(
       fc.property(boxcars, (boxcar) => {
         expect(decodeBoxcar(encodeBoxcar(boxcar, nodeCrc32), nodeCrc32)).toEqual(boxcar);
@@ -116,7 +116,7 @@ describe('boxcar codec', () => {
     }
   });
 
-  it('answers any bytes, sealed or not, with a boxcar or CORRUPT', () => {
+  it('returns a boxcar or CORRUPT for any bytes, with or without a valid checksum', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (noise, hasVersion) => {
         const bytes = noise.slice();
@@ -136,7 +136,7 @@ describe('boxcar codec', () => {
     );
   });
 
-  it('bends one field of a good boxcar at a time, and is refused', () => {
+  it('refuses a valid boxcar with any one field corrupted', () => {
     expect(codeOf(encodeEnvelope(BOXCAR, goodFields(), nodeCrc32))).toBe('ok');
     const bad: readonly unknown[] = [null, true, '', 'x'.repeat(65), 0, 1.5, 2 ** 60, new Uint8Array(3), []];
     for (let index = 0; index < goodFields().length; index += 1) {
@@ -186,8 +186,8 @@ describe('boxcar codec', () => {
   });
 
   it('refuses a record that was moved, whatever the envelope says', () => {
-    // Each is intact in itself, and sealed anew around the moved record: only the record's own checksum can
-    // tell.
+    // Each value is valid by itself, and the envelope's checksum is recomputed. Only the record's own
+    // checksum can detect the move.
     const moved: Readonly<Record<string, [index: number, value: unknown]>> = {
       'another volume': [0, 'fedcba9876543210'],
       'another PG': [1, 1],
@@ -266,7 +266,7 @@ describe('record checksum', () => {
     expect(new Set(contexts).size).toBe(contexts.length);
   });
 
-  it('refuses to seal a record that links to itself or ahead', () => {
+  it('refuses to checksum a record that links to itself or ahead', () => {
     expect(() => checksumRecord(record({ prevLsn: toLsn(101) }), context, nodeCrc32)).toThrow(/links back/);
   });
 });

@@ -8,7 +8,7 @@ import { scaledRuns } from '../../../support/property-runs.ts';
 
 const PAGE = toPageNumber(5);
 
-/** A page after random writes, some of them whole stretches, some putting back what was there. */
+/** Generates random writes to a page. Some cover whole ranges, and some restore the old bytes. */
 const edits = fc.array(
   fc.record({
     offset: fc.nat(PAGE_SIZE_BYTES - 1),
@@ -42,8 +42,8 @@ const basePage = fc.nat(255).map((seed) => {
 });
 
 /**
- * A B-tree page: cell pointers of two bytes from byte 8 on, the first at `offset` leaving or coming, so that
- * all behind it move.
+ * Inserts or removes a cell pointer at `offset` in a B-tree page, so that all later pointers move. Pointers
+ * have two bytes and start at byte 8.
  */
 function withCell(page: Uint8Array, offset: number, pointers: number, isNew: boolean): Uint8Array {
   const next = page.slice();
@@ -57,10 +57,10 @@ function withCell(page: Uint8Array, offset: number, pointers: number, isNew: boo
   return next;
 }
 
-/** Pointers in no order, as a B-tree's are after random inserts. */
+/** The pointers are unordered, as a B-tree's are after random inserts. */
 const pointerPage = fc.uint8Array({ minLength: PAGE_SIZE_BYTES, maxLength: PAGE_SIZE_BYTES });
 
-/** The dumb twin: which bytes a delta's body names, read with none of the product's code. */
+/** The reference decoder: returns the byte ranges in a delta's body without using the product's code. */
 function rangesOf(body: Uint8Array): { start: number; end: number }[] {
   const ranges: { start: number; end: number }[] = [];
   let at = 0;
@@ -124,11 +124,11 @@ describe('page diff', () => {
 
   it('takes few bytes for few changes', () => {
     const next = pageWith([24, 0, 0, 0, 9], [92, 0, 0, 0, 9], [2000, 1, 2, 3, 4]);
-    // Three ranges: 1 + 1 + 1, 1 + 1 + 1 and 2 + 1 + 4 bytes.
+    // There are three ranges, of 1 + 1 + 1, 1 + 1 + 1 and 2 + 1 + 4 bytes.
     expect(diffPage(PAGE, pageWith(), next)?.body.length).toBe(13);
   });
 
-  it('sends a gap of two equal bytes along, and starts anew after three', () => {
+  it('includes a gap of two equal bytes, and starts a new range after three', () => {
     expect(diffPage(PAGE, pageWith(), pageWith([0, 1, 0, 0, 1]))?.body).toEqual(
       Uint8Array.of(0, 4, 1, 0, 0, 1),
     );
@@ -137,7 +137,7 @@ describe('page diff', () => {
     );
   });
 
-  it('says of cell pointers that moved only by how much they did', () => {
+  it('encodes moved cell pointers only as the distance that they moved', () => {
     fc.assert(
       fc.property(
         pointerPage,
@@ -153,7 +153,7 @@ describe('page diff', () => {
     );
   });
 
-  it('keeps to what else has changed when bytes have moved', () => {
+  it('keeps the other changes when bytes have moved', () => {
     fc.assert(
       fc.property(pointerPage, edits, fc.nat(3000), fc.boolean(), (base, list, offset, isNew) => {
         const next = edited(withCell(base, offset, 200, isNew), list);
@@ -232,14 +232,14 @@ describe('applying changes', () => {
     expect(() => applyChange(pageWith(), change)).toThrow(expect.objectContaining({ code: 'CORRUPT' }));
   });
 
-  it('refuses an image of another size, a delta as long as a page, and a delta with no page to stand on', () => {
+  it('refuses an image of another size, a delta as long as a page, and a delta with no base page', () => {
     const corrupt = expect.objectContaining({ code: 'CORRUPT' });
     expect(() => applyChange(null, { kind: 'image', body: new Uint8Array(4095) })).toThrow(corrupt);
     expect(() => checkBody('delta', new Uint8Array(PAGE_SIZE_BYTES))).toThrow(corrupt);
     expect(() => applyChange(null, { kind: 'delta', body: Uint8Array.of(0, 1, 1) })).toThrow(corrupt);
   });
 
-  it('answers any delta body with a page or CORRUPT, and never writes outside the page', () => {
+  it('returns a page or CORRUPT for any delta body, and never writes outside the page', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (body) => {
         try {

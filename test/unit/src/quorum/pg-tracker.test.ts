@@ -10,7 +10,7 @@ const [A1, A2, B1, B2, C1] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId];
 
 const single = (members: readonly NodeId[]) => QuorumSet.of({ members, proposed: null });
 
-/** The dumb twin: keeps every report ever made and works everything out again from them. */
+/** The reference model: it keeps every report and recomputes everything from them. */
 class DumbPgTracker {
   private readonly reports: { node: NodeId; incarnation: string; scl: number }[] = [];
   private highest = 0;
@@ -22,8 +22,8 @@ class DumbPgTracker {
   }
 
   /**
-   * Highest SCL of the present incarnation: the one with the highest counter; of two with one counter the one
-   * that appeared last.
+   * Returns the highest SCL of the current incarnation. That is the one with the highest counter or, if two
+   * have the same counter, the one that appeared last.
    */
   sclOf(node: NodeId): number {
     const own = this.reports.filter((report) => report.node === node);
@@ -63,7 +63,7 @@ describe('PgTracker', () => {
     tracker.report(B1, 'restarted', toLsn(5), true);
     expect(tracker.sclOf(B1)).toBe(5);
     expect(tracker.incarnationOf(B1)).toBe('restarted');
-    // B1's 20 of before must not make up the four.
+    // B1's earlier report of 20 must not count toward the four.
     tracker.report(B2, 'i', toLsn(20), true);
     expect(tracker.pgcl).toBe(5);
     tracker.report(C1, 'i', toLsn(20), true);
@@ -72,7 +72,7 @@ describe('PgTracker', () => {
     expect(tracker.pgcl).toBe(20);
   });
 
-  it('passes over a late message of an incarnation left behind', () => {
+  it('ignores a late message from an earlier incarnation', () => {
     const tracker = new PgTracker(single(NODES));
     tracker.report(A1, 'first', toLsn(30), true);
     tracker.report(A1, 'second', toLsn(4), true);
@@ -81,7 +81,7 @@ describe('PgTracker', () => {
     expect(tracker.incarnationOf(A1)).toBe('second');
   });
 
-  it('passes over a late message of an incarnation between two that it heard of', () => {
+  it('ignores a late message from an incarnation between two known ones', () => {
     const tracker = new PgTracker(single(NODES));
     tracker.report(A1, '5.a', toLsn(30), true);
     tracker.report(A1, '7.c', toLsn(4), true);
@@ -89,12 +89,12 @@ describe('PgTracker', () => {
     expect(tracker.sclOf(A1)).toBe(4);
     tracker.report(A1, '7.c', toLsn(9), true);
     expect(tracker.sclOf(A1)).toBe(9);
-    // As numbers, not as text.
+    // Counters are compared as numbers, not as text.
     tracker.report(A1, '10.d', toLsn(2), true);
     expect(tracker.incarnationOf(A1)).toBe('10.d');
   });
 
-  it('takes another seed of the same counter for another life', () => {
+  it('treats another seed with the same counter as another incarnation', () => {
     const tracker = new PgTracker(single(NODES));
     tracker.report(A1, '7.c', toLsn(30), true);
     tracker.report(A1, '7.x', toLsn(4), true);
@@ -103,7 +103,7 @@ describe('PgTracker', () => {
     expect(tracker.sclOf(A1)).toBe(4);
   });
 
-  it('passes over nodes that are no members', () => {
+  it('ignores nodes that are not members', () => {
     const tracker = new PgTracker(single(NODES));
     for (const node of ['x', 'y', 'z', 'w'])
       expect(tracker.report(node as NodeId, 'i', toLsn(9), true)).toBe(false);
@@ -116,7 +116,7 @@ describe('PgTracker', () => {
     expect(() => new PgTracker(single([...NODES.slice(1), A2]))).toThrow(/6 distinct/);
   });
 
-  it('agrees with its dumb twin', () => {
+  it('agrees with the reference model', () => {
     const reports = fc.array(
       fc.tuple(fc.constantFrom(...NODES), fc.constantFrom('1', '1', '1', '2.a', '2.b', '3'), fc.nat(30)),
       { maxLength: 60, size: 'max' },

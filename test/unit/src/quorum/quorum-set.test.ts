@@ -1,4 +1,4 @@
-/** Quorums of one member set and of two, against counting by hand. */
+/** Compares quorums of one and two member sets with simple counting. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../../src/log/lsn.ts';
@@ -11,13 +11,13 @@ const changing = QuorumSet.of({ members: OLD, proposed: NEW });
 const among = (nodes: readonly string[]) => (node: NodeId) => nodes.includes(node);
 
 describe('a quorum set', () => {
-  it('is the six members, or, while they change, the six and the six that are to follow', () => {
+  it('is the six members or, during a change, the current six and the proposed six', () => {
     expect(QuorumSet.of({ members: OLD, proposed: null }).sets).toEqual([OLD]);
     expect(changing.sets).toEqual([OLD, NEW]);
     expect(changing.nodes).toEqual([...OLD, 'c3']);
   });
 
-  it('is not content with four of the old six alone, nor of the new', () => {
+  it('is not satisfied by four of only the old six, nor of only the new', () => {
     const single = QuorumSet.of({ members: OLD, proposed: null });
     expect(single.isWriteQuorum(among(['a1', 'a2', 'b1', 'c2']))).toBe(true);
     expect(changing.isWriteQuorum(among(['a1', 'a2', 'b1', 'c2']))).toBe(false);
@@ -54,7 +54,7 @@ describe('a quorum set', () => {
     );
   });
 
-  it('tells the highest value that a quorum of each set has reached', () => {
+  it('returns the highest value that a quorum of each set has reached', () => {
     const values = fc.array(fc.nat(9), { minLength: 7, maxLength: 7 });
     fc.assert(
       fc.property(values, (list) => {

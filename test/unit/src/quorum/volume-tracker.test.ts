@@ -42,7 +42,7 @@ describe('VolumeTracker', () => {
     expect(tracker.pgTracker(P1).pgcl).toBe(NO_LSN);
   });
 
-  it('asks each record’s own PG: four acks of the one do not harden the other', () => {
+  it('uses each record’s own PG: four acks of one PG do not make another durable', () => {
     const tracker = twoPgs();
     send(tracker, P0, false);
     const cpl = send(tracker, P1, true);
@@ -66,7 +66,7 @@ describe('VolumeTracker', () => {
     expect([tracker.vcl, tracker.vdl]).toEqual([4, 4]);
   });
 
-  it('passes over an SCL past what was sent: it must not cover what comes later', () => {
+  it('ignores an SCL past what was sent: it must not cover what comes later', () => {
     const tracker = twoPgs();
     ackBy(tracker, 6, P0, toLsn(5));
     send(tracker, P0, true);
@@ -108,7 +108,7 @@ describe('VolumeTracker', () => {
     expect(() => tracker.requiredScl(P1, toLsn(104))).toThrow(/above VDL/);
   });
 
-  it('takes a PG made while it runs', () => {
+  it('accepts a PG that is created while it runs', () => {
     const tracker = twoPgs();
     ackBy(tracker, 4, P0, send(tracker, P0, true));
     tracker.addPg(toPgIndex(2), SINGLE, NO_LSN);
@@ -166,12 +166,12 @@ describe('VolumeTracker', () => {
     expect(tracker.onScl(P0, NODES[3] as NodeId, 'i', cpl, true)).not.toBe(before);
   });
 
-  it('agrees with its dumb twin over several PGs, restarts and lies', () => {
+  it('agrees with the reference model across several PGs, restarts and false reports', () => {
     type Event =
       | { readonly kind: 'send'; readonly pg: number; readonly isCpl: boolean }
       /**
-       * One report by each of the nodes, `behind` records before the PG's newest (negative: ahead of it, a
-       * lie).
+       * Each node reports once, `behind` records before the PG's newest. A negative value is a false report
+       * ahead of it.
        */
       | {
           readonly kind: 'scl';
@@ -180,7 +180,7 @@ describe('VolumeTracker', () => {
           readonly behind: number;
         }
       | { readonly kind: 'restart'; readonly node: number }
-      /** A message of the incarnation before. */
+      /** A message from the previous incarnation. */
       | { readonly kind: 'late'; readonly pg: number; readonly node: number };
     const pg = fc.nat(2);
     const node = fc.nat(5);
@@ -239,12 +239,12 @@ describe('VolumeTracker', () => {
       ),
       { numRuns: fullRuns(60) },
     );
-    // The runs must have gone somewhere.
+    // The runs must have made progress.
     expect(reached).toBeGreaterThan(600);
   });
 });
 
-/** Keeps every record and report for ever, and works everything out again from them after every event. */
+/** The reference model: it keeps every record and report, and recomputes everything after every event. */
 class DumbVolume {
   private readonly first: number;
   private readonly sent: { pg: number; isCpl: boolean }[] = [];

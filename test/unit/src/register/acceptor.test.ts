@@ -20,7 +20,7 @@ const settled: AcceptorState = accept(EMPTY_ACCEPTOR, {
 }).state;
 
 describe('acceptor: prepare', () => {
-  it('promises a higher ballot and tells what it accepted', () => {
+  it('promises a higher ballot and reports what it accepted', () => {
     const { state, reply } = prepare(settled, ballot(4));
     expect(state).toEqual({ ...settled, promised: ballot(4) });
     expect(reply).toEqual({
@@ -72,8 +72,8 @@ describe('acceptor: accept', () => {
       state: { promised: ballot(3), acceptedBallot: ballot(3), acceptedVersion: 3, value: bytes(9) },
       reply: { accepted: true, promisedBallot: ballot(3), refusal: null },
     });
-    // A higher ballot's proposer has learned what four held: its version may be lower than one that never got
-    // anywhere.
+    // A higher ballot's proposer has learned what four acceptors held, so its version may be lower than one
+    // that was never committed.
     expect(at(4, 1).state).toEqual({
       promised: ballot(4),
       acceptedBallot: ballot(4),
@@ -103,7 +103,7 @@ describe('acceptor: accept', () => {
     });
   });
 
-  it('accepts the very same again, and never the same ballot and version with other bytes', () => {
+  it('accepts an identical proposal again, but never the same ballot and version with other bytes', () => {
     expect(at(3, 2, bytes(1))).toEqual({
       state: settled,
       reply: { accepted: true, promisedBallot: ballot(3), refusal: null },

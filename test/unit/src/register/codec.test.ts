@@ -93,7 +93,7 @@ const kinds = [
   { what: 'retention', value: retention, encode: () => encodeRetention(retention), decode: decodeRetention },
 ] as const;
 
-/** As first written, format version 1. Never changed, only added to. */
+/** The bytes of format version 1 as first written. Add entries, but never change one. */
 const GOLDEN: Readonly<Record<string, string>> = {
   cluster:
     'AS14Ta2WsGNsdXN0ZXIwMDAwMDAwMDCWk6VhejEtYaNhejGuMTI3LjAuMC4xOjcwMDCTpWF6MS1io2F6Ma4xMjcuMC4wLjE6NzAwMZOlYXoyLWGjYXoyrjEyNy4wLjAuMTo3MDAyk6VhejItYqNhejKuMTI3LjAuMC4xOjcwMDOTpWF6My1ho2F6M64xMjcuMC4wLjE6NzAwNJOlYXozLWKjYXozrjEyNy4wLjAuMTo3MDA1kM4AmJaAzQH0zgAoAAA=',
@@ -113,7 +113,7 @@ function codeOf(decode: (bytes: Uint8Array) => unknown, bytes: Uint8Array): stri
 }
 
 describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
-  it('comes back as it was, and equal values are equal bytes', () => {
+  it('round-trips, and equal values have equal bytes', () => {
     expect(decode(encode())).toEqual(value);
     expect(encode()).toEqual(encode());
   });
@@ -135,7 +135,7 @@ describe.each(kinds)('$what value', ({ what, value, encode, decode }) => {
     );
   });
 
-  it('is never taken for another kind', () => {
+  it('is never mistaken for another kind', () => {
     for (const other of kinds)
       if (other.what !== what) expect(codeOf(other.decode, encode())).toBe('CORRUPT');
   });
@@ -192,7 +192,7 @@ describe('what a manifest must keep', () => {
     expect(codeOf(decodeManifest, encodeManifest({ ...manifest, ...bad[what] }))).toBe('CORRUPT');
   });
 
-  it('takes a run that closed empty', () => {
+  it('accepts a run that closed empty', () => {
     const empty = { ...closed, lastLsn: toLsn(0), closingTails: [toLsn(0)] };
     const value = { ...manifest, runs: [empty, { ...open, parent: null }] };
     expect(decodeManifest(encodeManifest(value))).toEqual(value);
@@ -211,7 +211,7 @@ describe('what a manifest must keep', () => {
     expect(encodeManifest(value).length).toBeLessThan(32 * 1024);
   });
 
-  it('refuses members and ids that name the same twice elsewhere too', () => {
+  it('also refuses duplicate members and ids in other values', () => {
     expect(codeOf(decodeName, encodeName({ ...name, registerMembers: NODES.slice(1) }))).toBe('CORRUPT');
     expect(codeOf(decodeName, encodeName({ ...name, volume: null }))).toBe('ok');
     const twice = [...cluster.nodes, cluster.nodes[0] as ClusterValue['nodes'][0]];

@@ -13,13 +13,16 @@ const NODES = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'] as NodeId[];
 const ballot = (number: number, writerId = 'w'): Epoch => ({ number, writerId });
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
-/** Six acceptors answered at once and in order, those in `down` not at all. */
+/** Six acceptors that respond immediately and in order, except those in `down`, which never respond. */
 class Bench {
   readonly states: AcceptorState[] = NODES.map(() => EMPTY_ACCEPTOR);
   readonly down = new Set<number>();
   calls: string[] = [];
 
-  /** What four or more were given directly: committed; fewer: left over from a proposer that died. */
+  /**
+   * Gives a value directly to `nodes`. With four or more it is committed; with fewer it is left over from a
+   * dead proposer.
+   */
   plant(nodes: readonly number[], number: number, version: number, value: Uint8Array): void {
     for (const node of nodes) {
       const next = accept(this.states[node] as AcceptorState, { ballot: ballot(number), version, value });
@@ -81,7 +84,7 @@ const change = (number: number, value: Uint8Array | null): RegisterOperation => 
 describe('create', () => {
   const create: RegisterOperation = { kind: 'create', writerId: 'w', value: bytes(1) };
 
-  it('writes the first value without asking', () => {
+  it('writes the first value without a prepare phase', () => {
     const bench = new Bench();
     bench.down.add(0).add(1);
     expect(bench.run(proposer(create))).toEqual({
@@ -92,7 +95,7 @@ describe('create', () => {
     expect(new Set(bench.calls)).toEqual(new Set(['accept']));
   });
 
-  it('ends where anybody else has asked, who then finds what it left', () => {
+  it('fails if another proposer has prepared, and that proposer then finds what it left', () => {
     const bench = new Bench();
     bench.promise([0, 1, 2], 1);
     expect(bench.run(proposer(create))).toMatchObject({
@@ -105,14 +108,14 @@ describe('create', () => {
     expect(bench.run(proposer(ifNone))).toMatchObject({ content: { value: bytes(1) }, changed: false });
   });
 
-  it('has ballots that nobody else has', () => {
+  it('uses ballots that no other proposer has', () => {
     const own = { kind: 'read', ballot: ballot(0) } as const;
     expect(() => proposer(own)).toThrow('must be above the lowest');
   });
 });
 
 describe('peek', () => {
-  it('reports what four hold, without disturbing anybody', () => {
+  it('reports what four hold, without disturbing other proposers', () => {
     const bench = new Bench();
     bench.plant([0, 1, 2, 3], 5, 2, bytes(7));
     bench.down.add(4);
@@ -212,7 +215,7 @@ describe('change', () => {
     expect(bench.run(proposer(change(9, bytes(3))))).toMatchObject({ kind: 'done', content: { version: 3 } });
   });
 
-  it('left as it is, still completes what it answers with', () => {
+  it('without a new value, still completes the value that it returns', () => {
     const bench = new Bench();
     bench.plant([0, 1], 5, 1, bytes(7));
     expect(bench.run(proposer(change(9, null)))).toEqual({
@@ -225,7 +228,7 @@ describe('change', () => {
     );
   });
 
-  it('left as it is, writes nothing when four promises already agree, or nothing is there', () => {
+  it('without a new value, writes nothing when four promises already agree, or the register is empty', () => {
     const bench = new Bench();
     expect(bench.run(proposer(change(2, null)))).toMatchObject({ kind: 'done', content: { version: 0 } });
     bench.plant([0, 1, 2, 3, 4, 5], 5, 1, bytes(7));
@@ -253,7 +256,7 @@ describe('change', () => {
     expect(bench.calls).not.toContain('accept');
   });
 
-  it('tells the ballot that stands in its way', () => {
+  it('reports the ballot that blocks it', () => {
     const bench = new Bench();
     bench.promise([0, 1, 2, 3, 4, 5], 20);
     expect(bench.run(proposer(change(9, bytes(1))))).toMatchObject({
@@ -264,7 +267,7 @@ describe('change', () => {
     });
   });
 
-  it('overtaken after its promises, does not know what becomes of its value', () => {
+  it('has an unknown outcome when it is overtaken after its promises', () => {
     const bench = new Bench();
     const machine = proposer(change(9, bytes(1)));
     const prepares = machine.step({ kind: 'start' });
@@ -364,7 +367,7 @@ describe('acquire', () => {
     expect(bench.calls).toHaveLength(3);
   });
 
-  it('knows the outcome no better when all refuse a value that one of them had taken before', () => {
+  it('still has an unknown outcome when all refuse a value that one of them had accepted before', () => {
     const bench = new Bench();
     const primary = proposer({ kind: 'acquire', ballot: ballot(9) });
     bench.run(primary);
@@ -379,7 +382,7 @@ describe('acquire', () => {
     });
   });
 
-  it('is told when a newer epoch has been won', () => {
+  it('learns when a newer epoch has been won', () => {
     const bench = new Bench();
     const old = proposer({ kind: 'acquire', ballot: ballot(9) });
     bench.run(old);
@@ -392,8 +395,8 @@ describe('acquire', () => {
   });
 });
 
-describe('the machine', () => {
-  it('passes over answers that come twice, late, from strangers, or to another question', () => {
+describe('the state machine', () => {
+  it('ignores responses that are duplicates, late, from non-members, or for another request', () => {
     const machine = proposer(change(9, bytes(1)));
     machine.step({ kind: 'start' });
     const { reply } = prepare(EMPTY_ACCEPTOR, ballot(9));

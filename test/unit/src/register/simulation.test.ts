@@ -1,13 +1,13 @@
 /**
- * Many proposers on one register, over a network that loses, repeats, delays and reorders, with acceptors
- * that stop and come back with what they had made durable. The register holds a list to which every change
- * appends its own id, so each value is its whole history, and linearizability can be read off it:
+ * Runs many proposers on one register, over a network that loses, repeats, delays and reorders messages, with
+ * acceptors that stop and restart with their durable state. Every change appends its own id to a list in the
+ * register, so each value is its whole history, and linearizability can be checked from it:
  *
- * - any two lists that were reported are prefixes of one another (one order for all);
- * - a version has one value, and more entries the higher it is;
+ * - of any two reported lists, one is a prefix of the other (one total order);
+ * - a version has one value, and a higher version has more entries;
  * - an operation that began after another had ended sees all that the other saw (real time);
- * - a change that succeeded is in the list once; one that failed for certain is never in it; an unknown one
- *   at most once.
+ * - a change that succeeded is in the list once; one that definitely failed is never in it; an unknown one
+ *   is in it at most once.
  */
 import { describe, expect, it } from 'vitest';
 import { compareEpochs, type Epoch } from '../../../../src/log/epoch.ts';
@@ -104,7 +104,9 @@ class Simulation {
     this.highest = Math.max(this.highest, 1);
   }
 
-  /** Once, by whoever made up the register's key; others may have heard of it meanwhile. */
+  /**
+   * Runs once, at the proposer that generated the register's key. Others may have learned the key meanwhile.
+   */
   private create(): void {
     const id = this.nextId++;
     const writerId = this.random.id(8);
@@ -113,7 +115,10 @@ class Simulation {
     });
   }
 
-  /** A holder appends a few times under one ballot, asking again when it had no quorum, and then leaves. */
+  /**
+   * The register's owner appends a few times under one ballot, retries when it had no quorum, and then
+   * leaves.
+   */
   private hold(ballot: Epoch, leave: () => void): void {
     this.counts.holds += 1;
     let left = 1 + this.random.below(4);

@@ -1,4 +1,4 @@
-/** What paths of read points share: against looking at every record of each path. */
+/** Compares what the paths of two read points share with a check of every record on each path. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Lsn, RunId, VolumeId } from '../../../../src/log/lsn.ts';
@@ -26,8 +26,8 @@ function at(volume: string, id: number, lsn: number): ReadPoint {
 }
 
 /**
- * `main` was written to 100, taken back to 40, and goes on; `dev` and `work` are clones from before and after
- * that.
+ * `main` was written up to 100, backtracked to 40, and continued. `dev` and `work` are clones from before and
+ * after that.
  */
 const RUNS: Readonly<Record<string, readonly Run[]>> = {
   main: [run(0, 1, 100), run(1, 200, 300, at('main', 0, 40))],
@@ -54,7 +54,7 @@ const POINT = fc.oneof(
 );
 
 describe('two read points', () => {
-  test('see alone what only their own paths hold', () => {
+  test('each see exclusively what only their own path holds', () => {
     fc.assert(
       fc.property(POINT, POINT, (a, b) => {
         const [path, other] = [pathOf(a), pathOf(b)];
@@ -80,7 +80,7 @@ describe('two read points', () => {
     );
   });
 
-  test('of a clone and its parent part at the branch point; of what was rewound, where it was taken back to', () => {
+  test('diverge at the branch point for a clone and its parent, and at the target for a rewound run', () => {
     expect(commonPoint(pathOf(at('dev', 1, 70)), pathOf(at('main', 1, 300)))).toEqual(at('main', 0, 40));
     expect(commonPoint(pathOf(at('dev', 1, 70)), pathOf(at('main', 0, 100)))).toEqual(at('main', 0, 60));
     expect(commonPoint(pathOf(at('work', 1, 90)), pathOf(at('main', 1, 300)))).toEqual(at('main', 1, 250));
@@ -88,7 +88,7 @@ describe('two read points', () => {
   });
 });
 
-describe('what a volume that went back has left behind', () => {
+describe('the undo point of a backtrack', () => {
   const MAIN = 'main' as VolumeId;
   const written = run(0, 1, 100);
   const open = (id: number, firstLsn: number, parent: Run['parent']): Run => ({
@@ -101,7 +101,7 @@ describe('what a volume that went back has left behind', () => {
     expect(leftBehind([written, open(1, 200, at('main', 0, 100))], MAIN)).toBe(100);
   });
 
-  test('is the same when it is asked for again, because the answer was lost', () => {
+  test('is the same when the request is retried after a lost response', () => {
     const again = [written, run(1, 200, 199, at('main', 0, 40)), open(2, 300, at('main', 0, 40))];
     expect(leftBehind(again, MAIN)).toBe(100);
   });
@@ -116,7 +116,7 @@ describe('what a volume that went back has left behind', () => {
     expect(leftBehind(between, MAIN)).toBe(100);
   });
 
-  test('is what it showed last, if that was something else, though nothing was written there', () => {
+  test('is the last state that the volume showed, if that differs, even if nothing was written there', () => {
     const forwards = [written, run(1, 200, 199, at('main', 0, 40)), open(2, 300, at('main', 0, 100))];
     expect(leftBehind(forwards, MAIN)).toBe(199);
     const otherwise = [written, run(1, 200, 199, at('main', 0, 40)), open(2, 300, at('main', 0, 30))];

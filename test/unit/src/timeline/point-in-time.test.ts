@@ -1,6 +1,6 @@
 /**
- * Moments as people write them: every form read, read back the same, and nonsense refused with the forms
- * there are.
+ * Every form of a point in time is parsed and round-trips. Invalid input is refused with a list of the valid
+ * forms.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -34,7 +34,7 @@ describe('parsePointInTime', () => {
     ['-2h30m', 9_000],
     ['-1d', 86_400],
     ['-90s', 90],
-  ])('reads a while ago: %s', (text, seconds) => {
+  ])('reads a relative time: %s', (text, seconds) => {
     expect(parsePointInTime(text)).toEqual({ kind: 'ago', micros: seconds * 1_000_000 });
   });
 

@@ -1,6 +1,6 @@
 /**
- * Moments → read points, against a plain diary: after each event (a commit, a new writer, a return to an
- * older moment) it notes the time and all that a reader then saw.
+ * Compares the resolution of points in time to read points with a simple diary. After each event (a commit, a
+ * new writer, a backtrack), the diary records the time and all that a reader saw.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -29,7 +29,7 @@ interface Commit {
   readonly micros: number;
 }
 
-/** A volume's life, and the diary of what it showed. */
+/** A volume's history, and the diary of what it showed. */
 class Life {
   runs: Run[] = [];
   readonly commits: Commit[] = [];
@@ -41,7 +41,7 @@ class Life {
     this.#openRun(1, null);
   }
 
-  /** An MTR of `records` records, `after` microseconds later. */
+  /** Commits an MTR of `records` records, `after` microseconds later. */
   commit(records: number, after: number): void {
     this.now += after;
     this.durable += records;
@@ -49,7 +49,7 @@ class Life {
     this.#note();
   }
 
-  /** A new writer, going on from the end or, with `to`, from an older point. */
+  /** Starts a new writer, which continues from the end or, with `to`, from an older point. */
   takeOver(after: number, to: ReadPoint | null): void {
     this.now += after;
     const head = headRun(this.runs);
@@ -87,7 +87,7 @@ class Life {
     return foundPoint(known, plan, commit === undefined ? null : toLsn(commit.lsn));
   }
 
-  /** Commits that a read point shows. */
+  /** Returns the commits that a read point shows. */
   seenAt(point: ReadPoint): readonly number[] {
     const path = visiblePath(this.runs, point.run, point.lsn, V);
     return this.commits
@@ -168,8 +168,8 @@ function lived(story: readonly Event[]): Life {
   return life;
 }
 
-describe('a moment', () => {
-  it('that is a time shows what a reader saw then, over writers and returns to older moments', () => {
+describe('a point in time', () => {
+  it('that is a timestamp shows what a reader saw then, across writers and backtracks', () => {
     fc.assert(
       fc.property(events, (story) => {
         const life = lived(story);
@@ -190,8 +190,8 @@ describe('a moment', () => {
           expect(life.resolve({ kind: 'lsn', lsn: toLsn(lsn) })).toEqual({ volume: V, run, lsn });
         }
         for (const run of life.runs) {
-          // From the start of a run on: what it goes on from, then its commits; beyond its end there is
-          // nothing.
+          // From its start, a run shows the point that it continues from, then its commits. Nothing lies
+          // beyond its end.
           const last = run.lastLsn ?? life.durable;
           for (let lsn = run.firstLsn - 1; lsn <= last; lsn += 1) {
             const newest = life.commits.findLast((commit) => commit.run === run.id && commit.lsn <= lsn);
@@ -211,7 +211,7 @@ describe('a moment', () => {
     );
   });
 
-  it('never lies below a floor that was the newest point at some earlier time', () => {
+  it('never lies below a GC horizon that was the newest point at some earlier time', () => {
     fc.assert(
       fc.property(events, fc.double({ min: 0, max: 1, noNaN: true }), (story, share) => {
         const life = lived(story);
@@ -229,7 +229,7 @@ describe('a moment', () => {
     );
   });
 
-  it('of a run that nobody known writes is not named while a commit of that time may turn up', () => {
+  it('in a run with no known writer is not resolved while a commit of that time may still appear', () => {
     const life = lived([{ records: 2, after: 5 }, { takeOver: 5 }, { records: 3, after: 5 }]);
     const head = headRun(life.runs);
     const fields = { isNewest: false, durableLsn: toLsn(head.firstLsn - 1) };
@@ -243,12 +243,12 @@ describe('a moment', () => {
     expect(life.resolve({ kind: 'lsn', lsn: toLsn(1) }, fields)).toMatchObject({ run: 0, lsn: 0 });
   });
 
-  it('now is the newest that is durable', () => {
+  it('for now is the newest durable point', () => {
     const life = lived([{ records: 2, after: 5 }, { takeOver: 5 }]);
     expect(life.resolve(null)).toEqual({ volume: V, run: 1, lsn: life.durable });
   });
 
-  it('a while ago is counted from the instant, so that nothing acknowledged before is left out', () => {
+  it('that is relative counts from the current instant, so that no acknowledged commit is left out', () => {
     const life = lived([
       { records: 2, after: 5 },
       { records: 2, after: 900_000 },
@@ -259,7 +259,7 @@ describe('a moment', () => {
     expect(life.resolve(parsePointInTime('-1s'), { nowMicros: 3_800_004 })).toMatchObject({ lsn: 4 });
   });
 
-  it('what a pin keeps below the floor is found by its LSN, when its commit is not to be found any more', () => {
+  it('that is pinned below the GC horizon is found by its LSN after its commit has been collected', () => {
     const life = lived([
       { records: 2, after: 5 },
       { records: 2, after: 5 },
@@ -272,7 +272,7 @@ describe('a moment', () => {
     expect(life.resolve({ kind: 'lsn', lsn: toLsn(4) }, { retention })).toMatchObject({ lsn: 0 });
   });
 
-  it('a while ago is counted from the whole second, where readers are to share a moment', () => {
+  it('that is relative counts from the whole second if readers should share it', () => {
     const life = lived([
       { records: 2, after: 5 },
       { records: 2, after: 900_000 },
@@ -306,7 +306,7 @@ describe('a moment', () => {
     );
   });
 
-  it('below the floor is gone, and the window is named; a pinned one is kept', () => {
+  it('below the GC horizon is gone and the error names the window, unless it is pinned', () => {
     const life = lived([
       { records: 2, after: 5 },
       { records: 2, after: 5 },

@@ -1,7 +1,7 @@
 /**
- * Sealing runs, against the plain model: the same volume with every run that it ever had. Whatever is opened,
- * written, rewound, pinned and sealed, each read point that is kept shows the same records in both, under
- * whatever name it was once known.
+ * Compares a volume whose runs are sealed with a model that keeps every run. Whatever is opened, written,
+ * rewound, pinned and sealed, each retained read point shows the same records in both, under every name that
+ * it ever had.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -21,7 +21,7 @@ const LAL = 20;
 type Retention = Pick<RetentionValue, 'floor' | 'pins'>;
 
 class Life {
-  /** With every run there ever was, and as it has become. */
+  /** The manifest with every run that ever existed, and the manifest after sealing. */
   plain: ManifestValue = manifestOf([run(0, 1, null)]);
   sealed: ManifestValue = this.plain;
   readonly records: Lsn[] = [];
@@ -52,11 +52,11 @@ class Life {
     const count = Math.max(already, this.sealed.runs.length - 1 - kept);
     if (count === 0) return;
     const runs = sealRuns(this.sealed, count, this.retention);
-    // Whatever becomes of them is a manifest that others can read.
+    // The result must always be a manifest that other nodes can decode.
     this.sealed = decodeManifest(encodeManifest({ ...this.sealed, runs }));
   }
 
-  /** Every read point that is kept, by the runs there ever were. */
+  /** Returns every retained read point, in terms of the unsealed runs. */
   keptPoints(): ReadPoint[] {
     const { runs, volume } = this.plain;
     return runs.flatMap((each) => {
@@ -68,7 +68,7 @@ class Life {
     });
   }
 
-  /** What moments name: commits, snapshots, and where runs began, as they are now. */
+  /** Returns what points in time can name: commits, snapshots, and the starts of the current runs. */
   namedPoints(): ReadPoint[] {
     const starts = this.sealed.runs.map(({ firstLsn }) => firstLsn - 1);
     const pinned = this.retention.pins.map(({ point }) => point.lsn);
@@ -77,8 +77,8 @@ class Life {
   }
 
   /**
-   * An end is kept for what goes on from there. Once it lies within a run that does not begin anew: it is a
-   * moment like any other.
+   * A run's end is retained for the run that continues from it. Once sealing has put it inside a run, it is
+   * an ordinary point in time.
    */
   isEndNoMore({ run: id, lsn }: ReadPoint): boolean {
     const isEnd = (runs: readonly Run[]): boolean => lsn >= (runById(runs, id)?.lastLsn ?? lsn + 1);
@@ -126,7 +126,7 @@ function perform(life: Life, act: Act): void {
     life.open(pick(targets, act.back) ?? null);
   } else if ('seal' in act) life.seal(act.seal);
   else if ('floor' in act) {
-    // A floor is a record, or where a run began, as runs are when it is raised.
+    // A GC horizon is a record or the start of a run, given the runs at the time when it is raised.
     const starts = life.sealed.runs.map(({ firstLsn }) => (firstLsn - 1) as Lsn);
     const higher = [...life.records, ...starts].filter((lsn) => lsn > retention.floor).sort((a, b) => a - b);
     life.retention = { ...retention, floor: pick(higher, act.floor) ?? retention.floor };
@@ -147,7 +147,7 @@ function check(life: Life): void {
     expect(isRetained(sealed.runs, retention, point), `${where} is kept`).toBe(true);
     expect(life.seenBy(sealed.runs, point), `what ${where} shows`).toEqual(life.seenBy(plain.runs, point));
   }
-  // And under the names of today.
+  // The same must hold under the current names.
   for (const now of sealed.runs) {
     for (const lsn of life.records.filter((each) => each >= now.firstLsn && each <= (now.lastLsn ?? each))) {
       const point = { volume: VOLUME, run: now.id, lsn };

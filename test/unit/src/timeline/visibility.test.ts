@@ -49,7 +49,10 @@ function path(runs: readonly Run[], runId: number, lsn: number): [number, number
   return visiblePath(runs, toRunId(runId), toLsn(lsn), V).map((s) => [s.run, s.firstLsn, s.lastLsn]);
 }
 
-/** 0: 1–40; taken over: 1: 141–150; taken over, closed empty: 2; then 3 from a backtrack to (0, 20), open. */
+/**
+ * Run 0 has 1–40. After a takeover, run 1 has 141–150. After another, run 2 closed empty. Run 3 is open, and
+ * comes from a backtrack to (0, 20).
+ */
 const rewound = [
   run(0, 1, 40),
   run(1, 141, 150, parentAt(0, 40)),
@@ -73,7 +76,7 @@ describe('runs', () => {
     expect(admits(rewound, toLsn(251), epoch(3))).toBe(false);
   });
 
-  it('tell head, run by id, and closing tails', () => {
+  it('return the head, a run by id, and closing tails', () => {
     expect(headRun(rewound).id).toBe(3);
     expect(runById(rewound, toRunId(1))?.firstLsn).toBe(141);
     expect(runById(rewound, toRunId(9))).toBeNull();
@@ -103,7 +106,7 @@ describe('visible path', () => {
     expect(isVisible(head, CLONE, toLsn(351))).toBe(false);
   });
 
-  it('still shows the rewound stretch to those who read at a point on it', () => {
+  it('still shows the rewound stretch to readers at a point on it', () => {
     expect(path(rewound, 2, 250)).toEqual([
       [1, 141, 150],
       [0, 1, 40],
@@ -166,7 +169,9 @@ describe('visible path', () => {
     const move = fc.record({
       length: fc.nat(6),
       gap: fc.integer({ min: 0, max: 5 }),
-      /** How far back the next run's parent lies: 0 the closing point, else anywhere before. */
+      /**
+       * How far back the next run's parent lies: 0 is the closing point, and other values are earlier points.
+       */
       back: fc.oneof(fc.constant(0), fc.nat(30)),
     });
     fc.assert(
@@ -181,7 +186,7 @@ describe('visible path', () => {
           for (const [id, { length, gap, back }] of moves.entries()) {
             const last = first + length - 1;
             runs.push(run(id, first, id === moves.length - 1 ? null : last, parent));
-            // A read point: any LSN at or above the first − 1 of some run.
+            // A read point is any LSN at or above the first − 1 of some run.
             const target = runs[Math.max(0, id - (back % (id + 1)))] as Run;
             const end = target.lastLsn ?? last;
             parent = parentAt(target.id, back === 0 ? end : Math.max(target.firstLsn - 1, end - (back % 5)));

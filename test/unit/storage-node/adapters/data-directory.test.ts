@@ -24,9 +24,8 @@ describe('the data directory of a storage node', () => {
     Promise.all(COPIES.map(async (name) => (JSON.parse(await text(name)) as { format: unknown }).format));
 
   /**
-   * What the first release makes of the directory, by its own rules: the first copy whose checksum is right
-   * counts, and only its own format is opened. Where no copy is right it would tell the operator to empty the
-   * directory.
+   * Returns how the first release treats the directory. It uses the first copy with a valid checksum, and
+   * opens only its own format. If no copy is valid, it advises the operator to empty the directory.
    */
   async function firstRelease(): Promise<'opens' | 'refuses' | 'calls it damaged'> {
     for (const name of COPIES) {
@@ -46,7 +45,7 @@ describe('the data directory of a storage node', () => {
     expect([await formats(), await firstRelease()]).toEqual([[FIRST, FIRST], 'opens']);
   });
 
-  it('is refused by builds that know less once its format is raised', async () => {
+  it('is refused by older builds once its format is raised', async () => {
     await raiseFormat(await openDataDirectory(path, NODE), NEXT);
     expect([await formats(), await firstRelease()]).toEqual([[NEXT, NEXT], 'refuses']);
     await expect(openDataDirectory(path, NODE, { highest: FIRST })).rejects.toSatisfy(
@@ -68,7 +67,7 @@ describe('the data directory of a storage node', () => {
     }
   });
 
-  it('ends what a power cut between the two copies left half done, before anything else', async () => {
+  it('first completes an update that a power cut interrupted between the two copies', async () => {
     const directory = await openDataDirectory(path, NODE);
     // The second copy cannot be written.
     const obstacle = join(path, `${COPIES[1]}.new`);

@@ -28,7 +28,7 @@ describe('an encrypted data directory', () => {
         async (name) => (JSON.parse(await readFile(join(path, name), 'utf8')) as { format: unknown }).format,
       ),
     );
-  /** Names, contents, and when they were written. */
+  /** Returns the files' names, contents and modification times. */
   const everything = async (): Promise<unknown[]> =>
     Promise.all(
       (await readdir(path)).map(async (name) => {
@@ -37,7 +37,7 @@ describe('an encrypted data directory', () => {
       }),
     );
 
-  it('says in both copies what no older build opens, before anything can be encrypted', async () => {
+  it('records in both copies a format that older builds refuse, before anything is encrypted', async () => {
     const directory = await openDataDirectory(path, NODE, { keys: OLD });
     expect([directory.format, await formats()]).toEqual([1, [1_001, 1_001]]);
     await raiseFormat(directory, 3);
@@ -50,7 +50,7 @@ describe('an encrypted data directory', () => {
   it('is refused without its key, or with another, and nothing in it is written to', async () => {
     const { vault } = await openDataDirectory(path, NODE, { keys: OLD });
     const sealed = vault!.seal(Buffer.from('value'));
-    // What a start would mend.
+    // A normal start would repair this damage.
     await writeFile(join(path, 'tidemark.copy.json'), '{"format":1,"nod');
     await rm(join(path, KEY_FILES[1]));
     const before = await everything();
@@ -74,7 +74,7 @@ describe('an encrypted data directory', () => {
     expect(await formats()).toEqual([1, 1]);
   });
 
-  it('is made anew where that was cut short, with a key of its own', async () => {
+  it('is recreated with a new key if its creation was interrupted', async () => {
     await mkdir(join(path, 'tidemark.json.new'));
     await expect(openDataDirectory(path, NODE, { keys: OLD })).rejects.toThrow();
     await rm(join(path, 'tidemark.json.new'), { recursive: true });
@@ -84,10 +84,10 @@ describe('an encrypted data directory', () => {
     expect((await openDataDirectory(path, NODE, { keys: NEW })).vault!.open(sealed)).not.toBeNull();
   });
 
-  it('takes a new master key at every moment that a crash may choose', async () => {
+  it('switches to a new master key safely, wherever a crash interrupts that', async () => {
     const { vault } = await openDataDirectory(path, NODE, { keys: OLD });
     const sealed = vault!.seal(Buffer.from('value'));
-    // The second copy cannot be written: it still needs the old one.
+    // The second copy cannot be written, so it still needs the old key.
     const obstacle = join(path, `${KEY_FILES[1]}.new`);
     await mkdir(obstacle);
     await expect(writeKey(path, vault!, BOTH)).rejects.toThrow();

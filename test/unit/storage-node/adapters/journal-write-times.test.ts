@@ -10,14 +10,14 @@ function noted(elapsedMs: readonly number[]): WriteTimes {
 }
 
 describe('a write of the journal', () => {
-  it('may hold up the event loop on a quick disk, unless it is large', () => {
+  it('may block the event loop on a fast disk, unless it is large', () => {
     const busyMachine = noted([0.2, 5, 9, 3]);
     expect(new WriteTimes().mayHoldUp(PAGE)).toBe(true);
     expect(busyMachine.mayHoldUp(PAGE)).toBe(true);
     expect(busyMachine.mayHoldUp(1_000_000)).toBe(false);
   });
 
-  it('may not on a slow one, but for one in many that tries again', () => {
+  it('may not block it on a slow disk, except for an occasional probe', () => {
     const slow = noted(Array.from({ length: 16 }, () => 8));
     const allowed = Array.from({ length: 640 }, () => slow.mayHoldUp(PAGE)).filter((may) => may);
     expect(allowed).toHaveLength(10);

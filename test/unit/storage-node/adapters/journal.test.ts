@@ -1,6 +1,6 @@
 /**
- * The journal against a disk that is cut, torn and flipped at every place: nothing acknowledged is ever lost
- * without being called damage, and nothing that merely was on its way is called damage.
+ * Tests the journal on a disk that is truncated, torn and bit-flipped at every position. Any loss of
+ * acknowledged data is reported as damage, and a write that was merely in flight never is.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -40,7 +40,7 @@ class Bench {
   fatal: Error | null = null;
   remembered = 0;
   flushes = 0;
-  /** How long a flush of the store takes, in turns of the event loop: writes go on meanwhile. */
+  /** How many event loop iterations a flush of the store takes. Writes continue meanwhile. */
   flushTurns = 3;
   journal!: Journal;
   recovery!: JournalRecovery;
@@ -106,7 +106,7 @@ const hardStateOf = (recovery: JournalRecovery): Record<string, string> =>
   Object.fromEntries([...recovery.hardState].map(([key, value]) => [key, Buffer.from(value).toString()]));
 
 describe('journal', () => {
-  it('gives back what was appended, oldest first, and the newest of each guard key', async () => {
+  it('returns what was appended, oldest first, and the newest value of each hard state key', async () => {
     const first = await Bench.open();
     await first.append(home(1, 'a'), hardState('promise', '1'));
     await first.append(home(1, null), home(2, 'b'), hardState('promise', '2'), hardState('gone', 'x'));
@@ -118,7 +118,7 @@ describe('journal', () => {
     expect(hardStateOf(second.recovery)).toEqual({ promise: '2' });
   });
 
-  it('puts all that arrives while a write is on the way into one entry, and answers in order', async () => {
+  it('puts all appends that arrive during a write into one entry, and responds in order', async () => {
     const bench = await Bench.open();
     const order: number[] = [];
     const all: Promise<void>[] = [];
@@ -138,7 +138,7 @@ describe('journal', () => {
     expect(order).toEqual(['real', 'empty']);
   });
 
-  it('reuses ring space only after the store and both guard files have what is in it', async () => {
+  it('reuses ring space only after the store and both hard state files have what is in it', async () => {
     const bench = await Bench.open();
     for (let i = 0; i < 200; i++) {
       await bench.append(home(i, 'v'.repeat(300)), hardState(`k${i % 7}`, `${i}`));
@@ -181,7 +181,7 @@ describe('journal', () => {
     expect(hardStateOf(after.recovery)).toEqual({ promise: '1' });
   });
 
-  it('keeps what it recovered until it is told that it was replayed, however much comes', async () => {
+  it('keeps what it recovered until the replay is confirmed, however much is appended', async () => {
     const first = await Bench.open();
     for (let i = 0; i < 6; i++) await first.append(home(i, 'old'), hardState(`old${i}`, '1'));
     const second = await Bench.open(first.disk.image(), { replayed: false });
@@ -196,7 +196,7 @@ describe('journal', () => {
     );
   });
 
-  it('checkpoints the guard alone until then', async () => {
+  it('checkpoints only the hard state until then', async () => {
     const first = await Bench.open();
     for (let i = 0; i < 3; i++) await first.append(home(i, 'old'));
     const second = await Bench.open(first.disk.image(), { replayed: false });
@@ -205,7 +205,7 @@ describe('journal', () => {
     expect(second.flushes).toBe(0);
     const third = await Bench.open(second.disk.image());
     expect(homesOf(third.recovery)).toEqual(['0000=old', '0001=old', '0002=old', '000a=new']);
-    // The guard files know that the newest entry had been synced: missing, it is no torn tail.
+    // The hard state files record that the newest entry was synced, so its absence is not a torn tail.
     const image = second.disk.image();
     image.ring[3 * SECTOR_BYTES + 100]! ^= 1;
     const damaged = await Bench.open(image);
@@ -224,7 +224,7 @@ describe('journal', () => {
     expect(bench.fatal).toBeNull();
   });
 
-  it('does not bring back, after a restart, what such a large one has replaced', async () => {
+  it('does not resurrect, after a restart, what such a large write has replaced', async () => {
     const first = await Bench.open();
     await first.append(hardState('promise', '1'), hardState('gone', 'x'));
     await first.append(home(1, 'x'.repeat(RING_BYTES)), hardState('promise', '2'), hardState('gone', null));
@@ -233,7 +233,7 @@ describe('journal', () => {
     expect(hardStateOf((await Bench.open(second.disk.image())).recovery)).toEqual({ promise: '2' });
   });
 
-  it('writes an empty entry on idle, once, which repeats the guard ops of the last', async () => {
+  it('writes an empty entry on idle, once, which repeats the hard state ops of the last', async () => {
     const bench = await Bench.open(emptyImage(RING_BYTES), { idleMs: 5 });
     await bench.append(hardState('promise', '7'));
     await new Promise((resolve) => setTimeout(resolve, 60));
@@ -245,7 +245,7 @@ describe('journal', () => {
     expect(hardStateOf(after.recovery)).toEqual({ promise: '7' });
   });
 
-  it('stops at the first failure of the disk and tells nobody anything more', async () => {
+  it('stops at the first disk failure, and acknowledges nothing more', async () => {
     const bench = await Bench.open();
     await bench.append(home(1, 'a'));
     bench.disk.writeRing = () => Promise.reject(new Error('EIO'));
@@ -260,7 +260,7 @@ describe('journal', () => {
   });
 });
 
-/** Six entries with home and guard ops, the last one not known to be followed by anything. */
+/** Writes six entries with home and hard state ops. Nothing is known to follow the last one. */
 async function sixEntries(): Promise<{ image: JournalImage; remembered: number }> {
   const bench = await Bench.open();
   for (let i = 1; i <= 6; i++)
@@ -269,7 +269,7 @@ async function sixEntries(): Promise<{ image: JournalImage; remembered: number }
 }
 
 describe('journal recovery', () => {
-  it('calls every single flipped bit of a needed entry damage, but of the newest a torn tail', async () => {
+  it('reports any flipped bit in a needed entry as damage, and in the newest entry as a torn tail', async () => {
     const { image } = await sixEntries();
     const plain = await Bench.open(image);
     const sectors = RING_BYTES / SECTOR_BYTES;
@@ -297,7 +297,7 @@ describe('journal recovery', () => {
     }
   });
 
-  it('knows a missing newest entry for damage when the store remembers a later one, or a guard file does', async () => {
+  it('reports a missing newest entry as damage when the store or a hard state file remembers a later one', async () => {
     const { image, remembered } = await sixEntries();
     const cut = copyImage(image);
     cut.ring.fill(0, 4 * SECTOR_BYTES);
@@ -306,11 +306,11 @@ describe('journal recovery', () => {
     const lastOnly = copyImage(image);
     const lastSector = image.ring.findLastIndex((byte) => byte !== 0) / SECTOR_BYTES;
     lastOnly.ring.fill(0, Math.floor(lastSector) * SECTOR_BYTES);
-    // Given to the store while its entry was on the way: what the store remembers of it proves nothing.
+    // The store got the data while the entry was in flight, so the sequence that it remembers proves nothing.
     expect((await Bench.open(lastOnly, { rememberedSequence: remembered })).recovery.damaged).toBe(false);
   });
 
-  it('calls a lost write damage: an intact entry that does not continue the chain', async () => {
+  it('reports a lost write as damage: an intact entry that does not continue the chain', async () => {
     const { image } = await sixEntries();
     const other = await Bench.open();
     for (let i = 1; i <= 6; i++) await other.append(home(i, 'other'));
@@ -321,7 +321,7 @@ describe('journal recovery', () => {
     expect(after.recovery.findings.join()).toMatch(/does not follow/);
   });
 
-  it('calls what cannot be read damage', async () => {
+  it('reports unreadable data as damage', async () => {
     const { image } = await sixEntries();
     const disk = new MemoryJournalDisk(image);
     disk.unreadable = { from: SECTOR_BYTES, to: 2 * SECTOR_BYTES };
@@ -362,7 +362,7 @@ describe('journal recovery', () => {
     await first.append(home(1, 'a'), hardState('promise', '1'));
     const onDisk = first.disk.image();
     await first.append(home(2, 'b'), hardState('promise', '2'));
-    // The disk refused that, the process ended, and the next one reads it from memory.
+    // The disk refused that write and the process ended. The next process reads the entry from memory.
     const second = await Bench.open(first.disk.image(), {
       onRingWritten: (offset, bytes) => onDisk.ring.set(bytes, offset),
     });
@@ -386,7 +386,7 @@ describe('journal recovery', () => {
   });
 });
 
-describe('guard files', () => {
+describe('hard state files', () => {
   it('survive any single flipped byte in either copy', async () => {
     const bench = await Bench.open();
     await bench.append(hardState('a', 'one'), hardState('b', 'two'), hardState('c', 'three'));
@@ -400,14 +400,14 @@ describe('guard files', () => {
         const after = await Bench.open(flipped);
         expect(hardStateOf(after.recovery), `${copy} byte ${at}`).toEqual({ a: 'one', b: 'two', c: 'three' });
         expect(after.recovery.damaged).toBe(false);
-        // Repaired: both copies are whole again.
+        // After the repair, both copies are intact again.
         const again = await Bench.open(after.disk.image());
         expect(again.recovery.findings).toEqual([]);
       }
     }
   });
 
-  it('of different generations, with the newer one damaged, say everything together with the ring', async () => {
+  it('of different generations, with the newer one damaged, recover everything together with the ring', async () => {
     const cut: PowerCut = ({ target, sizeBytes }) =>
       target === 'guard-b' && ++copies > 2 ? sizeBytes - 1 : null;
     let copies = 0;
@@ -427,7 +427,7 @@ describe('guard files', () => {
       const after = await Bench.open(flipped);
       expect(hardStateOf(after.recovery), `byte ${at}`).toEqual(hardStateOf(whole.recovery));
       expect(after.recovery.damaged).toBe(false);
-      // ... and of the ring what lies between the two generations is needed then.
+      // The part of the ring between the two generations is then needed.
       flipped.ring.fill(0);
       expect((await Bench.open(flipped)).recovery.damaged).toBe(true);
     }
@@ -455,13 +455,13 @@ describe('guard files', () => {
 
 describe('power cuts', () => {
   /**
-   * Writes numbered changes until the power goes; checks that all that was acknowledged is there, and nothing
-   * is called damage.
+   * Writes numbered changes until the power is cut. Checks that every acknowledged change is present and that
+   * no damage is reported.
    */
   it('lose nothing acknowledged, whichever write they hit and wherever they tear it', async () => {
     await fc.assert(
       fc.asyncProperty(
-        // A new journal's first two writes are its empty guard files.
+        // A new journal's first two writes are its empty hard state files.
         fc.integer({ min: 3, max: 60 }),
         fc.double({ min: 0, max: 1, noNaN: true }),
         fc.array(fc.integer({ min: 1, max: 9_000 }), { minLength: 5, maxLength: 40 }),

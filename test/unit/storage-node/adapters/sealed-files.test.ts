@@ -1,4 +1,4 @@
-/** What of an encrypted directory's store and journal a disk gets to see, and what damage does to it. */
+/** Tests what an encrypted directory's store and journal write to disk, and how they handle damage. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ const SECRET = 'the tide is high at six';
 const key = (name: string): Uint8Array => Buffer.from(name);
 const EVERYTHING = { gte: key(''), lt: Uint8Array.of(0xff) };
 
-it('a store shows its keys alone, and a value that does not open as a damaged one', async () => {
+it('a store exposes only its keys, and reports a value that fails to decrypt as damaged', async () => {
   const plain = await LevelStore.open(join(folder, 'store'), { isCompressed: false });
   const vault = Vault.create();
   const store = new EncryptedStore(plain, vault);
@@ -34,7 +34,7 @@ it('a store shows its keys alone, and a value that does not open as a damaged on
   for (const entry of stored) expect(Buffer.from(entry.value).includes('tide')).toBe(false);
   expect(await store.getMany([key('a'), key('x')])).toEqual([value, undefined]);
 
-  // One bit, another's value, one that was never encrypted.
+  // The cases: a flipped bit, another key's value, and a value that was never encrypted.
   const flipped = Uint8Array.from(stored[0]!.value);
   flipped[flipped.length >> 1]! ^= 1;
   await plain.batch(
@@ -48,7 +48,7 @@ it('a store shows its keys alone, and a value that does not open as a damaged on
   const read = await store.range(EVERYTHING);
   expect(read.map((entry) => Buffer.from(entry.value).toString())).toEqual(['', '', SECRET, '']);
   const [damaged] = await store.getMany([key('a')]);
-  // As every reader of a damaged value hears it.
+  // This is the error that every reader of a damaged value gets.
   expect(() => payloadOf({ what: 'a value', tag: 1, version: 1 }, damaged!, nodeCrc32)).toThrow(
     expect.toSatisfy((error) => isTidemarkError(error, 'CORRUPT')),
   );
@@ -79,7 +79,7 @@ async function openJournal(image: JournalImage, encryptor: Vault): Promise<Opene
 const shows = (image: JournalImage): boolean =>
   [image.ring, ...image.guards.values()].some((bytes) => Buffer.from(bytes).includes('tide'));
 
-it('a journal gives back what it was given, and shows none of it', async () => {
+it('a journal returns what was appended, and stores no plaintext', async () => {
   const vault = Vault.create();
   const ops: readonly DurableOp[] = [
     { kind: 'home', key: key('page'), value: Buffer.from(SECRET) },
@@ -89,7 +89,7 @@ it('a journal gives back what it was given, and shows none of it', async () => {
   const first = await openJournal(emptyImage(16 * SECTOR_BYTES), vault);
   first.journal.replayed();
   await new Promise<void>((resolve) => first.journal.append(ops, resolve));
-  // A crash: all of it is in the ring alone.
+  // After this crash, the data is only in the ring.
   first.journal.abandon();
   const second = await openJournal(first.disk.image(), vault);
   const replayed = second.recovery.entries.flat();

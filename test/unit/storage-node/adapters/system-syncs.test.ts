@@ -10,7 +10,7 @@ it('trusts a synced write where it reaches the disk', () => {
   expect(isSyncedByWrite('linux', undefined)).toBe(false);
 });
 
-it('says at the start what a system cannot promise', () => {
+it('warns at startup about what a system cannot guarantee', () => {
   const output: string[] = [];
   const logger: Logger = { log: (level, message) => output.push(`${level}: ${message}`), with: () => logger };
   checkSystem(logger, 'linux');

@@ -1,6 +1,6 @@
 /**
- * Little room on the disk: nothing new is taken in from peers either, no pages are copied; then no rounds.
- * All goes on when there is room.
+ * When disk space is low, a node pulls no records from peers and copies no pages. With even less, it runs no
+ * rounds. Everything resumes when space is free again.
  */
 import { expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../src/log/lsn.ts';
@@ -22,7 +22,7 @@ function opened() {
   return { cluster, volume, append, segment };
 }
 
-test('short: records are not pulled, pages not copied, reads answered', () => {
+test('with low space, records are not pulled and pages not copied, but reads are served', () => {
   const { cluster, volume, append, segment } = opened();
   append();
   cluster.tell(NODE, { kind: 'disk', room: 'short' });
@@ -41,7 +41,7 @@ test('short: records are not pulled, pages not copied, reads answered', () => {
   expect(segment()?.doubts.isEmpty).toBe(true);
 });
 
-test('gone: nothing is brought into page form', () => {
+test('with no space, nothing is coalesced', () => {
   const { cluster, append, segment } = opened();
   append();
   const { coalesced } = segment() ?? {};

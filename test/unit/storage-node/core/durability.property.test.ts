@@ -1,5 +1,5 @@
 /**
- * Whatever a node has answered holds after a crash at any point: SCLs, promises, installs, registers. The
+ * Whatever a node has acknowledged survives a crash at any point: SCLs, promises, installs, registers. The
  * disk loses what a crash may lose: the journal's newest entries that were not synced, and any number of the
  * store's newest batches.
  */
@@ -16,7 +16,7 @@ import { scaledRuns } from '../../../support/property-runs.ts';
 const NODE = 'az1-a' as NodeId;
 const KEYS = ['name/a', 'name/b', 'retention/vol00000'];
 
-/** The strongest of everything that was answered. */
+/** The highest values that the node has acknowledged. */
 interface Reported {
   scl: Lsn;
   promised: Epoch;
@@ -114,7 +114,7 @@ class OneNode {
   }
 
   private takeOver(): void {
-    // Everything from before is answered or never will be, so that what is told belongs to one term.
+    // Every earlier request has been answered or never will be, so that all responses belong to one epoch.
     this.cluster.pump();
     this.volume.takeOver(`w${this.volume.epoch.number + 1}`, Math.max(this.vdl, this.told.scl) as Lsn);
     this.vdl = this.volume.lastLsn;
@@ -142,7 +142,7 @@ class OneNode {
     this.cluster.restart(NODE, { chance: this.chance });
     this.cluster.pump();
     this.check();
-    // The writer comes back and sends again what was not answered.
+    // The writer reconnects and resends what was not acknowledged.
     this.install();
     for (const records of this.sent) this.send(records);
   }
@@ -171,8 +171,8 @@ class OneNode {
   }
 }
 
-describe('what was answered', () => {
-  test('holds after a crash at any point', () => {
+describe('acknowledged state', () => {
+  test('survives a crash at any point', () => {
     let highest = 0;
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2 ** 30 }), (seed) => {

@@ -31,7 +31,7 @@ async function written() {
 const found = async (part: Part, wanted: readonly Uint8Array[]) =>
   (await part.getMany(wanted)).map((value) => value?.[0]);
 
-test('a store is one until it is divided; then the log is apart, and all is read as before', async () => {
+test('a store is one database until it is divided, and then the log is separate and reads are unchanged', async () => {
   const { pages, log, store } = await written();
   expect(await found(pages, [...ofLog, ...ofPages])).toEqual([1, 1, 1, 1, 1, 1]);
   await store.divide(log);
@@ -45,9 +45,9 @@ test('a store is one until it is divided; then the log is apart, and all is read
   expect(await found(log, [keys.manifest])).toEqual([2]);
 });
 
-test('a division that was cut short is done again; one that was not leaves both parts alone', async () => {
+test('an interrupted division is redone, and a completed one leaves both parts alone', async () => {
   const { pages, log, store } = await written();
-  // The copy was made, and not all of it was deleted where it was.
+  // The copy is complete, but the original was only partly deleted.
   await log.batch(
     ofLog.map((key) => put(key)),
     { sync: false },

@@ -1,5 +1,6 @@
 /**
- * The storage node's driver with a scripted core: order of effects, what waits for what, and how it stops.
+ * Tests the storage node's driver with a scripted core: the order of effects, what waits for what, and how it
+ * stops.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, vi } from 'vitest';
@@ -203,7 +204,7 @@ const list = (id: number, driver: StorageNodeDriver): void =>
   driver.onRequest(id, { method: 'registerList', body: { clusterId: '', prefix: '' } });
 
 describe('storage node driver', () => {
-  it('lets a reply that rides on a persist out only when the entry is synced', async () => {
+  it('sends a reply that is attached to a persist only after the entry is synced', async () => {
     const { core, driver, disk, replies } = await rig();
     let release = (): void => {};
     const write = disk.writeRing.bind(disk);
@@ -240,7 +241,7 @@ describe('storage node driver', () => {
     expect(replies).toEqual(Array.from({ length: 30 }, (_, i) => i + 1));
   });
 
-  it('shows a query what was persisted and written before it, and puts the batches of a turn together', async () => {
+  it('shows a query what was persisted and written before it, and merges the write batches of one event loop iteration', async () => {
     const { core, driver, store } = await rig();
     store.held = [];
     core.script = (event) =>
@@ -284,7 +285,7 @@ describe('storage node driver', () => {
     expect(store.batches.length).toBeLessThanOrEqual(3);
   });
 
-  it('lets a query of what is written overtake writes on their way', async () => {
+  it('lets a query of what is written overtake writes in flight', async () => {
     const { core, driver, store } = await rig();
     store.held = [];
     core.script = (event) =>
@@ -367,7 +368,7 @@ describe('storage node driver', () => {
     ]);
   });
 
-  it('ends on a failed assertion: nothing is said any more', async () => {
+  it('stops on a failed assertion, and sends nothing more', async () => {
     const { core, driver, fatal, replies } = await rig();
     core.script = (event) => {
       if (event.kind !== 'request') return [];
@@ -402,7 +403,7 @@ describe('storage node driver', () => {
     second.store.error = new Error('store is gone');
     list(1, second.driver);
     await vi.waitFor(() => expect(second.fatal.map((error) => error.message)).toEqual(['store is gone']));
-    // What the journal made durable before may have been answered; nothing is any more.
+    // Writes that the journal made durable earlier may have been acknowledged, but nothing more is.
     second.replies.length = 0;
     list(2, second.driver);
     await sleep(30);
@@ -442,7 +443,7 @@ describe('storage node driver', () => {
     expect(paused).toEqual([true, false]);
   });
 
-  it('refuses appends, and appends only, while the disk is nearly full; not those of a take-over', async () => {
+  it('refuses appends, and appends only, while the disk is nearly full; not those of a takeover', async () => {
     const { core, driver, gauges, sent, lines } = await rig();
     gauges.freeSpace = 'short';
     driver.onRequest(1, { method: 'append', body: appendRequest(7) });
@@ -473,7 +474,7 @@ describe('storage node driver', () => {
     ]);
   });
 
-  it('tells writers of a shortage in heartbeats, before it refuses anything', async () => {
+  it('reports low disk space to writers in heartbeats, before it refuses anything', async () => {
     const { core, driver, sent, gauges } = await rig();
     core.script = (event) =>
       event.kind === 'request'

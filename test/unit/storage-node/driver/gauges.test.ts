@@ -20,8 +20,8 @@ async function gauges(disk: FreeSpace): Promise<Gauges> {
   return read;
 }
 
-describe('room on the disk', () => {
-  it('is short below 256 MiB, gone well below that; on a small disk by its share', async () => {
+describe('free disk space', () => {
+  it('is low below 256 MiB and exhausted well below that, in proportion on a small disk', async () => {
     const at = async (freeBytes: number, totalBytes: number) =>
       (await gauges({ freeBytes, totalBytes })).freeSpace;
     expect(await at(300 * MIB, 100 * GIB)).toBe('enough');
@@ -32,14 +32,14 @@ describe('room on the disk', () => {
     expect(await at(40 * MIB, 200 * MIB)).toBe('gone');
   });
 
-  it('is asked for above the mark at which it is short, so that what has begun still fits', async () => {
+  it('is reported as needed above the low mark, so that work in progress still fits', async () => {
     const needed = async (totalBytes: number) =>
       (await gauges({ freeBytes: MIB, totalBytes })).disk?.neededBytes;
     expect(await needed(100 * GIB)).toBe(384 * MIB);
     expect(await needed(200 * MIB)).toBe(120 * MIB);
   });
 
-  it('is no matter where the file system does not say', async () => {
+  it('is ignored if the file system does not report it', async () => {
     const silent = await gauges({
       freeBytes: Number.POSITIVE_INFINITY,
       totalBytes: Number.POSITIVE_INFINITY,
@@ -59,7 +59,7 @@ describe('room on the disk', () => {
     expect(read.freeSpace).toBe('enough');
   });
 
-  it('is what it was when the disk cannot be read', async () => {
+  it('keeps its last value when the disk cannot be read', async () => {
     let fails = false;
     const read = made(async () => {
       if (fails) throw new Error('gone');
@@ -72,7 +72,7 @@ describe('room on the disk', () => {
   });
 });
 
-it('tells its part of the memory of a process that it shares', async () => {
+it('reports its share of the memory of a shared process', async () => {
   const { memoryBytes } = await gauges({ freeBytes: GIB, totalBytes: GIB });
   expect((2 * memoryBytes) / process.memoryUsage.rss()).toBeCloseTo(1, 1);
 });

@@ -22,8 +22,8 @@ function opened() {
   return { store, writer, reclaimer, reclaimed, ends };
 }
 
-describe('space is given back', () => {
-  it('after a quiet moment, range by range', async () => {
+describe('space is reclaimed', () => {
+  it('after a short idle period, range by range', async () => {
     const { reclaimer, reclaimed, ends } = opened();
     reclaimer.add([range(1), range(2)]);
     reclaimer.noteWritten(1 * MIB);
@@ -61,7 +61,7 @@ describe('space is given back', () => {
     expect(await store.get(put.key)).toEqual(put.value);
   });
 
-  it('only when nothing is on its way to the store, and later otherwise', async () => {
+  it('only when no write to the store is in flight, and later otherwise', async () => {
     const { writer, reclaimer, reclaimed } = opened();
     reclaimer.add([range(1)]);
     const written = new Promise<void>((resolve) => writer.put([put], resolve));

@@ -1,4 +1,4 @@
-/** Rows out of JSON files, cut anywhere, checked against JSON.parse. */
+/** Reads rows from JSON files that are split at any position, and compares them with JSON.parse. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { JsonRowParser } from '../../../../../cli/shell/import/json.ts';
@@ -12,7 +12,7 @@ function rowsOf(text: string, step: number): unknown[] {
   return rows.map(({ object }) => object);
 }
 
-/** As JSON.parse gives it: exact numbers rounded to doubles. */
+/** Rounds exact numbers to doubles, as JSON.parse does. */
 function rounded(value: unknown): unknown {
   if (value instanceof JsonNumber) return Number(value.digits);
   if (Array.isArray(value)) return value.map(rounded);
@@ -23,7 +23,7 @@ function rounded(value: unknown): unknown {
 describe('rows of JSON', () => {
   const objects = fc.array(fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 2 })), { maxLength: 5 });
 
-  it('are the elements of an array, whatever pieces it comes in', () => {
+  it('are the elements of an array, however the input is split', () => {
     fc.assert(
       fc.property(objects, fc.integer({ min: 1, max: 9 }), fc.constantFrom(0, 2), (values, step, indent) => {
         const text = JSON.stringify(values, null, indent);
@@ -32,7 +32,7 @@ describe('rows of JSON', () => {
     );
   });
 
-  it('are the objects of lines', () => {
+  it('are the objects of a file with one per line', () => {
     fc.assert(
       fc.property(objects, fc.integer({ min: 1, max: 9 }), (values, step) => {
         if (values.length === 0) return;

@@ -1,6 +1,6 @@
 /**
- * Files as spreadsheets, reports and people make them: read like the clean file, or a question that names
- * what is unclear.
+ * Files from spreadsheets, reports and people either read like the clean file or raise a question that names
+ * the ambiguity.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,7 +22,7 @@ interface Given {
   readonly words?: string;
 }
 
-/** All rows, the names of the columns first where there are any. */
+/** Returns all rows, preceded by the column names if there are any. */
 async function rowsOf(content: string, given: Given = {}): Promise<unknown[]> {
   const path = join(folder, given.name ?? 'a.csv');
   writeFileSync(path, content);
@@ -80,7 +80,7 @@ describe('the same table', () => {
     expect(await rowsOf('one\ntwo\n', { name: 'a.txt', words: '--csv' })).toEqual([['one'], ['two']]);
   });
 
-  it('with a separator that somebody named', async () => {
+  it('with an explicit separator', async () => {
     expect(await rowsOf('a:b\n1:2\n', { words: '--separator :' })).toEqual([
       ['a', 'b'],
       ['1', '2'],
@@ -90,7 +90,7 @@ describe('the same table', () => {
       ['1', '2,5'],
       ['2', '3,5'],
     ]);
-    // What the shell writes with says little about files where it separates nothing.
+    // The shell's output separator is ignored for a file in which it separates nothing.
     expect(await rowsOf(CSV, { separator: '|' })).toEqual(CLEAN);
   });
 });
@@ -101,7 +101,7 @@ describe('one column', () => {
     expect(await rowsOf('name\r\n\r\n   \r\n""')).toEqual([['name'], [null], ['   '], ['']]);
   });
 
-  it('is no title above another table', async () => {
+  it('is not mistaken for a title above another table', async () => {
     expect(await rowsOf('town\n"a;b"\n"c;d"\n')).toEqual([['town'], ['a;b'], ['c;d']]);
   });
 });
@@ -119,7 +119,7 @@ describe('names of columns', () => {
     expect(await rowsOf('name,age\nAnna,3\n', { columns, words: '--no-header' })).toHaveLength(3);
   });
 
-  it('of which the table has some are asked about', async () => {
+  it('raise a question if the table has only some of them', async () => {
     const { message, nextStep, choices } = await questionOf('name,years\nAnna,3\n', { columns });
     expect(message).toBe('line 1 names some columns of t, but "years" is not among its columns');
     expect(nextStep).toContain(
@@ -149,7 +149,8 @@ describe('questions', () => {
   });
 
   it('do not arise from ordinary tables', async () => {
-    // An index without a name, as pandas and R write it; gaps in the first rows; lists in a field.
+    // The cases: an unnamed index column (as pandas and R write it), gaps in the first rows, and lists in a
+    // field.
     expect(await rowsOf(',a,b\n0,x,y\n')).toEqual([
       [null, 'a', 'b'],
       ['0', 'x', 'y'],

@@ -1,4 +1,4 @@
-/** Only what comes back as it was written is a number. */
+/** A field is a number only if it formats back to the same text. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { realText } from '../../../../../compute-node/dump/literals.ts';
@@ -51,7 +51,7 @@ it.each([
   expect(texts.map((text) => [text, kindOf(text)])).toEqual(texts.map((text) => [text, kind]));
 });
 
-it('takes every integer and fraction in the way it is shown', () => {
+it('accepts every integer and fraction in the form in which it is displayed', () => {
   fc.assert(
     fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
       expect(kindOf(String(value))).toBe('integer');
@@ -66,7 +66,7 @@ it('takes every integer and fraction in the way it is shown', () => {
   );
 });
 
-it('reads points as groups where the comma is decimal', () => {
+it('reads points as thousands separators if the comma is the decimal separator', () => {
   expect(['1.234', '12,5', '1.234.567,89', '1.5', '12'].map((text) => kindOf(text, ','))).toEqual([
     'grouped',
     'comma',

@@ -1,4 +1,4 @@
-/** Results as text, mode by mode; what CSV writes reads back as it was. */
+/** Tests each output mode, and that CSV output reads back unchanged. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CsvParser } from '../../../../../cli/shell/import/csv.ts';
@@ -35,7 +35,7 @@ const ROWS: readonly (readonly SqlValue[])[] = [
 const NAMES = ['id', 'name', 'x'];
 
 describe('modes', () => {
-  it('table aligns by what is seen', async () => {
+  it('table aligns by display width', async () => {
     expect(await render('table', NAMES, [ROWS], { showRowCount: true })).toBe(
       [
         ' id  │ name   │ x',
@@ -54,7 +54,7 @@ describe('modes', () => {
     expect(await render('table', ['a', 'b'], [], { showRowCount: true })).toBe(' a │ b\n───┼───\n(0 rows)\n');
   });
 
-  it('table goes on with its widths when a result is long', async () => {
+  it('table keeps its column widths throughout a long result', async () => {
     const many = Array.from({ length: 5_000 }, (_, i) => [BigInt(i), 'x'] as const);
     const text = await render('table', ['n', 't'], [many.slice(0, 3_000), many.slice(3_000)]);
     const lines = text.split('\n');
@@ -63,7 +63,7 @@ describe('modes', () => {
     expect(lines[5_001]).toBe(' 4999 │ x');
   });
 
-  it('json keeps digits and tells columns of one name apart', async () => {
+  it('json preserves digits and distinguishes columns with the same name', async () => {
     const text = await render(
       'json',
       ['a', 'a', 'b'],
@@ -89,7 +89,7 @@ describe('modes', () => {
     );
   });
 
-  it('all can leave out headers and name NULL otherwise', async () => {
+  it('all can omit headers and use another text for NULL', async () => {
     for (const mode of MODES) {
       const text = await render(mode, ['col'], [[[null], ['v']]], { headers: false, nullText: '~' });
       if (mode !== 'json' && mode !== 'line') expect(text).not.toContain('col');
@@ -98,7 +98,7 @@ describe('modes', () => {
   });
 });
 
-it('no mode for people lets names or values drive the terminal', async () => {
+it('no human-readable mode sends control characters in names or values to the terminal', async () => {
   for (const mode of MODES) {
     if (mode === 'csv') continue;
     expect(await render(mode, ['a\u001b[31m'], [[['b\u001b[2J']]]), mode).not.toContain('\u001b');
@@ -106,7 +106,7 @@ it('no mode for people lets names or values drive the terminal', async () => {
 });
 
 describe('csv', () => {
-  it('reads back what it wrote, however it comes in pieces', async () => {
+  it('reads back what it wrote, however the input is split', async () => {
     const field = fc.option(fc.string({ unit: fc.constantFrom('a', ',', '"', '\n', '\r', ' ', 'é') }), {
       nil: null,
     });
@@ -135,7 +135,7 @@ describe('csv', () => {
     ]);
   });
 
-  it('refuses what is broken, with the line', () => {
+  it('refuses malformed input, and names the line', () => {
     expect(() => new CsvParser().push('a\n"b"c\n')).toThrow(/line 2/);
     const open = new CsvParser();
     open.push('a\n"b\n');

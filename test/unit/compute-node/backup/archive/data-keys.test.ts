@@ -10,20 +10,20 @@ const mastersOf = (...texts: string[]) => parseMasterKeys(texts.join('\n'), 'the
 const codecOf = (store: MemoryObjectStore, ...texts: string[]) =>
   objectCodec(new DataKeys(store, texts.length === 0 ? null : mastersOf(...texts)));
 
-it('opens an object at its own place alone', async () => {
+it('decrypts an object only under the name that it was written for', async () => {
   const store = new MemoryObjectStore();
   const stored = await codecOf(store, OLD).encode(CONTENT, 'here');
   expect(await codecOf(store, OLD).decode(stored, 'here')).toEqual(CONTENT);
   await expect(codecOf(store, OLD).decode(stored, 'there')).rejects.toMatchObject({ code: 'CORRUPT' });
 });
 
-it('lets nobody without a key write to an encrypted store', async () => {
+it('refuses writes to an encrypted store without a key', async () => {
   const store = new MemoryObjectStore();
   await codecOf(store, OLD).prepare();
   await expect(codecOf(store).prepare()).rejects.toThrow(mastersOf(OLD).newest.id);
 });
 
-it('retires a master key only once the new one opens everything, and shows it nothing new', async () => {
+it('retires a master key only once the new one decrypts everything, and the old one cannot read new objects', async () => {
   const store = new MemoryObjectStore();
   const { ids, newest } = mastersOf(NEW, OLD);
   const before = await codecOf(store, OLD).encode(CONTENT, '');
@@ -38,7 +38,7 @@ it('retires a master key only once the new one opens everything, and shows it no
   await expect(codecOf(store, OLD).decode(before, '')).rejects.toMatchObject({ code: 'WRONG_KEY' });
 });
 
-it('encrypts nothing with a key that the store does not keep, and brings back one that it lost', async () => {
+it('never encrypts with a key that the store lacks, and restores a key that the store lost', async () => {
   const store = new MemoryObjectStore();
   const codec = codecOf(store, OLD);
   const { put } = store;

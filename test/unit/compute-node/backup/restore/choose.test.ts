@@ -11,7 +11,7 @@ import { MemoryObjectStore, MemoryPages } from '../../../../support/memory-objec
 const NOW = 1_000;
 const state = (micros: number) => ({ lsn: toLsn(micros), micros });
 
-/** Of volumes called `main`: a base and a log for each span. */
+/** Returns an archive of volumes called `main`, with a base and a log for each span. */
 async function archiveOf(volumes: Record<string, readonly (readonly [number, number])[]>): Promise<Archive> {
   const store = new MemoryObjectStore();
   const archive = new Archive(store, objectCodec(new DataKeys(store, null)));
@@ -57,7 +57,7 @@ it('refuses times inside a period that the label knows as wrongly stamped', asyn
     await expect(choose(archive, value)).resolves.toMatchObject({ bound: { value } });
 });
 
-it('names the moments nearby when one cannot be had', async () => {
+it('names the nearest points in time when the requested one is unavailable', async () => {
   const archive = await archiveOf({
     a: [
       [10, 20],
@@ -73,7 +73,7 @@ it('names the moments nearby when one cannot be had', async () => {
   await expect(choose(archive, NOW + 1)).rejects.toMatchObject({ code: 'IN_FUTURE' });
 });
 
-it('takes a time after the last commit for that commit, unless later ones are known', async () => {
+it('resolves a time after the last commit to that commit, unless later ones are known', async () => {
   const archive = await archiveOf({ a: [[10, 20]] });
   const { survey, ...chosen } = await choose(archive, 50);
   expect(chosen).toEqual({ bound: { by: 'lsn', value: 20 }, isPastEnd: true });
@@ -81,7 +81,7 @@ it('takes a time after the last commit for that commit, unless later ones are kn
   await expect(choose(archive, 50)).rejects.toMatchObject({ code: 'NO_BACKUP' });
 });
 
-it('never takes the empty main of a new cluster for the one that was lost', async () => {
+it('never mistakes the empty main of a new cluster for the lost one', async () => {
   const archive = await archiveOf({ lost: [[10, 20]], new: [[30, 31]] });
   await expect(choose(archive, null)).rejects.toThrow(/several volumes/);
   await expect(choose(archive, 50)).rejects.toThrow(/several volumes/);
@@ -89,7 +89,7 @@ it('never takes the empty main of a new cluster for the one that was lost', asyn
   expect((await choose(archive, null, 'lo')).survey.archive.id).toBe('lost.1');
 });
 
-it('puts no commit on a state of the same LSN and another stamp', async () => {
+it('applies no commit to a state with the same LSN and a different stamp', async () => {
   const archive = await archiveOf({ a: [[10, 20]] });
   const [backup] = await archive.named('main');
   const steps = new StepWriter().add({ ...state(30), changes: [] }).bytes;

@@ -1,4 +1,4 @@
-/** A database file that is put together from images and deltas, beside the same in memory. */
+/** Compares a database file that is assembled from images and deltas with a model in memory. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

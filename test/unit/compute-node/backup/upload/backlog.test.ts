@@ -12,7 +12,7 @@ function backlogAfter(sizes: readonly number[]): Backlog {
   return backlog;
 }
 
-it('forgets its oldest commits rather than grow', () => {
+it('drops its oldest commits instead of growing', () => {
   expect(backlogAfter(Array(10).fill(100)).oldest()).toMatchObject({ from: { lsn: 7 }, to: { lsn: 8 } });
 });
 

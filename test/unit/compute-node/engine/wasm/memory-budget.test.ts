@@ -33,7 +33,7 @@ async function connectToNewVolume(): Promise<EngineConnection> {
   return engine.connect({ readonly: false });
 }
 
-/** The rows, or the error. */
+/** Returns the rows, or the error. */
 async function run(connection: EngineConnection, sql: string): Promise<unknown> {
   try {
     return (await runQueries(connection, [{ sql, args: [] }]))[0];

@@ -1,10 +1,10 @@
-/** Messages that cross on their way between the two threads, and what a program's output depends on. */
+/** Tests messages that cross between the two threads, and what a batch's output depends on. */
 import { describe, expect, it } from 'vitest';
 import { PageCache } from '../../../../../compute-node/engine/worker/vfs/page-cache.ts';
 import { CoreHarness, stepOf } from '../../../../support/core-harness.ts';
 
 describe('a connection that is gone', () => {
-  it('may still be spoken of by a main thread that does not know yet', async () => {
+  it('may still be named in messages from a main thread that does not know yet', async () => {
     const h = await CoreHarness.create();
     const gone = h.connect();
     h.ok(gone, 'CREATE TABLE t (a)');
@@ -17,7 +17,7 @@ describe('a connection that is gone', () => {
   });
 });
 
-describe('a program that has committed', () => {
+describe('a batch that has committed', () => {
   it('needs no confirmation for the steps it then skips', async () => {
     const h = await CoreHarness.create();
     const c = h.connect();
@@ -39,7 +39,7 @@ describe('a program that has committed', () => {
 });
 
 describe('a cache that was cleared', () => {
-  it('believes an answer that was asked for before at no other read point than its own', () => {
+  it("trusts a fetch from before the clearing only at that fetch's own read point", () => {
     const cache = new PageCache(1 << 20);
     cache.clear(50);
     cache.putFetched(3, 7, 20, new Uint8Array(4096).fill(1), true);

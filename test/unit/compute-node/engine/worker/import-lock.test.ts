@@ -1,7 +1,4 @@
-/**
- * The worker's part of an import: who gets the writer lock for it, and what is left when it does not come to
- * one.
- */
+/** Tests the worker's part of an import: how it gets the writer lock, and what remains if it is refused. */
 import { describe, expect, it } from 'vitest';
 import { toPageNumber } from '../../../../../src/log/lsn.ts';
 import { CoreHarness } from '../../../../support/core-harness.ts';
@@ -11,7 +8,7 @@ function importOutcomes(h: CoreHarness): (string | null)[] {
 }
 
 describe('an import in the worker', () => {
-  it('is one at a time, and gives the writer lock back', async () => {
+  it('runs one at a time, and releases the writer lock', async () => {
     const h = await CoreHarness.create();
     h.core.accept({ kind: 'import-begin' });
     h.core.accept({ kind: 'import-begin' });
@@ -20,7 +17,7 @@ describe('an import in the worker', () => {
     h.core.accept({ kind: 'import-end', headLsn: h.volume.headLsn });
     const c = h.connect();
     h.ok(c, 'CREATE TABLE t (a)');
-    // Refused for its tables, it leaves room for the next.
+    // An import that is refused because of existing tables does not block the next one.
     for (const _ of [1, 2]) {
       h.core.accept({ kind: 'import-begin' });
       h.turn();
@@ -33,7 +30,7 @@ describe('an import in the worker', () => {
     const earlier = await CoreHarness.create();
     const { volume } = earlier;
     earlier.ok(earlier.connect(), 'CREATE TABLE t (a)', 'DROP TABLE t');
-    // A format that SQLite reads and does not write.
+    // SQLite can read this format but cannot write it.
     const body = new Uint8Array(volume.pageAt(toPageNumber(1), volume.vdl).data);
     body[18] = 3;
     volume.submit({ changes: [{ page: toPageNumber(1), kind: 'image', body }] });

@@ -55,7 +55,7 @@ describe('SharedState', () => {
     expect([other.get('mtrBytesTaken'), other.flag('wantsNews')]).toEqual([0, 0]);
   });
 
-  it('sleeps no longer when the answer is there already', () => {
+  it('does not sleep when the response has already arrived', () => {
     const state = SharedState.create(1);
     const seen = state.flag('pageAnswers');
     state.announcePageResponse();
@@ -67,7 +67,7 @@ describe('SharedState', () => {
 });
 
 describe('statement kinds', () => {
-  it('are told from the first words', () => {
+  it('are recognized from the first words', () => {
     const kinds: [string, ReturnType<typeof kindOf>][] = [
       ['begin', 'begin'],
       ['BEGIN IMMEDIATE', 'begin'],
@@ -96,7 +96,7 @@ describe('statement kinds', () => {
 });
 
 describe('WriterLock', () => {
-  it('passes on in the order of asking, and forgets those who left', () => {
+  it('is granted in request order, and skips waiters that left', () => {
     const granted: string[] = [];
     const lock = new WriterLock<string>((owner) => granted.push(owner));
     expect(lock.acquire('a', 1)).toBe(true);
@@ -107,7 +107,7 @@ describe('WriterLock', () => {
     expect(lock.isWanted).toBe(true);
     lock.release('a', 5);
     expect([granted, lock.owner, lock.sinceMs]).toEqual([['b'], 'b', 5]);
-    // A newcomer does not overtake.
+    // A new request does not jump the queue.
     expect(lock.acquire('e', 6)).toBe(false);
     lock.release('b', 7);
     lock.release('d', 8);
@@ -118,7 +118,7 @@ describe('WriterLock', () => {
 });
 
 describe('Scheduler', () => {
-  it('gives slices in turn, wakes what waits, and tells late from woken', () => {
+  it('runs time slices in turn, wakes waiters, and distinguishes a timeout from a wake-up', () => {
     const scheduler = new Scheduler();
     const log: string[] = [];
     const worker = function* (name: string): Generator<Wait, void, Wake> {
@@ -142,7 +142,7 @@ describe('Scheduler', () => {
     expect(scheduler.nextDeadlineMs).toBe(null);
   });
 
-  it('in the middle of a slice looks once at those who have to wait for its end', () => {
+  it('checks waiters that need the current slice to end only once during that slice', () => {
     const scheduler = new Scheduler();
     const log: string[] = [];
     let isNested = false;

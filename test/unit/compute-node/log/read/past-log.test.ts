@@ -1,6 +1,4 @@
-/**
- * The log client at one read point: what it does when the nodes that keep the volume change while it is open.
- */
+/** Tests the log client at a fixed read point while the volume's storage nodes change. */
 import { describe, expect, it } from 'vitest';
 import type { ReadMember, StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
 import { PastLog } from '../../../../../compute-node/log/read/io/past-log.ts';
@@ -16,7 +14,7 @@ const OLD = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2'] as NodeId[];
 const NEW = ['a3', 'a4', 'b3', 'b4', 'c3', 'c4'] as NodeId[];
 const PAGE = 1 as PageNumber;
 
-/** Streams to nodes of which only `serving` have the volume. */
+/** Returns streams to nodes, of which only `serving` have the volume. */
 function linksOf(serving: () => readonly NodeId[], requested: NodeId[]): StorageLinks {
   const links = {
     joinRead: (member: ReadMember) => {
@@ -93,7 +91,7 @@ function opened(members: readonly PgConfig[]) {
 }
 
 describe('a log client at a read point', () => {
-  it('asks again whoever served, and learns of new members now and then', async () => {
+  it('reuses the node that served it, and periodically learns of new members', async () => {
     const past = opened(manifestOf(NEW).pgs);
     expect(await past.read()).toBe(7);
     const [first] = past.asked;

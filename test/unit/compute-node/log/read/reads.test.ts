@@ -51,7 +51,7 @@ class Bench {
     this.step({ kind: 'start', fetchId, fetch: { ...FETCH, ...fetch } });
   }
 
-  /** Lets time pass, with ticks exactly when they are due. */
+  /** Advances time, and ticks exactly when ticks are due. */
   pass(ms: number): void {
     const untilMs = this.nowMs + ms;
     for (;;) {
@@ -75,7 +75,7 @@ class Bench {
     });
   }
 
-  /** Reads once from every node, so that `latencyMs` is known of each. */
+  /** Reads once from every node, so that each node's `latencyMs` is known. */
   teach(latencyMs: (node: NodeId) => number): void {
     for (const [i, node] of NODES.entries()) {
       for (const view of this.views) view.isInstalled = view.nodeId === node;
@@ -109,7 +109,7 @@ function pagesOf(fetch: Fetch): ReadPagesReply {
 }
 
 describe('routing a read', () => {
-  it('asks one segment', () => {
+  it('sends it to one segment', () => {
     const bench = new Bench();
     bench.start(1);
     expect(bench.sends.length).toBe(1);
@@ -118,7 +118,7 @@ describe('routing a read', () => {
     expect(bench.router.nextDeadlineMs).toBeNull();
   });
 
-  it('asks one that is known to suffice', () => {
+  it('picks a segment that is known to be complete enough', () => {
     const bench = new Bench();
     for (const view of bench.views) view.scl = 89 as Lsn;
     bench.views[4]!.scl = 90 as Lsn;
@@ -126,7 +126,7 @@ describe('routing a read', () => {
     expect(bench.sends[0]!.node).toBe(NODES[4]);
   });
 
-  it('asks the fastest, and spreads what waits', () => {
+  it('picks the fastest segment, and spreads queued reads', () => {
     const bench = new Bench();
     bench.teach((node) => (node === c ? 1 : node === b ? 1.5 : 20));
     bench.start(1);
@@ -134,7 +134,7 @@ describe('routing a read', () => {
     expect(bench.sends.map(({ node }) => node)).toEqual([c, b]);
   });
 
-  it('asks a second one when the first is late, and takes whichever answers', () => {
+  it('tries a second segment when the first is late, and uses the first response', () => {
     const bench = new Bench();
     bench.teach((node) => (node === a ? 1 : 3));
     bench.start(1);
@@ -146,12 +146,12 @@ describe('routing a read', () => {
     bench.serve(bench.sends[1]!);
     bench.serve(bench.sends[0]!);
     expect(bench.ends.length).toBe(1);
-    // The late one is preferred no more.
+    // The late node is no longer preferred.
     bench.start(2);
     expect(bench.sends[2]!.node).not.toBe(a);
   });
 
-  it('finds an answer past two hung nodes without waiting for them', () => {
+  it('gets a response despite two hung nodes, without waiting for them', () => {
     const bench = new Bench();
     bench.start(1);
     bench.pass(50);
@@ -172,7 +172,7 @@ describe('routing a read', () => {
     }
   });
 
-  it('ends with GONE, and with CUT from one that knows this term’s runs', () => {
+  it('fails with GONE, and with CUT from a segment that knows this epoch’s runs', () => {
     for (const code of ['GONE', 'CUT'] as const) {
       const bench = new Bench();
       bench.start(1);
@@ -187,7 +187,7 @@ describe('routing a read', () => {
     expect(bench.sends.length).toBe(2);
   });
 
-  it('never takes a reply with other pages, newer ones or half ones', () => {
+  it('rejects a reply with wrong, newer or partial pages', () => {
     const spoil: ((reply: ReadPagesReply) => ReadPagesReply)[] = [
       (reply) => ({ ...reply, pages: reply.pages.slice(1) }),
       (reply) => ({ ...reply, pages: reply.pages.toReversed() }),
@@ -206,7 +206,7 @@ describe('routing a read', () => {
     }
   });
 
-  it('asks all anew after a pause, until the time is up', () => {
+  it('retries all segments after a pause, until the timeout', () => {
     const bench = new Bench([a, b], 1_000);
     bench.start(1);
     bench.refuse(bench.sends[0]!, 'BEHIND');
@@ -228,7 +228,7 @@ describe('routing a read', () => {
     expect(bench.sends.map(({ node }) => node)).toEqual([b]);
   });
 
-  it('bounds what is on the way; the rest waits its turn', () => {
+  it('limits the reads in flight, and queues the rest', () => {
     const bench = new Bench();
     for (let i = 0; i < 70; i++) bench.start(i);
     expect(bench.sends.length).toBe(64);
@@ -289,7 +289,7 @@ describe('the read point of an LSN', () => {
     expect(readPointAt(manifest, 500 as Lsn)).toEqual({ run: 0, lsn: 30 });
   });
 
-  it('passes by empty runs, and by what was rewound', () => {
+  it('skips empty runs and rewound ranges', () => {
     const [first, head] = manifest.runs as [(typeof manifest.runs)[0], (typeof manifest.runs)[0]];
     const empty = { ...head, lastLsn: 1_000 as Lsn, closingTails: [30 as Lsn] };
     const rewound = {
@@ -319,7 +319,7 @@ describe('the read point of an LSN', () => {
 });
 
 describe('the history window', () => {
-  it('offers no floor before its own samples cover the window', () => {
+  it('offers no GC horizon before its own samples cover the window', () => {
     const window = new FloorWindow(30 as Lsn, 0);
     window.onDurable(1_001 as Lsn, 5_000, 60_000);
     expect(window.floorAt(59_999, 60_000, 1_001 as Lsn)).toBeNull();
@@ -327,14 +327,14 @@ describe('the history window', () => {
     expect(window.floorAt(65_000, 60_000, 1_001 as Lsn)).toBe(1_001);
   });
 
-  it('holds for the lowest read point, and while nobody has told one', () => {
+  it('stays at the lowest read point, and does not advance before one is reported', () => {
     const window = new FloorWindow(30 as Lsn, 0);
     window.onDurable(1_050 as Lsn, 5_000, 60_000);
     expect(window.floorAt(99_000, 60_000, null)).toBeNull();
     expect(window.floorAt(99_000, 60_000, 1_020 as Lsn)).toBe(1_020);
   });
 
-  it('is never above the VDL of any moment in the window', () => {
+  it('is never above the VDL at any time in the window', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ stepMs: fc.nat(3_000), lsns: fc.nat(5) }), { maxLength: 60 }),
@@ -351,7 +351,7 @@ describe('the history window', () => {
             window.onDurable(vdl as Lsn, nowMs, windowMs);
             const floor = window.floorAt(nowMs, windowMs, vdl as Lsn);
             if (floor === null) continue;
-            // The oldest moment of the window shows the VDL that was reached before it.
+            // The start of the window shows the VDL that was reached before it.
             const atStart = vdlAt.filter(([ms]) => ms <= nowMs - windowMs).at(-1)![1];
             expect(floor).toBeLessThanOrEqual(atStart);
           }

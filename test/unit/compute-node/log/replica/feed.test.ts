@@ -1,4 +1,7 @@
-/** Whatever is handed over, and however it hardens: followers hear of each change once, in order, when it lasts. */
+/**
+ * Whatever is submitted and however it becomes durable, read replicas learn of each change once, in order,
+ * when it is durable.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { VolumeFeed } from '../../../../../compute-node/log/replica/feed.ts';
@@ -10,7 +13,7 @@ const HEAD = 100 as Lsn;
 
 type Act =
   | { readonly kind: 'submit'; readonly pages: readonly number[] }
-  /** So many more MTRs harden. */
+  /** This many more MTRs become durable. */
   | { readonly kind: 'harden'; readonly mtrs: number };
 
 const act: fc.Arbitrary<Act> = fc.oneof(
@@ -29,7 +32,7 @@ function submit(feed: VolumeFeed, firstLsn: number, pages: readonly number[]): L
 }
 
 describe('a feed', () => {
-  it('tells every page that changed, by its LSN, once VDL covers the whole MTR', () => {
+  it('reports every changed page with its LSN once VDL covers the whole MTR', () => {
     fc.assert(
       fc.property(fc.array(act, { maxLength: 40 }), (acts) => {
         const feed = new VolumeFeed(HEAD);
@@ -58,14 +61,14 @@ describe('a feed', () => {
     );
   });
 
-  it('tells nothing of an MTR that VDL covers in part', () => {
+  it('reports nothing of an MTR that VDL covers only in part', () => {
     const feed = new VolumeFeed(HEAD);
     submit(feed, 101, [1, 2, 3]);
     expect(feed.onVdl(102 as Lsn)).toBeNull();
     expect(feed.onVdl(103 as Lsn)).toEqual({ firstLsn: 101, pages: [1, 2, 3] });
   });
 
-  it('has not started while something hardens that was handed over before it', () => {
+  it('does not start until earlier submitted MTRs are durable', () => {
     const feed = new VolumeFeed(HEAD);
     expect([99, 100, 101].map((vdl) => feed.hasStarted(vdl as Lsn))).toEqual([false, true, true]);
   });

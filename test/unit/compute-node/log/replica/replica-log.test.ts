@@ -1,4 +1,7 @@
-/** A volume as its holder tells: what has changed is known before it is shown, and nothing is shown twice. */
+/**
+ * Tests a volume as a read replica sees it from the primary's feed: changes are announced before they become
+ * visible, and nothing is shown twice.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { StorageLinks } from '../../../../../compute-node/cluster/io/storage-links.ts';
@@ -33,8 +36,8 @@ function follow() {
   return { log, timers: manual };
 }
 
-describe('a followed volume', () => {
-  it('names a change before it shows it, and shows all of it at once', () => {
+describe("a read replica's log", () => {
+  it('announces a change before it is visible, and shows all of it at once', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 5 }), { maxLength: 20 }), (sizes) => {
         const { log } = follow();
@@ -58,14 +61,14 @@ describe('a followed volume', () => {
     );
   });
 
-  it('does not go on behind a gap', () => {
+  it('does not continue after a gap', () => {
     const { log } = follow();
     expect(() => log.take({ firstLsn: 52 as Lsn, pages: [1 as PageNumber] })).toThrow(
       'update starts at LSN 52',
     );
   });
 
-  it('tells who waits for an LSN that it has come, or has not in time, or never will', async () => {
+  it('notifies a waiter that its LSN has arrived, has timed out, or will never arrive', async () => {
     const { log, timers } = follow();
     const waits = [50, 51, 52, 60].map((lsn) => log.reaches(lsn as Lsn, lsn === 60 ? 1_000 : 100));
     log.take({ firstLsn: 51 as Lsn, pages: [1 as PageNumber] });
@@ -76,7 +79,7 @@ describe('a followed volume', () => {
     expect(timers.pending).toBe(0);
   });
 
-  it('ends with its holder’s word, once, and takes no news after that', async () => {
+  it('ends once when the primary says so, and ignores later updates', async () => {
     const { log } = follow();
     const ends: Error[] = [];
     log.onDeposed((reason) => ends.push(reason));

@@ -1,4 +1,4 @@
-/** Step 3 of a take-over, case by case; each safety clause has a case that fails without it. */
+/** Tests step 3 of a takeover, case by case. Each safety clause has a case that fails without it. */
 import { describe, expect, it } from 'vitest';
 import {
   type DurableLog,
@@ -41,7 +41,7 @@ describe('quorums', () => {
 });
 
 describe('the end of the log', () => {
-  it('is in the union: one holder is enough to keep a record', () => {
+  it('is in the union: one copy is enough to keep a record', () => {
     const reports = [report(0, chain(2)), report(1, chain(5)), report(2, []), report(3, chain(1))];
     expect(durable(computeDurable(oneRun, reportsOf(reports)))).toMatchObject({
       provenLsn: 0,
@@ -108,7 +108,7 @@ describe('ghosts', () => {
 });
 
 describe('what was reported durable is never cut', () => {
-  it('starts from the highest VDL that any segment was told, in quarantine or not', () => {
+  it('starts from the highest VDL that any segment received, in quarantine or not', () => {
     const reports = [
       report(0, chain(5), { vdl: 2 }),
       report(1, chain(5), { vdl: 5, intact: false }),
@@ -131,7 +131,7 @@ describe('what was reported durable is never cut', () => {
     expect(durable(computeDurable(two, reportsOf(reported, found)))).toMatchObject({ vdl: 5, tails: [3, 5] });
   });
 
-  it('waits when a PG has a gap below a VDL that another PG was told', () => {
+  it('waits when a PG has a gap below a VDL that another PG received', () => {
     const two = manifestOf([run(0, 1, null)], 2);
     const reported = [0, 1, 2, 3].map((node) => report(node, [entry(1, 0), entry(6, 1)], { vdl: 6 }));
     const gap = [0, 1, 2, 3].map((node) => report(node, [entry(2, 0), entry(5, 4)], { scl: 2 }));
@@ -144,7 +144,7 @@ describe('what was reported durable is never cut', () => {
     expect(shortages(computeDurable(reopened, reportsOf(rolledBack)))).toEqual(['missing']);
     const oneHolds = [...rolledBack.slice(0, 3), report(3, [], { scl: 9 })];
     expect(durable(computeDurable(reopened, reportsOf(oneHolds))).vdl).toBe(110);
-    // Told of a VDL beyond it, a segment may hold it beyond a gap that it does not list.
+    // A segment that received a higher VDL may hold the record beyond a gap that it does not list.
     const mayHold = [...rolledBack.slice(0, 3), report(3, [], { scl: 4, vdl: 110, tail: 9 })];
     expect(durable(computeDurable(reopened, reportsOf(mayHold))).vdl).toBe(110);
   });
@@ -188,7 +188,7 @@ describe('commit stamps', () => {
 });
 
 describe('while a PG changes its members', () => {
-  /** az3-c is to follow az3-b (node 5). */
+  /** az3-c will replace az3-b (node 5). */
   const NEWCOMER = 'az3-c' as NodeId;
   const changing = {
     ...oneRun,
@@ -215,7 +215,7 @@ describe('while a PG changes its members', () => {
 
   it('needs three intact inventories of each: what three of one set deny was never durable, two of each prove nothing', () => {
     const weak = (nodes: number[]) => nodes.map((node) => report(node, chain(3), { intact: false }));
-    // Intact are two that stay and the one that leaves: three of the old six, two of the new.
+    // Two nodes that stay and the one that leaves are intact: three of the old six, but two of the new.
     const old = [...of(0, 1, 5), ...weak([2, 3]), newcomer([], false)];
     expect(shortages(computeDurable(changing, reportsOf(old)))).toEqual(['inventories']);
     const young = [...of(0, 1), ...weak([2, 3, 5]), newcomer(chain(3))];

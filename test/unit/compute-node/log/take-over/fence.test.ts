@@ -1,4 +1,4 @@
-/** Whose absences a take-over believes. */
+/** Tests when a takeover trusts a segment's claim that it lacks a record. */
 import { describe, expect, test } from 'vitest';
 import { Calls } from '../../../../../compute-node/log/take-over/calls.ts';
 import { Fencing } from '../../../../../compute-node/log/take-over/fence.ts';
@@ -20,14 +20,13 @@ const inConfig = (configVersion: number): ManifestValue => ({
 });
 
 /**
- * What the take-over makes of a node that says it is intact, and has the manifest of that configuration
- * installed.
+ * Returns whether the takeover trusts a node that claims to be intact and has `installed` as its manifest.
  */
 function isBelieved(node: NodeId, installed: ManifestValue | null): boolean {
   return fenced(node, installed, 0).report?.intact === true;
 }
 
-/** `entryCount`: records that it announces beside its promise. */
+/** `entryCount` is the number of records that the node announces with its promise. */
 function fenced(node: NodeId, installed: ManifestValue | null, entryCount: number) {
   const calls = new Calls();
   const context = { clusterId: 'c', epoch: epoch(2), calls, onDeposed: () => {} };
@@ -56,14 +55,14 @@ function fenced(node: NodeId, installed: ManifestValue | null, entryCount: numbe
   };
 }
 
-describe('a segment that calls itself intact', () => {
-  test('is believed as a member, whatever configuration it knows', () => {
+describe('a segment that claims to be intact', () => {
+  test('is trusted as a member, whatever configuration it knows', () => {
     const member = NODE_IDS[0] as NodeId;
     expect(isBelieved(member, null)).toBe(true);
     expect(isBelieved(member, inConfig(1))).toBe(true);
   });
 
-  test('is believed as a newcomer only once it has heard of this change', () => {
+  test('is trusted as a newcomer only once it knows of this membership change', () => {
     expect(isBelieved(NEWCOMER, null)).toBe(false);
     expect(isBelieved(NEWCOMER, inConfig(2))).toBe(false);
     expect(isBelieved(NEWCOMER, inConfig(4))).toBe(true);
@@ -73,7 +72,7 @@ describe('a segment that calls itself intact', () => {
 describe('an inventory', () => {
   const member = NODE_IDS[0] as NodeId;
 
-  test('is asked for when the promise announces records, and counts once it is there', () => {
+  test('is requested when the promise announces records, and counts once it arrives', () => {
     expect(fenced(member, null, 2)).toMatchObject({ report: { entries: null }, askedThen: ['inventory'] });
   });
 

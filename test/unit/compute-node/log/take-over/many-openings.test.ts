@@ -1,7 +1,7 @@
 /**
- * A volume that is opened again and again: real take-overs and real storage-node cores, in virtual time,
- * every message answered at once. Each opening adds a run to the manifest; what is kept of them must not
- * grow, and what was written must stay.
+ * Opens a volume many times, with real takeovers and storage-node cores, in virtual time and with instant
+ * responses. Each opening adds a run to the manifest. The manifest must not keep growing, and written data
+ * must survive.
  */
 import { describe, expect, test } from 'vitest';
 import { nextManifest, originManifest } from '../../../../../compute-node/cluster/manifests.ts';
@@ -45,7 +45,7 @@ const VOLUME = 'vol0000000000001' as VolumeId;
 const NODE_IDS = TEST_NODES.map(({ nodeId }) => nodeId);
 const PG_PAGES = 8;
 const IMAGE = new Uint8Array(PAGE_SIZE_BYTES).fill(7);
-/** Openings until what was written lasts in page form. */
+/** The number of openings until written data is flushed in page form. */
 const LAG = 20;
 const CLUSTER: ClusterValue = {
   format: REGISTER_FORMAT,
@@ -73,7 +73,7 @@ function origin(pgCount: number): ManifestValue {
   return { ...made, pgs };
 }
 
-/** To its end, at once. */
+/** Runs a takeover to completion, synchronously. */
 function open(cluster: StorageCluster, number: number, pgCount: number): TakenOver {
   const core = new TakeOver({
     name: NAME,
@@ -102,7 +102,7 @@ function open(cluster: StorageCluster, number: number, pgCount: number): TakenOv
   }
 }
 
-/** One record in every PG. */
+/** Writes one record to every PG. */
 function write(cluster: StorageCluster, { epoch, manifest, vdl, tails }: TakenOver): void {
   for (const { pg, members } of manifest.pgs) {
     const context = recordContext(VOLUME, pg, epoch, nodeCrc32);
@@ -131,7 +131,7 @@ describe('a manifest', () => {
   test.each([
     [20_000, 1],
     [1_500, 100],
-  ])('after %i openings of a volume with %i PGs is as small as after some', (openings, pgCount) => {
+  ])('is as small after %i openings of a volume with %i PGs as after a few', (openings, pgCount) => {
     const retention = {
       format: REGISTER_FORMAT,
       volume: VOLUME,
@@ -145,7 +145,7 @@ describe('a manifest', () => {
     let largest = 0;
     for (let number = 1; number <= openings; number += 1) {
       const { firstLsn } = headRun(manifest.runs);
-      // Every third time something is written. What was is in page form some openings later.
+      // Every third opening writes something, which reaches page form a few openings later.
       const vdl = toLsn(firstLsn - 1 + (number > 1 && number % 3 === 0 ? 5 : 0));
       const tails = manifest.pgs.map(() => vdl);
       lately.push(vdl);
@@ -167,7 +167,7 @@ describe('a manifest', () => {
     expect(manifest.runs.length).toBeLessThan(2 * KEPT_RUNS + LAG + 3);
   });
 
-  test('gets small by what real storage nodes say, and whoever was away has all of it again', () => {
+  test('shrinks based on reports from real storage nodes, and a node that was down catches up fully', () => {
     const cluster = new StorageCluster({ ringEntries: 200, limits: { roundAgeMs: 100 } });
     const [away] = NODE_IDS as [NodeId];
     let opened = open(cluster, 2, 2);
@@ -188,7 +188,7 @@ describe('a manifest', () => {
     }
   });
 
-  test('that the first release left near the limit is no obstacle', () => {
+  test('that the first release left near the size limit still opens', () => {
     const cluster = new StorageCluster();
     const first = open(cluster, 2, 1);
     write(cluster, first);

@@ -1,6 +1,6 @@
 /**
- * The directory of volumes and the driver of take-overs, over real storage-node cores in memory and in real
- * time: what a compute node's operator and its rivals meet.
+ * Tests the volume directory and the takeover driver as operators and competing compute nodes use them, over
+ * real storage-node cores in memory and in real time.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import {
@@ -62,7 +62,7 @@ async function join(transport: MemoryTransport, options: Partial<DirectoryOption
 }
 
 describe('a cluster', () => {
-  it('is made once, and found by whoever comes later', async () => {
+  it('is created once, and found by nodes that start later', async () => {
     const transport = network();
     const [first, rival] = await Promise.all([join(transport), join(transport)]);
     expect(first.cluster.clusterId).toMatch(/^[0-9a-v]{16}$/);
@@ -71,7 +71,7 @@ describe('a cluster', () => {
     expect(later.cluster).toEqual(first.cluster);
   });
 
-  it('can be made and joined with two nodes down; they are told when they come', async () => {
+  it('can be created and joined with two nodes down, which learn of it when they return', async () => {
     const transport = network();
     transport.crash(NODE_IDS[0]);
     transport.crash(NODE_IDS[3]);
@@ -92,7 +92,7 @@ describe('a cluster', () => {
     await expect(join(transport)).rejects.toEqual(fails('NO_QUORUM', /az1-a .*az1-b .*az2-a /));
   });
 
-  it('takes new addresses, and refuses other nodes', async () => {
+  it('accepts new addresses, and refuses other nodes', async () => {
     const transport = network();
     const { cluster } = await join(transport);
     const moved = TEST_NODES.map((node, i) => (i === 2 ? { ...node, address: 'elsewhere:1' } : node));
@@ -105,7 +105,7 @@ describe('a cluster', () => {
     );
   });
 
-  it('is not made anew beside nodes that belong to one already', async () => {
+  it('is not created again if some nodes already belong to one', async () => {
     const transport = network();
     const foreign = {
       format: REGISTER_FORMAT,
@@ -122,7 +122,7 @@ describe('a cluster', () => {
       value: encodeCluster(foreign),
     };
     await transport.clients.get(NODE_IDS[5])?.call('registerAccept', accept, { timeoutMs: 500 });
-    // The one that knows is not heard when the register is read.
+    // The node that knows the cluster does not respond when the register is read.
     const silent = new Map(transport.clients);
     const client = transport.clients.get(NODE_IDS[5]);
     if (client === undefined) throw new Error('no client');
@@ -160,7 +160,7 @@ describe('volumes', () => {
     await expect(a.createVolume('main')).rejects.toEqual(fails('VOLUME_EXISTS'));
   });
 
-  it('refuse names that cannot be', async () => {
+  it('refuse invalid names', async () => {
     const directory = await join(network());
     for (const name of ['', 'Main', '-a', 'a_b', 'x'.repeat(64), 'v2', 'health', 'a/b', 'main@now']) {
       await expect(directory.createVolume(name)).rejects.toEqual(fails('BAD_NAME'));
@@ -188,7 +188,7 @@ describe('volumes', () => {
 });
 
 describe('registers', () => {
-  it('give every one of many rivals its turn', async () => {
+  it('let each of many competing proposers succeed', async () => {
     const transport = network();
     const { cluster } = await join(transport);
     const add = (current: Uint8Array | null, id: number) => new Uint8Array([...(current ?? []), id]);
@@ -212,7 +212,7 @@ describe('registers', () => {
     expect([...(value ?? [])].sort()).toEqual([0, 1, 2, 3]);
   });
 
-  it('are changed after something else only when that has been done, whoever comes in between', async () => {
+  it('are changed only after a precondition has completed, whichever proposer intervenes', async () => {
     const transport = network();
     const { registers } = await join(transport);
     const { registers: rival } = await join(transport);
@@ -234,7 +234,7 @@ describe('registers', () => {
     expect((await registers.read(key, NODE_IDS)).value).toEqual(new Uint8Array([2, 1]));
   });
 
-  it('are made once: who was told of the key and was faster stays', async () => {
+  it('are created once, and keep the value of a faster proposer', async () => {
     const { registers } = await join(network());
     const made = await registers.create('name/made', NODE_IDS, new Uint8Array([1]));
     expect(made).toMatchObject({ changed: true, content: { value: new Uint8Array([1]), version: 1 } });
@@ -303,7 +303,7 @@ describe('taking over', () => {
     expect(takenOver.vdl).toBe(0);
   });
 
-  it('leaves a volume to its live holder, and says where it is', async () => {
+  it('leaves a volume to its live primary, and says where that is', async () => {
     const { take, hold } = await cluster();
     const volume = await hold('c1');
     await expect(take('c2')).rejects.toMatchObject({
@@ -311,14 +311,14 @@ describe('taking over', () => {
       message: expect.stringContaining('c1 at http://c1:8080'),
       nextStep: expect.stringContaining('or stop that compute node'),
     });
-    // The holder's own next life, or a failover, may.
+    // The primary's own next incarnation may take over, and so may a failover.
     const again = await take('c1');
     expect(again.epoch.number).toBeGreaterThan(volume.epoch.number);
     const forced = await take('c2', { force: true });
     expect(forced.epoch.number).toBeGreaterThan(again.epoch.number);
   });
 
-  it('goes on from a term that it has ended itself without looking for a holder, unless others were faster', async () => {
+  it('continues from an epoch that it ended itself without looking for a primary, unless others were faster', async () => {
     const { take, hold } = await cluster();
     const volume = await hold('c1');
     const ownLastEpoch = await epochOnceClosed(Promise.resolve({ log: volume }));
@@ -331,13 +331,13 @@ describe('taking over', () => {
     const rival = await hold('c2', { force: true });
     await expect.poll(noneOfOurs).toBeNull();
     await expect(take('c1', { ownLastEpoch: noneOfOurs() })).rejects.toEqual(fails('VOLUME_HELD'));
-    // Even with a term that is long over the rival is found, by its higher epoch.
+    // Even from a long-expired epoch, the rival is detected by its higher epoch.
     const old = take('c1', { ownLastEpoch: volume.epoch });
     await expect(old).rejects.toEqual(fails('VOLUME_HELD'));
     expect(rival.writable).toBe(true);
   });
 
-  it('lets of several at once one win at a time', async () => {
+  it('lets concurrent takeovers win one at a time', async () => {
     const { take } = await cluster();
     const results = await Promise.allSettled(['c1', 'c2', 'c3'].map((id) => take(id, { force: true })));
     const won = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -345,15 +345,15 @@ describe('taking over', () => {
     expect(won.length).toBeGreaterThan(0);
     for (const error of lost) expect(error).toEqual(fails('DEPOSED'));
     expect(new Set(won.map(({ epoch }) => epoch.number)).size).toBe(won.length);
-    // Each builds on the one before: one run per term.
+    // Each builds on the previous one, with one run per epoch.
     const last = won.sort((a, b) => a.epoch.number - b.epoch.number).at(-1);
     const ids = last?.manifest.runs.map((run) => run.id) ?? [];
     expect(ids).toEqual(ids.map((_, i) => i));
   });
 
-  it('leaves the volume to whichever of several was faster that miss a holder at once', async () => {
+  it('leaves the volume to the fastest of several nodes that find no primary at the same time', async () => {
     const { hold } = await cluster();
-    // Their patience does not end before the winner is heard, however busy this machine is.
+    // The slow clock keeps them from timing out before they hear the winner, however busy this machine is.
     const clock: Clock = {
       ...nodeClock,
       now: () => ({ ...nodeClock.now(), monotonicMs: nodeClock.now().monotonicMs / 50 }),

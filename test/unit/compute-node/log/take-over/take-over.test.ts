@@ -1,6 +1,6 @@
 /**
- * The take-over's steps, one rule at a time, against real storage-node cores on a calm network where each
- * test makes its own trouble.
+ * Tests the takeover's steps, one rule at a time, against real storage-node cores. The network is reliable,
+ * and each test injects its own faults.
  */
 import { describe, expect, it } from 'vitest';
 import type { TakenOver } from '../../../../../compute-node/log/take-over/taken-over.ts';
@@ -84,7 +84,7 @@ class World {
     for (let i = 0; i < mtrs; i += 1) writer.write(LAL);
   }
 
-  /** All segments that hold everything up to the writer's VDL and know it. */
+  /** Waits until the segments have everything up to the writer's VDL, and know that VDL. */
   settle(writer: SimWriter): void {
     const isSettled = () =>
       writer.vdl === writer.headLsn &&
@@ -94,7 +94,7 @@ class World {
     expect(this.sim.runUntil(isSettled, 2_000)).toBe(true);
   }
 
-  /** Writes that only `nodes` get, and that nobody acknowledges to the writer. */
+  /** Writes MTRs that reach only `nodes` and are not acknowledged to the writer. */
   writeUnheard(writer: SimWriter, mtrs: number, nodes: readonly NodeId[]): void {
     this.sim.intercept = (node, request) =>
       request.method === 'append' && nodes.includes(node) ? { alter: () => null as never } : 'lose';
@@ -142,7 +142,7 @@ const alterOnce = (
   };
 };
 
-describe('the first take-over', () => {
+describe('the first takeover', () => {
   it('opens run 0 at LSN 1 on all six', () => {
     const takenOver = new World().takeOver();
     expect(takenOver).toMatchObject({
@@ -159,7 +159,7 @@ describe('the first take-over', () => {
   });
 });
 
-describe('a later take-over', () => {
+describe('a later takeover', () => {
   it('closes the head at the VDL and opens a run beyond LAL', () => {
     const world = new World();
     const writer = world.open();
@@ -203,7 +203,7 @@ describe('a later take-over', () => {
     const world = new World();
     const writer = world.open();
     world.cutGossip();
-    // Two of four hold it: among any three that are listened to is one of them.
+    // Two of the four nodes have the records, so any three that respond include one of them.
     world.writeUnheard(writer, 3, [A, B]);
     world.isolate(E, F);
     world.sim.intercept = (node, request) => (request.method === 'append' && node === D ? 'lose' : null);
@@ -213,7 +213,7 @@ describe('a later take-over', () => {
     expect(world.takeOver()).toMatchObject({ closedAtLsn: writer.headLsn, manifestVersion: 2 });
   });
 
-  it('sends the records anew to a segment that restarted in between', () => {
+  it('resends the records to a segment that restarted in between', () => {
     const world = new World();
     const writer = world.open();
     world.cutGossip();
@@ -248,7 +248,7 @@ describe('a later take-over', () => {
     ).toBe(true);
   });
 
-  it("teaches a segment that slept through a term the manifest before it sends it that term's records", () => {
+  it("sends the manifest to a segment that missed an epoch before it sends that epoch's records", () => {
     const world = new World();
     world.open().stop();
     world.sim.crash(E);
@@ -262,20 +262,20 @@ describe('a later take-over', () => {
     world.sim.crash(D);
     world.sim.start(E);
     world.sim.start(F);
-    // With two nodes gone, those that start wait two seconds for their memory of them.
+    // With two nodes down, a starting node waits two seconds for their peer memory.
     world.wait(2_100);
     const takenOver = world.takeOver();
     expect(takenOver.closedAtLsn).toBe(second.headLsn);
     expect(world.ledger.lostBy(takenOver.manifest)).toEqual([]);
   });
 
-  it('asks a segment anew that lists less than it announced', () => {
+  it('repeats the request to a segment that lists less than it announced', () => {
     const world = new World();
     const writer = world.open();
     world.cutGossip();
     world.isolate(E, F);
     world.write(writer, 4);
-    // Acknowledged by four, the VDL told to nobody yet.
+    // Four segments acknowledge the records, but none has received the VDL yet.
     world.sim.intercept = (_, request) => (request.method === 'heartbeat' ? 'lose' : null);
     expect(world.sim.runUntil(() => writer.vdl === writer.headLsn, 300)).toBe(true);
     writer.stop();
@@ -305,7 +305,7 @@ describe('a later take-over', () => {
     expect(manifest.runs.at(-1)?.openedAtMicros).toBeGreaterThan(micros);
   });
 
-  it('goes on from an older point when told to, keeps what it rewinds, and refuses what is not kept', () => {
+  it('continues from an older point on request, keeps what it rewinds, and refuses a point that is not retained', () => {
     const world = new World();
     const writer = world.open();
     world.write(writer, 8);
@@ -368,7 +368,7 @@ describe('nothing is cut before the commit', () => {
     expect(world.takeOver().manifest.runs.length).toBe(2);
   });
 
-  it('takes a segment whose watermark is above its SCL for damaged', () => {
+  it('treats a segment whose watermark is above its SCL as damaged', () => {
     const world = new World();
     const writer = world.open();
     world.write(writer, 5);
@@ -396,7 +396,7 @@ describe('rivals', () => {
     expect(late.promised).toEqual(epoch(1));
   });
 
-  it('deposes the writer before it: that one never acknowledges again', () => {
+  it('deposes the previous writer, which never acknowledges again', () => {
     const world = new World();
     const first = world.open();
     world.write(first, 5);

@@ -1,6 +1,6 @@
 /**
- * How far and when a writer raises the retention floor: by the window, by who reads, and not before readers
- * can have told.
+ * Tests how far and when a writer raises the GC horizon. The window and the readers limit it, and readers
+ * must first have had time to report.
  */
 import { describe, expect, it } from 'vitest';
 import { FloorKeeper, READER_EXPIRY_MS } from '../../../../../compute-node/log/write/io/floor-keeper.ts';
@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 const OPENED_MS = 0;
 const OPENED_WALL_MICROS = 1_700_000_000_000_000;
 
-/** A writer that opened at LSN 1,000; before that one LSN was written per second. */
+/** Returns a writer that opened at LSN 1,000. Until then, one LSN was written per second. */
 function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
   let retention: RetentionValue = {
     format: 1,
@@ -61,7 +61,7 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
       isReported = true;
     },
   });
-  /** So long after the opening. */
+  /** Ticks at `sinceMs` after the opening. */
   const tick = async (sinceMs: number, aheadMs = aheadAtOpeningMs): Promise<number> => {
     const wallMicros = OPENED_WALL_MICROS + (sinceMs + aheadMs) * 1_000;
     await keeper.tick({ monotonicMs: OPENED_MS + sinceMs, wallMicros });
@@ -77,14 +77,14 @@ function opened(fields: Partial<RetentionValue> = {}, aheadAtOpeningMs = 0) {
   };
 }
 
-describe('the retention floor', () => {
-  it('is raised to the window’s start soon after a take-over: storage is asked for the time before', async () => {
+describe('the GC horizon', () => {
+  it('is raised to the window’s start soon after a takeover, using storage for earlier times', async () => {
     const { keeper, tick, asked } = opened({ windowMs: 600_000 });
     keeper.reportReadPoint(1_000 as Lsn);
     expect(await tick(60_000)).toBe(1_000 - 540);
     expect(await tick(120_000)).toBe(1_000 - 480);
     expect(asked.length).toBe(3);
-    // From then on by what this writer has seen itself.
+    // From then on, the writer uses its own observations.
     keeper.onDurable(2_000 as Lsn, OPENED_MS + 300_000);
     keeper.reportReadPoint(2_000 as Lsn);
     expect(await tick(600_000)).toBe(1_000);
@@ -117,7 +117,7 @@ describe('the retention floor', () => {
     expect(await tick(2_000)).toBe(1_005);
   });
 
-  it('follows a window that somebody else has set, and the writer hears of a volume that somebody else has dropped', async () => {
+  it('follows a window that another node has set, and the writer learns that another node dropped the volume', async () => {
     const { keeper, tick, change, isTold } = opened({ windowMs: 6 * HOUR_MS });
     keeper.reportReadPoint(1_000 as Lsn);
     change({ windowMs: 600_000 });
@@ -129,21 +129,21 @@ describe('the retention floor', () => {
     expect(isTold()).toBe(true);
   });
 
-  it('is not raised before whoever reads can have told a new writer', async () => {
+  it('is not raised before readers have had time to report to a new writer', async () => {
     const { keeper, tick } = opened({ windowMs: 120_000 });
     keeper.reportReadPoint(1_000 as Lsn);
     expect(await tick(READER_EXPIRY_MS - 1_000)).toBe(0);
     expect(await tick(READER_EXPIRY_MS + 12_000)).toBeGreaterThan(0);
   });
 
-  it('is not raised while the engine has not told where it reads, nor above that', async () => {
+  it('is not raised before the engine reports its read point, nor above that point', async () => {
     const { keeper, tick } = opened({ windowMs: 120_000 });
     expect(await tick(60_000)).toBe(0);
     keeper.reportReadPoint(700 as Lsn);
     expect(await tick(120_000)).toBe(700);
   });
 
-  it('stays below a reader of the past until that one’s time is over', async () => {
+  it('stays below a historical reader until that reader expires', async () => {
     const { keeper, tick } = opened({ windowMs: 120_000 });
     keeper.reportReadPoint(1_000 as Lsn);
     keeper.holdReadPoint('a moment', 300 as Lsn, OPENED_MS + 90_000);
@@ -156,7 +156,7 @@ describe('the retention floor', () => {
     expect(await tick(320_000)).toBe(1_000);
   });
 
-  it('waits when storage cannot say, and goes by a window that was made longer meanwhile', async () => {
+  it('waits when storage cannot answer, and uses a window that was extended meanwhile', async () => {
     const { keeper, tick, fail, change } = opened({ windowMs: 600_000 });
     keeper.reportReadPoint(1_000 as Lsn);
     fail(new TidemarkError('NO_QUORUM', 'nobody can say'));

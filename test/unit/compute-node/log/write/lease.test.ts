@@ -8,13 +8,13 @@ import { EPOCH, NODES, OLD_EPOCH, refusalOf, VOLUME } from '../../../../support/
 
 const SIX = QuorumSet.of({ members: NODES, proposed: null });
 const TERM_MS = 500;
-/** What of a term is used: less the allowed difference of clock rates. */
+/** The usable part of a lease term, after the allowed clock drift is subtracted. */
 const USABLE_MS = 475;
 
-/** All clocks in step. */
+/** Returns a reading in which all clocks agree. */
 const at = (ms: number): ClockReading => ({ monotonicMs: ms, wallMs: 5_000 + ms, uptimeMs: 90_000 + ms });
 
-/** What a node in good standing answers. */
+/** Returns the response of a healthy node. */
 const grant = (granted = true, scl = 0): HeartbeatGrant => ({
   volume: VOLUME,
   epoch: EPOCH,
@@ -40,19 +40,19 @@ function leaseOf(...grants: readonly { node: number; sentAt: ClockReading; grant
 }
 
 describe('a read lease', () => {
-  it('stands on three promises, not on two', () => {
+  it('needs three promises, not two', () => {
     expect(leaseOf({ node: 0, sentAt: at(0) }, { node: 1, sentAt: at(0) }).isHeld(at(10))).toBe(false);
     const three = [0, 2, 4].map((node) => ({ node, sentAt: at(0) }));
     expect(leaseOf(...three).isHeld(at(10))).toBe(true);
   });
 
-  it('does not count one node three times, nor a node that is none of the six', () => {
+  it('does not count one node three times, nor a node that is not a member', () => {
     const lease = leaseOf({ node: 0, sentAt: at(0) }, { node: 0, sentAt: at(1) }, { node: 1, sentAt: at(1) });
     lease.onGrant('stranger' as NodeId, { sequence: 9, sentAt: at(1) }, grant(true));
     expect(lease.isHeld(at(10))).toBe(false);
   });
 
-  it('does not count a node that stands by another epoch, refuses, or has no verified segment of PG 0', () => {
+  it('does not count a node that has promised another epoch, refuses, or has no verified segment of PG 0', () => {
     const poor: HeartbeatGrant[] = [
       { ...grant(), epoch: OLD_EPOCH },
       { ...grant(), refusal: refusalOf('BEHIND') },
@@ -67,7 +67,7 @@ describe('a read lease', () => {
     }
   });
 
-  it('counts each promise from the sending of its heartbeat, for the term less the clock-rate error', () => {
+  it('counts each promise from the sending of its heartbeat, for the lease term less the clock-rate error', () => {
     const lease = leaseOf(
       { node: 0, sentAt: at(0) },
       { node: 1, sentAt: at(50) },
@@ -77,7 +77,7 @@ describe('a read lease', () => {
     expect(lease.isHeld(at(USABLE_MS))).toBe(false);
   });
 
-  it('is not prolonged by an answer without a promise, nor shortened by a late one', () => {
+  it('is not extended by a response without a promise, nor shortened by a late one', () => {
     const lease = leaseOf(...[0, 1, 2].map((node) => ({ node, sentAt: at(0) })));
     lease.onGrant(NODES[0]!, { sequence: 10, sentAt: at(400) }, grant(false));
     expect(lease.isHeld(at(470))).toBe(true);
@@ -90,12 +90,12 @@ describe('a read lease', () => {
   it('is void when any clock says that more time has passed', () => {
     const promises = [0, 1, 2].map((node) => ({ node, sentAt: at(0) }));
     const now = at(100);
-    // A suspended machine: the monotone clock stood still.
+    // The machine was suspended, so the monotonic clock stood still.
     expect(leaseOf(...promises).isHeld({ ...now, uptimeMs: now.uptimeMs + 10_000 })).toBe(false);
     expect(leaseOf(...promises).isHeld({ ...now, wallMs: now.wallMs + 10_000 })).toBe(false);
-    // A wall clock set back tells as little.
+    // A wall clock that was set back is just as unreliable.
     expect(leaseOf(...promises).isHeld({ ...now, wallMs: now.wallMs - 10_000 })).toBe(false);
-    // The granularity of uptime is no jump.
+    // The granularity of uptime does not count as a jump.
     expect(leaseOf(...promises).isHeld({ ...now, uptimeMs: now.uptimeMs - 10 })).toBe(true);
   });
 

@@ -1,6 +1,6 @@
 /**
- * Registers that move, over real storage-node cores in memory. Old and new place have the same six nodes
- * here, which is as close as two places can be: only the generation in the key keeps them apart.
+ * Tests register moves over real storage-node cores in memory. The old and new locations have the same six
+ * nodes here, which is the hardest case: only the generation in the key distinguishes them.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { openDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
@@ -66,7 +66,7 @@ async function world() {
   return { transport, directory, registers, name, volume: name.volume, take, commit };
 }
 
-/** Nothing about registers of the new place comes through. */
+/** Blocks all requests for registers at the new location. */
 function stoppedHalfWay(clients: StorageNodeClients): StorageNodeClients {
   const stop = (client: StorageNodeClient): StorageNodeClient => ({
     ...client,
@@ -79,7 +79,7 @@ function stoppedHalfWay(clients: StorageNodeClients): StorageNodeClients {
 }
 
 describe('a tombstone', () => {
-  it('is told from every other value, and leads on', () => {
+  it('is distinguished from every other value, and points to the new location', () => {
     const moved = { value: Uint8Array.of(1, 2, 3), place: NEW_PLACE };
     expect(decodeMoved(encodeMoved(moved))).toEqual(moved);
     expect(decodeMoved(null)).toBeNull();
@@ -91,7 +91,7 @@ describe('a tombstone', () => {
 });
 
 describe('the retention register', () => {
-  it('is found and changed where it has moved, from wherever one begins', async () => {
+  it('is found and changed at its new location, from any earlier one', async () => {
     const { registers, name, volume } = await world();
     const from = placeOf(name);
     await registers.moveVolume('retention', volume, from, NEW_PLACE);
@@ -105,13 +105,13 @@ describe('the retention register', () => {
       expect(decodeRetention(found.content.value!).windowMs).toBe(77);
       expect(found.place).toEqual(NEWEST_PLACE);
     }
-    // Asked for again, or to a place that is behind, it stays.
+    // A repeated move, or a move to an older location, changes nothing.
     await registers.moveVolume('retention', volume, from, NEWEST_PLACE);
     await registers.moveVolume('retention', volume, from, NEW_PLACE);
     expect((await registers.readVolume('retention', volume, from)).place).toEqual(NEWEST_PLACE);
   });
 
-  it('goes on from the tombstone’s value when whoever moved it did not get further', async () => {
+  it('continues from the tombstone’s value when a move was interrupted', async () => {
     const { registers, name, volume } = await world();
     const from = placeOf(name);
     await registers.change(registerKey('retention', volume, from), SIX, (value) =>
@@ -128,7 +128,7 @@ describe('the retention register', () => {
 });
 
 describe('the manifest register', () => {
-  it('is won by the next epoch where it has moved', async () => {
+  it('is won by the next epoch at its new location', async () => {
     const { registers, name, volume, take, commit } = await world();
     const first = await take();
     expect(await commit(first)).toEqual({ kind: 'committed' });
@@ -136,7 +136,7 @@ describe('the manifest register', () => {
     const second = await take();
     expect(second.registerPlace).toEqual(NEW_PLACE);
     expect(second.manifest.runs.length).toBe(2);
-    // The first one's term is over at both places.
+    // The first writer's epoch has ended at both locations.
     expect(await commit(first)).toMatchObject({ kind: 'refused' });
     const there = { ...first, registerPlace: NEW_PLACE };
     expect(await commit(there)).toMatchObject({ kind: 'refused' });
@@ -147,21 +147,21 @@ describe('the manifest register', () => {
     ]);
   });
 
-  it('is taken over from the tombstone alone, when nobody has written at the new place', async () => {
+  it('is taken over from the tombstone alone when nothing was written at the new location', async () => {
     const { transport, take, commit } = await world();
     const first = await take();
     expect(await commit(first, stoppedHalfWay(transport.clients))).toEqual({ kind: 'failed' });
     const second = await take();
     expect(second.registerPlace).toEqual(NEW_PLACE);
     expect(second.manifest.runs.length).toBe(2);
-    // The first one's late words change nothing there.
+    // The first writer's late requests change nothing there.
     expect(await commit(first)).toMatchObject({ kind: 'refused' });
     expect((await take()).manifest.runs.length).toBe(3);
   });
 });
 
 describe('the name', () => {
-  it('leads to the newest place it was told of', async () => {
+  it('points to the newest location that was reported to it', async () => {
     const { directory, name } = await world();
     await directory.moveRegisters(name, NEWEST_PLACE);
     await directory.moveRegisters(name, NEW_PLACE);

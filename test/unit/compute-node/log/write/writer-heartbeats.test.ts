@@ -99,7 +99,7 @@ afterEach(() => {
 describe('heartbeats', () => {
   const [a, b] = NODES as [NodeId, NodeId];
 
-  it('hand on an answer with the moment at which its question was sent', () => {
+  it('deliver a response with the time at which its request was sent', () => {
     const heartbeats = start();
     const member = memberOf();
     heartbeats.join(member);
@@ -110,7 +110,7 @@ describe('heartbeats', () => {
     expect(member.heard).toEqual([[a, request!.sequence, 1_000]]);
   });
 
-  it('of many volumes with many pins go into more messages than one, each of a size that is taken', () => {
+  it('of many volumes with many pins are split into messages within the size limit', () => {
     const heartbeats = start();
     for (let index = 0; index < 8; index += 1) {
       const volume = `volume${index}` as VolumeId;
@@ -137,7 +137,7 @@ describe('heartbeats', () => {
     expect(Math.min(...last)).toBeGreaterThan(before);
   });
 
-  it('hear no answer twice, and none to a question of an earlier connection', () => {
+  it('ignore duplicate responses, and responses to requests of an earlier connection', () => {
     const heartbeats = start();
     const member = memberOf();
     heartbeats.join(member);
@@ -154,7 +154,7 @@ describe('heartbeats', () => {
     expect(member.heard.length).toBe(1);
   });
 
-  it('take no answer from one node to what was asked of another', () => {
+  it('ignore a response from one node to a request sent to another', () => {
     const heartbeats = start();
     const member = memberOf();
     heartbeats.join(member);
@@ -163,7 +163,7 @@ describe('heartbeats', () => {
     expect(member.heard).toEqual([]);
   });
 
-  it('carry all volumes in one message and hand each its own', () => {
+  it('carry all volumes in one message, and give each volume its own response', () => {
     const heartbeats = start();
     const [one, other] = [memberOf(), memberOf('vol0000000000002' as VolumeId)];
     heartbeats.join(one);
@@ -174,7 +174,7 @@ describe('heartbeats', () => {
     expect([one.heard.length, other.heard.length]).toEqual([0, 1]);
   });
 
-  it('hold while the transport is full', () => {
+  it('pause while the transport is full', () => {
     const heartbeats = start();
     heartbeats.join(memberOf());
     streams.get(a)!.takesMore = false;

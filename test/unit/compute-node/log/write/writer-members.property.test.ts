@@ -1,4 +1,4 @@
-/** A writer's quorums while a PG's members change: see test/support/quorum-scenario.ts. */
+/** Tests a writer's quorums while a PG's members change. See test/support/quorum-scenario.ts. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SCENARIOS, QuorumScenario } from '../../../../support/quorum-scenario.ts';
@@ -17,6 +17,6 @@ it('never covers a record that four of every member set do not hold, and every c
     }),
     { numRuns: fullRuns(120) },
   );
-  // Else nothing was tried.
+  // Otherwise the test would have exercised nothing.
   expect(ended).toBeGreaterThan(50);
 });

@@ -1,4 +1,6 @@
-/** The writer while a PG's members change: who counts, when it begins, when it ends. */
+/**
+ * Tests the writer during a PG's membership change: which nodes count, and when the change starts and ends.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Lsn, NodeId, PgIndex } from '../../../../../src/log/lsn.ts';
 import { decodeManifest } from '../../../../../src/register/codec.ts';
@@ -9,7 +11,7 @@ const NEW = SPARES[2]!;
 const FOLLOWING = [a, b, c, d, e, NEW];
 const PG = 0 as PgIndex;
 
-/** A volume of one PG at which az3-c is to take the place of az3-b, and holds nothing yet. */
+/** Returns a volume with one PG, in which az3-c will replace az3-b and has no data yet. */
 function changing({ isCommitted = true } = {}): WriterNet {
   const net = new WriterNet({ spares: SPARES });
   net.node(NEW).isHydrated = false;
@@ -42,13 +44,13 @@ function end(net: WriterNet): void {
 }
 
 describe('a change of members', () => {
-  it('is proposed as the next version of the manifest, and counts in both sets before anybody knows it', () => {
+  it('is proposed as the next version of the manifest, and counts in both sets before any node knows of it', () => {
     const net = changing({ isCommitted: false });
     expect(net.proposals).toMatchObject([
       { version: 5, manifest: { pgs: [{ configVersion: 2, members: NODES, proposed: FOLLOWING }] } },
     ]);
     const lsn = net.commit(1);
-    // Four of the old six, three of the new.
+    // These are four of the old six, but only three of the new.
     net.deliverAll([a, b, c, f]);
     expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
     net.deliverAll([d]);
@@ -70,12 +72,12 @@ describe('a change of members', () => {
     expect(net.node(NEW).inbox.map(({ configVersion }) => configVersion)).toEqual([2, 2]);
   });
 
-  it('sends again under the new configuration what was on the way under the old one', () => {
+  it('resends under the new configuration what was in flight under the old one', () => {
     const net = changing({ isCommitted: false });
     const lsn = net.commit(1);
     net.commitManifest();
     net.installAll();
-    // Every segment refuses what was sent before it installed, and takes what came after.
+    // Every segment refuses what was sent before it installed, and accepts what came after.
     net.deliverAll();
     expect(net.writer.vdl).toBe(lsn);
     const versions = net.sent.filter(({ node }) => node === a).map(({ request }) => request.configVersion);
@@ -122,14 +124,14 @@ describe('a change of members', () => {
     expect(net.proposals).toMatchObject([
       { version: 6, manifest: { pgs: [{ configVersion: 3, members: FOLLOWING, proposed: null }] } },
     ]);
-    // Until that is committed both sets count.
+    // Until the end is committed, both sets count.
     const next = net.commit(2);
     net.deliverAll([a, b, c, NEW]);
     expect(net.writer.vdl).toBe(lsn);
     net.commitManifest();
     expect(net.writer.vdl).toBe(next);
     net.installAll();
-    // The one that left counts no more, is told so, and gets nothing more.
+    // The node that left no longer counts, is notified, and receives nothing more.
     expect(net.writer.segmentsOf(PG).map(({ nodeId }) => nodeId)).toEqual(FOLLOWING);
     expect([...net.writer.links].map(({ nodeId }) => nodeId)).not.toContain(f);
     const before = net.sent.filter(({ node }) => node === f).length;
@@ -166,7 +168,7 @@ describe('a change of members', () => {
     expect(net.proposals).toEqual([]);
   });
 
-  it('can be taken back until its end is proposed; then the old six alone count again', () => {
+  it('can be reverted until its end is proposed, and then only the old six count', () => {
     const net = changing();
     net.writer.revertMembers(PG);
     net.step({ kind: 'flush' });
@@ -182,9 +184,9 @@ describe('a change of members', () => {
     expect(() => net.writer.revertMembers(PG)).toThrow(/no membership change/);
   });
 
-  it('that held up the quorum lets the engine go on when it is taken back', () => {
+  it('that blocked the quorum lets the engine continue when it is reverted', () => {
     const net = changing();
-    // The window is full with four of them, the fifth waits to be sent.
+    // Four commits fill the window, and the fifth waits to be sent.
     for (const page of [1, 2, 3, 1, 2]) net.commit(page);
     net.deliverAll([a, b, c, f]);
     const lsn = net.writer.headLsn - 1;
@@ -202,7 +204,7 @@ describe('a change of members', () => {
     expect(net.writer.isWritable).toBe(true);
   });
 
-  it('that was not proposed to anybody yet is simply forgotten', () => {
+  it('that was not yet proposed to any node is simply discarded', () => {
     const net = new WriterNet({ spares: SPARES });
     net.writer.proposeMembers(PG, FOLLOWING);
     net.writer.revertMembers(PG);
@@ -210,7 +212,7 @@ describe('a change of members', () => {
     expect(net.proposals).toEqual([]);
   });
 
-  it('asked for again changes nothing; another one has to wait', () => {
+  it('is idempotent, and a different change has to wait', () => {
     const net = changing();
     net.writer.proposeMembers(PG, [...FOLLOWING].reverse());
     expect(() => net.writer.proposeMembers(PG, [SPARES[0]!, b, c, d, e, f])).toThrow(/already/);
@@ -230,7 +232,7 @@ describe('a change of members', () => {
     expect(propose(FOLLOWING, 7 as PgIndex)).toThrow(/no PG 7/);
   });
 
-  it('found at a take-over counts in both sets from the start, and goes on', () => {
+  it('found at a takeover counts in both sets from the start, and continues', () => {
     const net = new WriterNet({ spares: SPARES, proposed: FOLLOWING, notInstalled: [NEW] });
     net.node(NEW).isHydrated = false;
     for (const node of NODES) net.node(node).configs.set(PG, 2);
@@ -255,7 +257,7 @@ describe('a change of members', () => {
     expect(net.proposals).toMatchObject([
       { version: 5, manifest: { pgs: [{ configVersion: 2 }, { configVersion: 1, proposed: null }] } },
     ]);
-    // Proposed again with the same value until it is known committed.
+    // The same value is proposed again until it is known to be committed.
     net.step({ kind: 'manifest-failed', version: 5 });
     net.submit(15);
     net.tick(300);
@@ -265,14 +267,14 @@ describe('a change of members', () => {
     expect(net.proposals).toMatchObject([{ version: 6, manifest: { pgs: [{}, {}, {}] } }]);
   });
 
-  it('shares it with the moves of its register, one at a time, each to a later generation', () => {
+  it('shares that sequence with the moves of its register, one at a time, each to a later generation', () => {
     const net = new WriterNet({ spares: SPARES });
     net.upAll();
     const first = net.writer.registerPlace;
     const next = { members: FOLLOWING, generation: 1 };
     net.writer.moveRegister(next);
     net.step({ kind: 'flush' });
-    // Asked for again while it is on its way, and when it is there.
+    // The move is requested again while it is in flight, and after it has completed.
     net.writer.moveRegister(next);
     expect(net.proposals).toMatchObject([{ version: 5, place: first, moveTo: next }]);
     net.commitManifest();
@@ -289,7 +291,7 @@ describe('a change of members', () => {
     const net = changing();
     const lsn = net.commit(1);
     net.deliverAll(NODES);
-    // f leaves, and is proposed again in the place of the one that took its place.
+    // f leaves, and is then proposed to replace its own replacement.
     hydrate(net);
     end(net);
     net.deliverAll();
@@ -297,7 +299,7 @@ describe('a change of members', () => {
     net.step({ kind: 'flush' });
     net.commitManifest();
     for (const node of [...NODES, NEW]) if (node !== f) net.install(node);
-    // Of its first life: late, and with the same incarnation.
+    // This late response is from f's first membership, and has the same incarnation.
     const late = {
       volume: net.writer.volume,
       pg: PG,

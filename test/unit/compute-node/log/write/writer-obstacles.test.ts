@@ -14,7 +14,7 @@ const space = (path: string, freeMib: number, totalBytes = 100 * GIB): DiskSpace
 const shortagesOf = (spaces: Readonly<Record<string, DiskSpace>>) =>
   new Map(Object.entries(spaces).map(([node, output]) => [node as NodeId, output]));
 
-describe('what keeps writes from getting on', () => {
+describe('the reported obstacle to writes', () => {
   it('is the disk of each machine, by its path, with what is left and what is needed', () => {
     const shortages = shortagesOf({
       'az2-a': space('/srv/tidemark', 20, 50 * GIB),
@@ -39,7 +39,7 @@ describe('what keeps writes from getting on', () => {
     );
   });
 
-  it('is who cannot be reached and who refuses, with the reason', () => {
+  it('lists the unreachable nodes and those that refuse, with the reason', () => {
     const links = ['az1-a', 'az1-b', 'az2-a', 'az2-b'].map((node) => new NodeLink(node as NodeId));
     const [down, , refusing, short] = links as [NodeLink, NodeLink, NodeLink, NodeLink];
     for (const link of links) link.isUp = link !== down;
@@ -54,7 +54,7 @@ describe('what keeps writes from getting on', () => {
     });
   });
 
-  it('is a matter of disks when nothing else is wrong, also where storage nodes are of an older release', () => {
+  it('is disk space when nothing else is wrong, also with storage nodes of an older release', () => {
     const link = new NodeLink('az1-a' as NodeId);
     link.isUp = true;
     link.refusal = { code: 'DISK_FULL', message: 'nearly full', promised: null };

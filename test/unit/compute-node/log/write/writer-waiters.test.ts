@@ -50,13 +50,13 @@ describe('replies that wait for VDL', () => {
     expect(outcomes).toEqual(['early OUTCOME_UNKNOWN', 'late durable']);
   });
 
-  it('go on waiting while the log gets on, however slowly', async () => {
+  it('keep waiting while the log makes progress, however slowly', async () => {
     const waiters = new DurabilityWaiters(1_000);
     let outcome = 'waits';
     const wait = waiters.wait(lsn(900), 0).catch((error: TidemarkError) => {
       outcome = error.code;
     });
-    // One large MTR: VDL does not move before its end.
+    // This is one large MTR, so VDL does not move before its end.
     for (let atMs = 0; atMs <= 5_000; atMs += 500) waiters.expire(lsn(1 + atMs / 10), atMs);
     await new Promise((resolve) => setImmediate(resolve));
     expect(outcome).toBe('waits');
@@ -103,7 +103,7 @@ describe('proposing the next manifest', () => {
     expect(await commitWith([yes, yes, yes, 'no answer', 'no answer', newer])).toEqual({ kind: 'failed' });
   });
 
-  it('is refused for good when three have promised a newer epoch, not when fewer have', async () => {
+  it('is refused permanently when three have promised a newer epoch, not when fewer have', async () => {
     expect(await commitWith([yes, yes, yes, newer, newer, newer])).toEqual({
       kind: 'refused',
       promised: NEWER_EPOCH,
@@ -112,7 +112,7 @@ describe('proposing the next manifest', () => {
     expect(await commitWith([newer, newer, no, no, no, 'no answer'])).toEqual({ kind: 'failed' });
   });
 
-  it('does not take a refusal that knows nothing of epochs for a proof', async () => {
+  it('does not treat a refusal without an epoch as proof', async () => {
     const broken: Reply = {
       refusal: { code: 'QUARANTINED', message: '', promised: null },
       promisedBallot: NEWER_EPOCH,

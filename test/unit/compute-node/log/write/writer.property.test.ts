@@ -1,7 +1,7 @@
 /**
- * The writer under random deliveries, losses, restarts and growth, against a twin that knows nothing of
- * windows, buffers or rings: it keeps every record handed over and every report heard, and works out VCL and
- * VDL from the definitions.
+ * Runs the writer under random deliveries, losses, restarts and growth, and compares it with a reference
+ * model. The model has no windows, buffers or rings: it keeps every submitted record and every report, and
+ * computes VCL and VDL from their definitions.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -16,7 +16,7 @@ interface Report {
   scl: number;
 }
 
-/** Definitions only. */
+/** The reference model, which uses only the definitions. */
 class DumbTwin {
   private readonly records: { readonly pg: number; readonly isCpl: boolean }[] = [];
   private readonly reports = new Map<string, Report>();
@@ -62,7 +62,7 @@ type Op =
   | { readonly kind: 'grow' | 'tick' | 'hurry' };
 
 const PG_PAGES = 4;
-/** Commits before the script begins. */
+/** The number of commits before the script begins. */
 const CROWDED = 10;
 const node = fc.integer({ min: 0, max: 5 });
 const ops: fc.Arbitrary<Op> = fc.oneof(
@@ -97,7 +97,7 @@ const ops: fc.Arbitrary<Op> = fc.oneof(
 );
 
 describe('the writer, at random', () => {
-  it('agrees with the definitions at every step, and in the end everything is everywhere', () => {
+  it('agrees with the definitions at every step, and every segment ends up with every record', () => {
     fc.assert(
       fc.property(
         fc.array(ops, { maxLength: 150 }),
@@ -135,7 +135,7 @@ describe('the writer, at random', () => {
   });
 });
 
-/** Boxcars have been in each other's way: it is worth while to wait for others. */
+/** Makes boxcars contend, so that waiting for other commits pays off. */
 function crowd(net: WriterNet, twin: DumbTwin): void {
   for (let i = 0; i < CROWDED; i++) {
     run(net, twin, { kind: 'commit', pages: [1], inLine: 30 });
@@ -185,8 +185,8 @@ function run(net: WriterNet, twin: DumbTwin, op: Op): void {
       const target = net.node(NODES[op.node]!);
       net.down(target.nodeId);
       target.incarnation += 1;
-      // What it loses is never on fewer than the quorum's worth elsewhere in this test only by luck; the twin
-      // does not care.
+      // The lost records may end up on fewer nodes than a quorum. The reference model does not depend on
+      // that.
       for (const segment of target.segments.values())
         segment.loseAbove((HEAD_FIRST + CROWDED + op.keep) as Lsn);
       net.up(target.nodeId);
@@ -245,7 +245,7 @@ function check(net: WriterNet, twin: DumbTwin): void {
   }
 }
 
-/** All are up, installed, answering and gossiping until nothing moves. */
+/** Brings all nodes up, and lets them install, respond and gossip until nothing changes. */
 function heal(net: WriterNet, twin: DumbTwin): void {
   for (const nodeId of NODES) if (!net.node(nodeId).isUp) net.up(nodeId);
   for (let round = 0; round < 60; round++) {

@@ -15,7 +15,7 @@ import {
 const [a, b, c, d, e, f] = NODES as [NodeId, NodeId, NodeId, NodeId, NodeId, NodeId];
 const pg = (n: number) => n as PgIndex;
 
-describe('giving LSNs', () => {
+describe('allocating LSNs', () => {
   it('is dense from the head run’s first, with a CPL and a rising stamp at the end of each MTR', () => {
     const net = new WriterNet();
     net.upAll();
@@ -37,7 +37,7 @@ describe('giving LSNs', () => {
     expect(records.map(({ commitTimeMicros }) => commitTimeMicros)).toEqual([0, 0, 5_001, 9_000]);
   });
 
-  it('links every record to its own PG’s previous one, the first to the tail found at the take-over', () => {
+  it('links every record to its own PG’s previous one, the first to the tail found at the takeover', () => {
     const net = new WriterNet({ pgCount: 2 });
     net.upAll();
     net.commit(1, 9, 2, 10);
@@ -53,7 +53,7 @@ describe('giving LSNs', () => {
     ]);
   });
 
-  it('refuses an MTR of more than LAL / 2 records before any LSN is given', () => {
+  it('refuses an MTR of more than LAL / 2 records before any LSN is allocated', () => {
     const net = new WriterNet({ lal: 20 });
     expect(() => net.submit(...Array.from({ length: 11 }, (_, i) => (i % 8) + 1))).toThrow(
       expect.objectContaining({ code: 'TOO_LARGE' }),
@@ -78,12 +78,12 @@ describe('giving LSNs', () => {
   });
 });
 
-describe('room on the disks', () => {
+describe('free disk space', () => {
   const shortage = { path: '/data', freeBytes: 5, totalBytes: 100, neededBytes: 10 };
   const print = (net: WriterNet, node: NodeId, output: typeof shortage | null): void =>
     void net.step({ kind: 'node-space', node, shortage: output });
 
-  it('ends the taking of MTRs as soon as three of six have none, and begins it again by itself', () => {
+  it('stops accepting MTRs as soon as three of six nodes have none, and resumes by itself', () => {
     const net = new WriterNet();
     net.upAll();
     for (const node of [a, b]) print(net, node, shortage);
@@ -93,7 +93,7 @@ describe('room on the disks', () => {
     expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isLasting: false });
     for (let i = 0; i < 100; i++) net.tick();
     expect(net.writer.obstacle).toMatchObject({ code: 'DISK_FULL', isLasting: true });
-    // What was handed over before still goes out.
+    // MTRs that were submitted earlier are still sent.
     const cpl = net.commit(1);
     net.deliverAll();
     expect(net.writer.vdl).toBe(cpl);
@@ -102,7 +102,7 @@ describe('room on the disks', () => {
     expect(net.writer.obstacle).toMatchObject({ isLasting: false });
   });
 
-  it('is not known of a node that is gone', () => {
+  it('is unknown for a node that is down', () => {
     const net = new WriterNet();
     net.upAll();
     for (const node of [a, b, c]) print(net, node, shortage);
@@ -137,7 +137,7 @@ describe('the pace of new MTRs', () => {
     expect(net.writer.isWritable).toBe(true);
   });
 
-  it('is free again as soon as one more node has caught up', () => {
+  it('is unthrottled as soon as one more node has caught up', () => {
     const net = new WriterNet({ limits });
     net.upAll();
     net.commit(1);
@@ -198,7 +198,7 @@ describe('sending', () => {
     expect([last.pg, last.vdl, last.tail]).toEqual([0, 1002, 1001]);
   });
 
-  it('keeps no more than the window on the way to one node', () => {
+  it('keeps no more than the window in flight to one node', () => {
     const net = new WriterNet({
       limits: { maxInFlightBytesPerNode: 1_000, maxBoxcarsInFlight: 100 },
     });
@@ -212,7 +212,7 @@ describe('sending', () => {
     expect(net.writer.vdl).toBe(HEAD_FIRST + 19);
   });
 
-  it('holds while the transport is full', () => {
+  it('pauses while the transport is full', () => {
     const net = new WriterNet({ limits: { maxBoxcarsInFlight: 10 } });
     net.upAll();
     net.step({ kind: 'node-full', node: a });
@@ -237,7 +237,7 @@ describe('durability', () => {
     ]);
   });
 
-  it('asks each record’s own PG', () => {
+  it('depends on each record’s own PG', () => {
     const net = new WriterNet({ pgCount: 2 });
     net.upAll();
     net.commit(1, 9);
@@ -275,24 +275,24 @@ describe('durability', () => {
     net.heartbeat(c);
     net.deliver(d);
     expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
-    // It gets again what it lost, without asking, and then counts.
+    // The writer resends what c lost without a request, and then c counts.
     net.deliver(c);
     expect(net.writer.vdl).toBe(HEAD_FIRST);
   });
 
-  it('does not fall back to an incarnation left behind', () => {
+  it('does not fall back to an earlier incarnation', () => {
     const net = new WriterNet();
     net.upAll();
     net.commit(1);
     for (const node of [a, b]) net.deliver(node);
-    net.node(c).takeOne(); // the answer is still on its way …
+    net.node(c).takeOne(); // the response is still in flight …
     net.node(c).incarnation += 1;
     net
       .node(c)
       .segment(pg(0))
       .loseAbove(30 as Lsn);
     net.heartbeat(c);
-    net.answer(c); // … and comes after the news of the restart
+    net.answer(c); // … and arrives after the restart is known
     expect(net.writer.segmentsOf(pg(0)).map(({ scl }) => scl)).toEqual([1001, 1001, 30, 30, 30, 30]);
     net.deliver(d);
     expect(net.writer.vdl).toBe(HEAD_FIRST - 1);
@@ -333,7 +333,7 @@ describe('durability', () => {
 describe('a higher epoch', () => {
   const newer = refusalOf('STALE_EPOCH', NEWER_EPOCH);
 
-  it('ends the term for good, whoever tells of it', () => {
+  it("ends the writer's epoch permanently, whichever node reports it", () => {
     const tellers: ((net: WriterNet) => void)[] = [
       (net) => {
         net.node(a).refusal = newer;
@@ -358,7 +358,7 @@ describe('a higher epoch', () => {
       expect(net.deposed).toEqual(NEWER_EPOCH);
       expect(net.writer.isWritable).toBe(false);
       expect(() => net.submit(1)).toThrow(expect.objectContaining({ code: 'DEPOSED' }));
-      // Acknowledgements that were under way count no more, and nothing more is sent.
+      // Acknowledgements that were in flight no longer count, and nothing more is sent.
       const sent = net.sent.length;
       net.deliverAll([b, c, d, e, f]);
       net.up(a);
@@ -370,7 +370,7 @@ describe('a higher epoch', () => {
     }
   });
 
-  it('ends when one storage node says that the volume was dropped: that was committed before anybody was told', () => {
+  it('the epoch ends when one storage node reports a drop, because a drop is committed before it is announced', () => {
     const net = new WriterNet();
     net.upAll();
     net.commit(1);
@@ -446,7 +446,7 @@ describe('nodes that fail', () => {
     expect(net.node(f).inbox.length).toBe(1);
   });
 
-  it('with a full disk or in quarantine are asked again later, without haste', () => {
+  it('with a full disk or in quarantine are retried after a delay', () => {
     for (const code of ['DISK_FULL', 'QUARANTINED', 'OVERLOADED'] as const) {
       const net = new WriterNet();
       net.upAll();
@@ -486,7 +486,7 @@ describe('a slow node', () => {
   const nodeState = (net: WriterNet, node: NodeId) =>
     [...net.writer.links].find(({ nodeId }) => nodeId === node)!;
 
-  it('is dropped when four others are ahead, and rejoins when it speaks', () => {
+  it('is dropped when four others are ahead, and rejoins when it responds', () => {
     const net = new WriterNet({ limits });
     net.upAll();
     for (let i = 0; i < 10; i++) {
@@ -496,7 +496,7 @@ describe('a slow node', () => {
     expect(nodeState(net, f).lanes[0]!.isDropped).toBe(true);
     expect(nodeState(net, f).unackedBytes).toBe(0);
     expect(net.writer.isWritable).toBe(true);
-    // What it took in before goes on to be answered; its gap is filled by its peers.
+    // The node still acknowledges what it received earlier, and its peers fill its gap.
     net.deliverAll([f]);
     expect(nodeState(net, f).lanes[0]!.isDropped).toBe(false);
     net
@@ -589,7 +589,7 @@ describe('growth', () => {
 });
 
 describe('heartbeats', () => {
-  it('carry PG 0 always and the others when there is news for them', () => {
+  it('always carry PG 0, and other PGs when they have updates', () => {
     const net = new WriterNet({ pgCount: 3 });
     net.upAll();
     const beat = () =>
@@ -606,7 +606,7 @@ describe('heartbeats', () => {
     expect(beat().map(([pg]) => pg)).toEqual([0]);
   });
 
-  it('tell a quiet PG again what may not have arrived, and all when it is to be kept', () => {
+  it('repeat updates that an idle PG may have missed, and include all PGs when the state must be persisted', () => {
     const net = new WriterNet({ pgCount: 3 });
     net.upAll();
     const beat = (keep = false) =>

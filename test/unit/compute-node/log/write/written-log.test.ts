@@ -1,6 +1,6 @@
 /**
- * The open volume with all its drivers, against real storage-node cores over a transport in memory, in real
- * time.
+ * Tests an open volume with all its drivers, against real storage-node cores over an in-memory transport, in
+ * real time.
  */
 import { afterEach, describe, expect, it } from 'vitest';
 import { openDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
@@ -99,7 +99,7 @@ async function cluster(setting: Setting = {}) {
 
 const page = (n: number) => n as PageNumber;
 
-/** An MTR of whole pages filled with `fill`. */
+/** Returns an MTR of whole pages filled with `fillByte`. */
 function fill(fillByte: number, ...pages: number[]): Mtr {
   return {
     changes: pages.map((n) => ({
@@ -184,7 +184,7 @@ describe('an open volume', () => {
     expect(bytes.slice(40)).toEqual([null, null, null, null, null]);
   });
 
-  it('tells VDL to its listeners and the nodes’ state to its status', async () => {
+  it('reports VDL to its listeners, and the nodes’ state in its status', async () => {
     const { openWriter } = await cluster();
     const volume = await openWriter('c1');
     const heard: number[] = [];
@@ -199,7 +199,7 @@ describe('an open volume', () => {
     ).toEqual(NODES.map((nodeId) => [nodeId, nodeId.slice(0, 3), true, 0]));
   });
 
-  it('raises the floor as the window moves on, and storage lets go of what lies below', async () => {
+  it('raises the GC horizon as the window advances, and storage frees what lies below it', async () => {
     const { openWriter } = await cluster({ windowMs: 1_000 });
     const volume = await openWriter('c1');
     const early = await commit(volume, fill(1, 1));
@@ -222,7 +222,7 @@ describe('an open volume', () => {
 });
 
 describe('storage nodes that fail', () => {
-  it('two of six are not missed; they catch up when they are back', async () => {
+  it('two of six have no effect, and catch up when they return', async () => {
     const { transport, openWriter } = await cluster();
     const volume = await openWriter('c1');
     await commit(volume, fill(1, 1));
@@ -291,7 +291,7 @@ describe('the read lease', () => {
     let jumpMicros = 0;
     const clock: Clock = {
       now: () => {
-        // A wall clock that goes on too fast.
+        // This wall clock runs too fast.
         const { monotonicMs, wallMicros } = nodeClock.now();
         return { monotonicMs, wallMicros: wallMicros + jumpMicros };
       },
@@ -304,7 +304,7 @@ describe('the read lease', () => {
     await volume.confirmReadable();
   });
 
-  it('given back at closing, lets the next writer open without waiting for it to run out', async () => {
+  it('if released at close, lets the next writer open without waiting for it to expire', async () => {
     const { openWriter, transport } = await cluster();
     const first = await openWriter('c1');
     await commit(first, fill(1, 1));
@@ -315,7 +315,7 @@ describe('the read lease', () => {
     await commit(await openWriter('c2'), fill(2, 1));
   });
 
-  it('not given back, holds the next writer until no read can be served under it any more', async () => {
+  it('if not released, delays the next writer until no read can be served under it', async () => {
     const { openWriter } = await cluster();
     const first = await openWriter('c1');
     await commit(first, fill(1, 1));
@@ -337,7 +337,7 @@ describe('the read lease', () => {
 });
 
 describe('a writer that lost its epoch', () => {
-  it('hears of it, rejects what waits, and serves nothing more', async () => {
+  it('detects that, rejects pending requests, and serves nothing more', async () => {
     const { openWriter } = await cluster();
     const old = await openWriter('c1');
     const kept = await commit(old, fill(1, 1));
@@ -363,7 +363,7 @@ describe('a writer that lost its epoch', () => {
 });
 
 describe('closing', () => {
-  it('waits for what was handed over, then takes nothing more', async () => {
+  it('waits for submitted MTRs, and then accepts no more', async () => {
     const { openWriter } = await cluster();
     const volume = await openWriter('c1');
     const { cpl } = volume.submit(fill(1, 1));

@@ -58,7 +58,7 @@ describe('without a token', () => {
     ).toBe(expected);
   });
 
-  it('lets programs come by any name, told by what browsers never leave out', () => {
+  it('accepts any host name from non-browser clients, recognized by headers that browsers always send', () => {
     const host = 'tidemark.default:8080';
     expect(verdicts({}, { host }, 'POST')).toBe('yes yes');
     expect(verdicts({}, { host, upgrade: 'websocket' })).toBe('yes yes');
@@ -74,7 +74,7 @@ describe('without a token', () => {
     ['none', 'yes yes'],
     ['same-site', 'yes no'],
     ['cross-site', 'yes no'],
-  ])('keeps images and links of other sites from the administration: %s', (site, expected) => {
+  ])('keeps images and links of other sites away from the admin API: %s', (site, expected) => {
     for (const hasToken of [false, true]) {
       expect(verdicts({ hasToken }, { host: HERE, 'sec-fetch-site': site })).toBe(expected);
     }
@@ -111,7 +111,7 @@ describe('without a token', () => {
   });
 });
 
-it('leaves the volumes to the token where there is one', () => {
+it('relies on the token for volumes if one is set', () => {
   expect(verdicts({ hasToken: true }, { host: HERE, origin: 'https://app.example' })).toBe('yes no');
   expect(verdicts({ hasToken: true }, { host: 'db.example.com' })).toBe('yes yes');
 });

@@ -32,19 +32,19 @@ const refusal = async (token: string): Promise<string> => {
 };
 
 describe('a signed token', () => {
-  it('gives the rights that its claims tell, as libSQL’s server reads them', () => {
+  it('grants the rights in its claims, as libSQL’s server interprets them', () => {
     const all = (role: string) => [{ volumes: '*', role }];
     expect(grantsOf({})).toEqual(all('schema'));
     expect(grantsOf({ a: 'ro' })).toEqual(all('read'));
     expect(grantsOf({ id: 'app', a: 'rw' })).toEqual([{ volumes: 'app', role: 'schema' }]);
-    // With p, the others say nothing.
+    // If p is present, the other claims are ignored.
     expect(grantsOf({ id: 'app', a: 'ro', p: { rw: { ns: ['foo'] }, roa: { ns: ['bar'] } } })).toEqual([
       { volumes: 'bar', role: 'read' },
       { volumes: 'foo', role: 'schema' },
     ]);
     expect(grantsOf({ p: {} })).toEqual([]);
     expect(grantsOf({ p: { ro: {}, unknown: { ns: ['app'] } } })).toEqual([]);
-    // No volume is called so.
+    // No volume can have this name.
     expect(grantsOf({ id: 'No Volume' })).toEqual([]);
     for (const claims of [
       { a: 'all' },
@@ -61,14 +61,14 @@ describe('a signed token', () => {
     expect(grantsOf(claimsOf(grants))).toEqual(grants);
   });
 
-  it('is taken until it expires, by a key that is here', async () => {
+  it('is accepted until it expires, if a known key signed it', async () => {
     const grants: Grant[] = [{ volumes: 'app-*', role: 'read' }];
     const exp = inSeconds(60);
     const token = await maker.token(grants, { exp, sub: 'ann' });
     const client = await maker.tokens.check(token);
     expect(client).toMatchObject({ name: 'ann', grants });
     expect(client.expiresAtMs).toBeGreaterThanOrEqual(exp * 1_000);
-    // What was checked once costs no more.
+    // A token that was checked once is cached.
     expect(maker.tokens.check(token)).toBe(client);
     expect(await refusal(await maker.token(grants, { exp: inSeconds(-60) }))).toMatch(
       /^the token expired at 20/,
@@ -90,14 +90,14 @@ describe('a signed token', () => {
     expect(await refusal(await sign(maker.keys, { a: 'everything' }))).toMatch(/claim is malformed/);
   });
 
-  it('is refused once it has expired, though it was taken before', async () => {
+  it('is refused once it has expired, though it was accepted before', async () => {
     // Clocks may differ by 5 s.
     const token = await maker.token([], { exp: inSeconds(-4) });
     await maker.tokens.check(token);
     await expect.poll(() => refusal(token), { timeout: 10_000, interval: 100 }).toMatch(/expired at/);
   });
 
-  it('goes on where another of the same subject and rights has ended, and no other does', async () => {
+  it('can only be continued by a token with the same subject and rights', async () => {
     const subjectOf = async (payload: JWTPayload, role: Grant['role'] = 'read') =>
       (await maker.tokens.check(await maker.token([{ volumes: 'main', role }], payload))).subject;
     const ann = await subjectOf({ sub: 'ann', exp: inSeconds(10) });
@@ -131,7 +131,7 @@ describe('keys', () => {
     }
   });
 
-  it('may be written as libSQL’s server takes them', () => {
+  it('may be in the formats that libSQL’s server accepts', () => {
     const { x } = ed25519().publicKey.export({ format: 'jwk' });
     expect(parseTokenKeys(`${x}\n`)).toHaveLength(1);
   });
@@ -160,7 +160,7 @@ describe('keys', () => {
     expect([await isTaken(old), await isTaken()]).toEqual([true, true]);
     await writeFile(own.path, 'no key at all');
     expect([await isTaken(old), await isTaken()]).toEqual([true, true]);
-    // Who shows a token that nobody has signed has the file looked at.
+    // A token with an unknown signature makes the server check the file again.
     expect(await isTaken(ed25519())).toBe(false);
     expect(own.logged).toContain(
       'warn the token verification keys cannot be read; the previous keys remain in use',
@@ -171,7 +171,7 @@ describe('keys', () => {
     await own.close();
   });
 
-  it('come from an address that publishes them, where a token without rights has none', async () => {
+  it('can be fetched from a URL, and a token without rights then has none', async () => {
     const keys = ed25519();
     const set = {
       keys: [
@@ -185,7 +185,7 @@ describe('keys', () => {
     ).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/jwks.json`;
-    // An identity provider that is silent stops no compute node from starting.
+    // An unresponsive identity provider does not keep a compute node from starting.
     (await KeySource.open(url, silentLogger)).close();
     isDown = false;
     const source = await KeySource.open(url, silentLogger);

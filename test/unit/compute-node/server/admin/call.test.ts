@@ -24,7 +24,7 @@ it('refuses a path that cannot be decoded', () => {
   expect(() => callOf('GET', '/-/volumes/%zz')).toThrow('percent-encoding');
 });
 
-it('refuses what is in no line of the table of routes', () => {
+it('refuses what is not in the route table', () => {
   for (const url of ['/-/volumes/a/window/b/c', '/-/peer', '/-/constructor'])
     expect(() => callOf('GET', url), url).toThrow(/^there is no endpoint GET /);
 });

@@ -30,7 +30,7 @@ it('decodes a character that arrives in two chunks', async () => {
   expect(await read).toEqual({ name: 'é' });
 });
 
-it('tells a client that its body is too large once it has sent all of it', async () => {
+it('reports that a body is too large once the client has sent all of it', async () => {
   const server = await startTestServer({ admin: adminHandler({ timelines: {} } as ComputeNode, identity) });
   const socket = connect(server.server.port, '127.0.0.1');
   const body = Buffer.alloc(20_000_000, ' ');
@@ -43,7 +43,7 @@ it('tells a client that its body is too large once it has sent all of it', async
   await server.close();
 });
 
-it('says in JSON what is wrong with a request that is none', async () => {
+it('describes a malformed request in JSON', async () => {
   const server = await startTestServer();
   const socket = connect(server.server.port, '127.0.0.1');
   socket.write('\x16\x03\x01garbage\r\n\r\n');
@@ -90,7 +90,7 @@ it('lets an upload take as long as its bytes keep coming, and no other request',
   await server.close();
 });
 
-it('makes no volume for a file that it refuses, and calls the file as its sender does', async () => {
+it("creates no volume for a refused file, and uses the sender's name for the file", async () => {
   const made: string[] = [];
   const node = {
     timelines: {},

@@ -49,7 +49,7 @@ async function linesOf(file = path): Promise<readonly Line[]> {
 }
 
 describe('the audit log', () => {
-  it('goes on where it was, and is for nobody else', async () => {
+  it('appends to its existing file, which only its owner can access', async () => {
     for (const name of ['one', 'two']) {
       const log = await open();
       log.record(act(name));
@@ -59,7 +59,7 @@ describe('the audit log', () => {
     expect((await stat(path)).mode & 0o077).toBe(0);
   });
 
-  it('keeps nine old files, none of them much larger than it may be', async () => {
+  it('keeps nine old files, none of them much above the size limit', async () => {
     const log = await open({ maxFileBytes: 300 });
     for (let i = 0; i < 40; i += 1) {
       log.record(act(`${i}`));
@@ -75,7 +75,7 @@ describe('the audit log', () => {
     expect(Number(before.at(-1)?.act)).toBe(Number((await linesOf())[0]?.act) - 1);
   });
 
-  it('says how many lines are missing, and makes nobody wait for the disk', async () => {
+  it('records how many lines were dropped, and never makes a request wait for the disk', async () => {
     const log = await open({ maxWaitingBytes: 250 });
     for (let i = 0; i < 10; i += 1) log.record(act(`${i}`));
     await expect.poll(async () => (await linesOf()).length).toBeGreaterThan(0);
@@ -115,7 +115,7 @@ describe('of a server', () => {
 
   const token = () => maker.token([{ volumes: 'main', role: 'schema' }], { sub: 'ann' });
 
-  it('it tells who has done what, from where, and what became of it', async () => {
+  it('it records who did what, from where, and with what outcome', async () => {
     await start(false);
     const headers = { authorization: `Bearer ${await token()}` };
     const batch = (...sqls: string[]) => ({
@@ -173,7 +173,7 @@ describe('of a server', () => {
     expect(JSON.stringify(lines)).not.toContain('secret');
   });
 
-  it('it tells how an act ended at another compute node, and where the client of one is', async () => {
+  it('it records the outcome of an action on another compute node, and the address of a proxied client', async () => {
     log = await open();
     const secret = 'of the cluster';
     async function* failsLate() {
@@ -226,7 +226,7 @@ describe('of a server', () => {
     ]);
   });
 
-  it('it has the texts of statements where they are asked for, and never the values of parameters', async () => {
+  it('it has statement texts if they are enabled, and never parameter values', async () => {
     await start(true);
     const stmt = { sql: 'select ?1 as one', args: [{ type: 'text', value: 'my secret' }] };
     await postJson(`${server.url}/v1/execute`, { stmt }, { authorization: `Bearer ${await token()}` });

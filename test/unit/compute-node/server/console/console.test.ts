@@ -1,4 +1,4 @@
-/** Who is sent to the console, and how its files are served. */
+/** Tests which requests are redirected to the console, and how its files are served. */
 import { gunzipSync } from 'node:zlib';
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ interface Got {
   readonly body: Buffer;
 }
 
-/** Without the decoding that `fetch` does. */
+/** Sends a request without the decoding that `fetch` does. */
 function get(path: string, headers: Record<string, string> = {}): Promise<Got> {
   return new Promise((resolve, reject) => {
     request(`${server.url}${path}`, { headers }, async (response) => {
@@ -43,7 +43,7 @@ describe('a browser that opens a volume', () => {
     expect([status, headers.location]).toEqual([302, location]);
   });
 
-  it('is told what programs are told everywhere else', async () => {
+  it('gets the same response as other clients on all other paths', async () => {
     expect((await get('/v2', { accept: PAGES })).status).toBe(200);
     expect((await get('/', { accept: '*/*' })).body.toString()).toContain('This is the Tidemark volume main');
     expect((await get('/')).status).toBe(200);
@@ -60,7 +60,7 @@ describe('the page', () => {
     );
   });
 
-  it('comes as the client can read it, and not twice', async () => {
+  it('is compressed as the client accepts, and not sent again if it is cached', async () => {
     const plain = await get('/-/');
     const zipped = await get('/-/', { 'accept-encoding': 'gzip' });
     expect(gunzipSync(zipped.body)).toEqual(plain.body);
@@ -71,7 +71,7 @@ describe('the page', () => {
     expect((await get('/-/', { 'if-none-match': String(plain.headers.etag) })).status).toBe(304);
   });
 
-  it('opens no door to what needs a token, nor to other files', async () => {
+  it('gives no access to routes that need a token, nor to other files', async () => {
     expect((await get('/-/status', { accept: PAGES })).status).toBe(401);
     expect((await get('/-/../package.json')).status).not.toBe(200);
     expect((await get('/-/assets/..%2f..%2f..%2fpackage.json')).status).not.toBe(200);

@@ -9,7 +9,7 @@ import { DEFAULT_SESSION_LIMITS } from '../../../../../compute-node/session/limi
 import { StoredSql } from '../../../../../compute-node/session/stored-sql.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
-/** Objects made of the protocol's own words, with anything in their places. */
+/** Generates objects with the protocol's own field names and arbitrary values. */
 const { message } = fc.letrec<{ message: unknown }>((tie) => ({
   message: fc.oneof(
     { depthSize: 'medium', withCrossShrink: true },

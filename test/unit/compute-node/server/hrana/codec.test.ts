@@ -26,7 +26,7 @@ const sqlValue: fc.Arbitrary<SqlValue> = fc.oneof(
 );
 
 describe('values', () => {
-  it('come back as they went, through JSON', () => {
+  it('round-trip through JSON', () => {
     fc.assert(
       fc.property(fc.array(sqlValue), (row) => {
         const back = (JSON.parse(encodeRow(row)) as unknown[]).map(decodeValue);
@@ -61,11 +61,11 @@ describe('values', () => {
     ['AQ==', [1]],
     ['+/8', [0xfb, 0xff]],
     ['-_8=', [0xfb, 0xff]],
-  ])('take base64 in both alphabets, with and without padding: %s', (base64, bytes) => {
+  ])('accept base64 in both alphabets, with and without padding: %s', (base64, bytes) => {
     expect(decodeValue({ type: 'blob', base64 })).toEqual(Buffer.from(bytes));
   });
 
-  it('take small integers sent as numbers, and ignore unknown fields', () => {
+  it('accept small integers sent as numbers, and ignore unknown fields', () => {
     expect(decodeValue({ type: 'integer', value: 5, extra: [] })).toBe(5n);
   });
 
@@ -199,7 +199,7 @@ describe('batches', () => {
     expect(() => withCondition(condition)).toThrow('nested deeper than 8');
   });
 
-  it('know which version brought what', () => {
+  it('know which version introduced each feature', () => {
     expect(() => withCondition({ type: 'is_autocommit' }, 2)).toThrow(ProtocolError);
     expect(() => decodeStmt({ sql_id: 1 }, context(1))).toThrow(ProtocolError);
   });
@@ -231,7 +231,7 @@ describe('results', () => {
     });
   });
 
-  it('carry errors with the place and the next step in the message', () => {
+  it('carry errors with the position and the next step in the message', () => {
     const error = {
       code: 'SQLITE_ERROR',
       message: 'near "x"',

@@ -1,6 +1,6 @@
 /**
- * Numbers that are data, in the plain JSON of the simplest endpoint: the value that was written goes in, or
- * none.
+ * Tests numbers in the plain JSON of the simplest endpoint: the exact value is stored, or the request is
+ * refused.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { parseJson } from '../../../../../compute-node/server/hrana/json-read.ts
 import { decodeLegacyStatements } from '../../../../../compute-node/server/hrana/legacy.ts';
 import { scaledRuns } from '../../../../support/property-runs.ts';
 
-/** What `JSON.parse` would have made of it. */
+/** Returns what `JSON.parse` would have made of the value. */
 const rounded = (value: unknown): unknown => {
   if (value instanceof JsonNumber) return Number(value.digits);
   if (Array.isArray(value)) return value.map(rounded);
@@ -28,7 +28,7 @@ describe('JSON read exactly', () => {
   it('is what JSON.parse reads, but for numbers', () => {
     fc.assert(
       fc.property(fc.json({ depthSize: 'medium' }), fc.constantFrom('', ' ', '\n\t'), (json, space) => {
-        // The fraction sees to it that the text is looked at closely.
+        // The fraction forces the exact parser to run.
         const text = `[1.5,${space}${json}${space}]`;
         expect(rounded(parseExactJson(text))).toEqual(JSON.parse(text));
       }),
@@ -43,7 +43,7 @@ describe('JSON read exactly', () => {
     },
   );
 
-  it('says what JSON.parse says of other texts, and bounds the depth', () => {
+  it('fails as JSON.parse does on other texts, and limits the depth', () => {
     expect(() => parseJson('{"a": 01.5}', parseExactJson)).toThrow('not valid JSON');
     const deep = `{"a": ${'['.repeat(100_000)}1.5${']'.repeat(100_000)}}`;
     expect(() => parseJson(deep, parseExactJson)).toThrow('nested deeper');
@@ -61,7 +61,7 @@ describe('numbers as parameters', () => {
     ['1e3', 1000],
     ['-0', -0],
     ['-0.0', -0],
-    // As programs write 2^69 that have floats only.
+    // This is how languages that have only floats write 2^69.
     ['590295810358705700000', 2 ** 69],
   ])('%s goes in as written', (digits, value) => {
     expect(bound(`[${digits}]`)).toEqual([value]);

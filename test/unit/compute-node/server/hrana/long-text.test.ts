@@ -28,7 +28,7 @@ it('is a string while it is short, and bytes past that', () => {
   expect(stringOf(long)).toBe(LINE.repeat(20_000));
 });
 
-it('stands in templates and lists like a string', () => {
+it('can be used in templates and lists like a string', () => {
   const long = written(20_000);
   const all = LINE.repeat(20_000);
   expect(text`a${1}b${true}c${'d'}`).toBe('a1btruecd');
@@ -39,7 +39,7 @@ it('stands in templates and lists like a string', () => {
   expect(list.length).toBe(all.length + 4);
 });
 
-it('packs entries that wait, and gives out as many as are asked for', () => {
+it('packs queued entries, and returns as many as are requested', () => {
   const entries = Array.from({ length: 100 }, (_, i) => `{"row":"${i} ${LINE}"}`);
   const waiting = new PackedEntries(entries);
   const taken: unknown[] = [];

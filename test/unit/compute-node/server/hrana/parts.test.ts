@@ -69,7 +69,7 @@ describe('Batons', () => {
   const batons = new Batons(member);
   const claim = { stream: 2n ** 64n - 1n, turn: 5n, isReplaceable: true };
 
-  it('come back as they were written', () => {
+  it('round-trip', () => {
     expect(batons.read(batons.write(claim, 'me'), 'me')).toEqual({ ...claim, elsewhere: null });
   });
 
@@ -79,7 +79,7 @@ describe('Batons', () => {
     expect(other.read(batons.write(claim, ''), '')).toEqual({ ...claim, elsewhere: { incarnation, url } });
   });
 
-  it('are of no use to anybody else', () => {
+  it('are useless to any other client', () => {
     expect(() => batons.read(batons.write(claim, 'me'), 'you')).toThrow(code('BATON_INVALID'));
   });
 
@@ -147,7 +147,7 @@ describe('HttpStreams', () => {
     expect(take('main', baton)).toBe(null);
   });
 
-  it('expire at rest, and tell so', async () => {
+  it('expire when idle, and report that', async () => {
     const stream = open();
     stream.sqls.store(1, 'select 1');
     const baton = streams.baton(stream);
@@ -159,7 +159,7 @@ describe('HttpStreams', () => {
     expect(() => take('main', baton)).toThrow(code('BATON_INVALID'));
   });
 
-  it('make room for new ones, the longest at rest first, but none with an open transaction', async () => {
+  it('make room for new ones by evicting the longest idle, but never one with an open transaction', async () => {
     const few = new Sessions({ ...DEFAULT_SESSION_LIMITS, maxStreams: 3 }, timers);
     const own = new HttpStreams(few, member);
     await own.getReady();
@@ -198,7 +198,7 @@ describe('HttpStreams', () => {
     expect(stream.stream.isOpen).toBe(false);
   });
 
-  it('do not expire while taken', async () => {
+  it('do not expire while in use', async () => {
     const stream = open();
     const baton = streams.baton(stream);
     streams.rest(stream);
@@ -211,7 +211,7 @@ describe('HttpStreams', () => {
 });
 
 describe('Auth', () => {
-  it('takes the token and nothing else', () => {
+  it('accepts only the token', () => {
     const auth = new Auth('secret');
     auth.checkHeader('Bearer secret');
     auth.checkHeader('bearer  secret');
@@ -230,13 +230,13 @@ describe('Auth', () => {
     expect(() => auth.checkToken(null)).toThrow(code('UNAUTHORIZED'));
   });
 
-  it('refuses a token that no client could show', () => {
+  it('refuses a token that no client could send', () => {
     for (const token of ['two words', 'secret\n', 'schlüssel']) {
       expect(() => new Auth(token), token).toThrow(code('BAD_REQUEST'));
     }
   });
 
-  it('takes everybody when none is set', () => {
+  it('accepts every client when no token is set', () => {
     new Auth(null).checkHeader(undefined);
     new Auth(null).checkToken('whatever');
   });
@@ -245,7 +245,7 @@ describe('Auth', () => {
 describe('ResultCollector', () => {
   const rows = (bytes: number) => ({ kind: 'rows', rows: [['x'.repeat(bytes)]] }) as const;
 
-  it('stops a program whose result is too large, once, and lets its memory go', () => {
+  it('stops a batch whose result is too large, once, and frees its memory', () => {
     let stops = 0;
     const budget = new ResponseBudget(1 << 30);
     const account = budget.account();

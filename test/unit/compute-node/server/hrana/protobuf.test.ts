@@ -1,4 +1,6 @@
-/** Hrana's Protobuf encoding says what its JSON says, byte by byte as the specification has it. */
+/**
+ * Hrana's Protobuf encoding carries the same messages as its JSON, with the exact bytes of the specification.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeBatch } from '../../../../../compute-node/server/hrana/decode-stmt.ts';
@@ -15,7 +17,7 @@ import { scaledRuns } from '../../../../support/property-runs.ts';
 const sqls = new StoredSql(DEFAULT_SESSION_LIMITS);
 for (let id = -3; id <= 3; id++) sqls.store(id, `select ${id}`);
 const context = { version: 3, sqls, maxConditionDepth: 64 } as const;
-/** Byte strings of any class are the same. */
+/** Normalizes byte strings, so that their class does not matter. */
 const plain = (value: unknown): unknown => {
   if (value instanceof Uint8Array) return { hex: Buffer.from(value).toString('hex') };
   if (Array.isArray(value)) return value.map(plain);
@@ -80,7 +82,7 @@ const id = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 const decoded = (object: JsonObject) => plain(decodeStreamRequest(object.type, object, context));
 
 describe('requests in Protobuf', () => {
-  it('are those in JSON', () => {
+  it('match those in JSON', () => {
     fc.assert(
       fc.property(fc.array(request), fc.option(text), id, id, (requests, baton, requestId, streamId) => {
         const body = PROTOBUF_ENCODING.readPipeline(pipelineBytes({ baton, requests }));
@@ -128,7 +130,7 @@ describe('requests in Protobuf', () => {
     );
   });
 
-  it('leave out what is zero, and may have fields that nobody knows', () => {
+  it('omit zero values, and may have unknown fields', () => {
     const read = (hex: string) => PROTOBUF_ENCODING.readMessage(Buffer.from(hex, 'hex'));
     // request = 2 { open_stream = 2 {} }
     expect(read('12021200')).toEqual({
@@ -159,7 +161,7 @@ describe('requests in Protobuf', () => {
     expect(read).toThrow(expect.objectContaining({ code: 'BAD_REQUEST' }));
   });
 
-  it('are read or refused, whatever comes', () => {
+  it('are decoded or refused, for any input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         for (const read of [PROTOBUF_ENCODING.readPipeline, PROTOBUF_ENCODING.readMessage]) {
@@ -176,7 +178,7 @@ describe('requests in Protobuf', () => {
 });
 
 describe('fields', () => {
-  it('come back as they were written', () => {
+  it('round-trip', () => {
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     fc.assert(
       fc.property(
@@ -199,7 +201,7 @@ describe('fields', () => {
           expect([reader.next(), reader.sint64()]).toEqual([1, big]);
           expect([reader.next(), reader.int32()]).toEqual([2, int]);
           expect([reader.next(), reader.uint32()]).toEqual([3, nat]);
-          // The same varint, read as zigzag.
+          // This is the same varint, read as zigzag.
           const half = BigInt(Math.abs(safe));
           expect([reader.next(), reader.sint64()]).toEqual([4, (half >> 1n) ^ -(half & 1n)]);
           expect([reader.next(), reader.double()]).toEqual([5, real]);
@@ -214,7 +216,7 @@ describe('fields', () => {
     );
   });
 
-  it('lie as the specification of Protobuf has them', () => {
+  it('are laid out as the Protobuf specification says', () => {
     const hex = (writer: MessageWriter) => Buffer.from(join(writer.take())).toString('hex');
     expect(hex(new MessageWriter().uint32(1, 150))).toBe('089601');
     expect(hex(new MessageWriter().string(2, 'testing'))).toBe('120774657374696e67');
@@ -224,7 +226,10 @@ describe('fields', () => {
   });
 });
 
-/** A cursor's batch whose condition is `not not not …`; `n` stands for a request for a cursor. */
+/**
+ * Returns, in hex, a cursor's batch with the condition `not not not …`. The prefix `n` marks a cursor
+ * request.
+ */
 function nestedNots(depth: number): string {
   let message = Buffer.alloc(0);
   const wrap = (number: number) => {

@@ -1,4 +1,4 @@
-/** How fresh a request's results are, by its words, its path and its volume. */
+/** Tests how a request's options, path and volume determine its consistency level. */
 import { describe, expect, it } from 'vitest';
 import {
   chooseConsistency,

@@ -1,4 +1,4 @@
-/** The table of error codes: whole, and the same in the manual. */
+/** Checks that the table of error codes is complete and matches the manual. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
@@ -21,7 +21,7 @@ it('has every code that is thrown somewhere', () => {
   expect(missing).toEqual([]);
 });
 
-it('stands in docs/errors.md: `npx vitest run FILE -u` writes it anew', async () => {
+it('is in docs/errors.md: `npx vitest run FILE -u` regenerates it', async () => {
   const path = join(root, 'docs/errors.md');
   const rows = Object.entries(ERRORS)
     .sort(([a], [b]) => (a < b ? -1 : 1))

@@ -5,7 +5,7 @@ import { DEFAULT_HRANA_LIMITS } from '../../../../../compute-node/server/transpo
 import { WsFlow } from '../../../../../compute-node/server/ws/flow.ts';
 import { ManualTimers } from '../../../../support/manual-timers.ts';
 
-it('takes a client for gone from which nothing came since the last ping, be it a pong or part of a message', () => {
+it('considers a client gone if neither a pong nor part of a message arrived since the last ping', () => {
   const socket = { bytesRead: 200 };
   const webSocket = { isPaused: false, bufferedAmount: 0, pings: 0, isTerminated: false };
   const flow = new WsFlow({

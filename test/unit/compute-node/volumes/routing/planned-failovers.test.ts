@@ -10,7 +10,7 @@ it('does not report a failover to one node as a failover to another', async () =
   const get = async (): Promise<void> => {
     if (primary !== 'a') throw new TidemarkError('VOLUME_HELD', `held by ${primary}`);
   };
-  // As in OutgoingFailovers, a call joins the failover that is under way.
+  // As in OutgoingFailovers, a call joins the failover that is in progress.
   let inFlight: Promise<void> | undefined;
   const handOver = (_: string, next: { computeId: string }): Promise<void> => {
     inFlight ??= new Promise(setImmediate).then(() => {

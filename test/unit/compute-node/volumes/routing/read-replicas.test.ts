@@ -1,4 +1,4 @@
-/** When a follower asks its holder how far the volume is, and when it asks to follow again. */
+/** Tests when a read replica requests the volume's position from its primary, and when it resubscribes. */
 import { describe, expect, it } from 'vitest';
 import type { ReplicaLog } from '../../../../../compute-node/log/replica/io/replica-log.ts';
 import type { ReplicaFeed } from '../../../../../compute-node/peers/link.ts';
@@ -11,8 +11,8 @@ import {
 import { TidemarkError } from '../../../../../src/base/errors.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
-describe('a follower', () => {
-  it('counts staleness from its question, not from the answer', async () => {
+describe('a read replica', () => {
+  it('counts staleness from its request, not from the response', async () => {
     const clock = new ManualClock();
     const responses = [1, 2, 3, null, 4];
     const requestNewest = async () => {
@@ -31,7 +31,7 @@ describe('a follower', () => {
     clock.advance(1);
     expect(await volume.requestRecent(500)).toBe(2);
     expect(await volume.requestRecent(0)).toBe(3);
-    // A holder that cannot say makes nothing fresher.
+    // If the primary cannot respond, the replica does not become fresher.
     expect(await volume.requestRecent(0)).toBeNull();
     expect(await volume.requestRecent(500)).toBe(4);
   });
@@ -39,7 +39,7 @@ describe('a follower', () => {
   it.each([
     ['OVERLOADED', [0, 10, 70, 80]],
     ['UNAVAILABLE', [0, 10, 20, 30, 40, 50, 60, 70, 80, 90]],
-  ] as const)('that is told %s again and again asks at the seconds %j', async (code, wanted) => {
+  ] as const)('that repeatedly gets %s retries at the seconds %j', async (code, wanted) => {
     const clock = new ManualClock();
     const requested: number[] = [];
     const openReplica = async (): Promise<never> => {

@@ -1,6 +1,6 @@
 /**
- * A connection whose volume changes hands whenever it likes: a write is done once, or told as what it is, and
- * nobody goes back behind what they have seen.
+ * Tests a connection whose volume can fail over at any time. A write runs once or its true status is
+ * reported, and no client sees an older state than it has seen before.
  */
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
@@ -18,17 +18,17 @@ import { isTidemarkError, TidemarkError } from '../../../../../src/base/errors.t
 import type { Lsn } from '../../../../../src/log/lsn.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
-/** What becomes of a program at a holder. */
+/** The outcome of a batch at a primary. */
 type Fate = 'done' | 'refused' | 'deposed' | 'lost before' | 'lost after';
 const FATES: readonly Fate[] = ['done', 'done', 'refused', 'deposed', 'lost before', 'lost after'];
 
 const GONE = new TidemarkError('UNAVAILABLE', 'the compute node that holds the volume is gone');
 
-/** Each value that was written, by its place in the log. */
+/** A volume that records each written value by its position in the log. */
 class Volume implements Pick<VolumeLocator, 'connect' | 'hasMoved' | 'rest' | 'replica'> {
   readonly written: string[] = [];
   readonly fates: Fate[];
-  /** So many of the newest are not at the follower yet; null: there is none. */
+  /** How many of the newest values the read replica lacks, or null if there is no replica. */
   lag: number | null = null;
   readonly shown: number[] = [];
 
@@ -96,8 +96,8 @@ function steps(sql: string): readonly Step[] {
 
 const NO_LISTENER_CODES = (): void => undefined;
 
-describe('a connection to a volume that changes hands', () => {
-  it('does each write once, or tells what is known of it', async () => {
+describe('a connection to a volume that fails over', () => {
+  it('runs each write once, or reports what is known about it', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.constantFrom(...FATES), { maxLength: 30 }), async (fates) => {
         const volume = new Volume(fates);
@@ -122,7 +122,7 @@ describe('a connection to a volume that changes hands', () => {
     );
   });
 
-  it('repeats reads until somebody answers, and gives each row once', async () => {
+  it('retries reads until a node responds, and returns each row once', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.constantFrom(...FATES), { maxLength: 12 }), async (fates) => {
         const connection = await open(new Volume(fates));
@@ -133,7 +133,7 @@ describe('a connection to a volume that changes hands', () => {
     );
   });
 
-  it('never goes back, wherever it reads and however little it asks for', async () => {
+  it('never sees an older state, wherever it reads and at any consistency level', async () => {
     const act = fc.record({
       sql: fc.constantFrom('INSERT 1', 'SELECT 1'),
       lag: fc.option(fc.integer({ min: 0, max: 3 })),
@@ -154,7 +154,7 @@ describe('a connection to a volume that changes hands', () => {
     );
   });
 
-  it('has the holder answer a read batch that a follower gives up halfway, and leaves no transaction there', async () => {
+  it('reruns on the primary a read batch that a read replica abandons halfway, and leaves no transaction there', async () => {
     const volume = new Volume([]);
     let closed = 0;
     const failing = {

@@ -1,6 +1,6 @@
 /**
- * What a backtrack does around the take-over: its target is pinned before, and until that is over; nothing is
- * begun that cannot be finished.
+ * Tests a backtrack's steps around the takeover. Its target stays pinned until the takeover ends, and it
+ * starts nothing that it cannot finish.
  */
 import { describe, expect, it } from 'vitest';
 import { Backtracks } from '../../../../../compute-node/volumes/timelines/backtrack.ts';
@@ -109,7 +109,7 @@ describe('a backtrack', () => {
     expect(await pins()).toEqual([]);
   });
 
-  it('does not begin when the floor has passed the target since it was resolved', async () => {
+  it('does not begin when the GC horizon has passed the target since it was resolved', async () => {
     const { backtrack, pins, pinsInRewind, raise } = setUp();
     raise(501);
     await expect(backtrack()).rejects.toMatchObject({ code: 'GONE' });
@@ -117,7 +117,7 @@ describe('a backtrack', () => {
     expect(await pins()).toEqual([]);
   });
 
-  it('lets go of the target when it fails, and of one that a crash has left', async () => {
+  it('unpins the target when it fails, and a target that a crash has left pinned', async () => {
     const left = { name: 'backtrack:older', point: { ...POINT, lsn: 300 as Lsn } };
     const kept = { name: 'snapshot:mine', point: { ...POINT, lsn: 200 as Lsn } };
     const { backtrack, onRewind, pins } = setUp({ pins: [left, kept] });
@@ -126,7 +126,7 @@ describe('a backtrack', () => {
     expect(await pins()).toEqual(['snapshot:mine']);
   });
 
-  it('is left to whoever took the volume while it was closed here, to the very same point', async () => {
+  it('is delegated, with the same target, to the node that took over the volume while it was closed here', async () => {
     const { backtrack, onRewind, pins, asked } = setUp();
     onRewind(() => Promise.reject(new TidemarkError('VOLUME_HELD', 'c2 was faster')));
     expect(await backtrack()).toMatchObject({ undo: 'lsn:1000' });
@@ -134,7 +134,7 @@ describe('a backtrack', () => {
     expect(await pins()).toEqual([]);
   });
 
-  it('is one at a time of each volume', async () => {
+  it('runs one at a time per volume', async () => {
     const { backtrack, onRewind, pinsInRewind } = setUp();
     let release: () => void = () => undefined;
     const held = new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-/** What a sweep clears away: what nobody is at work on any more, never a volume whose name leads to it. */
+/** A sweep removes what no node is working on any more, and never a volume whose name points to it. */
 import { describe, expect, it } from 'vitest';
 import type { TimelineContext } from '../../../../../compute-node/volumes/timelines/context.ts';
 import { Drops } from '../../../../../compute-node/volumes/timelines/drops.ts';
@@ -22,7 +22,8 @@ const NAMED: NamedVolume = {
 const POINT = { volume: VOLUME, run: 0 as RunId, lsn: 500 as Lsn };
 
 /**
- * Registers of one volume. `listed`: what the list of names shows; `named`: what the name's register says.
+ * Sets up one volume's registers. `listed` is what the list of names shows, and `named` is the value of the
+ * name's register.
  */
 function setUp({
   listed = false,
@@ -84,14 +85,14 @@ function setUp({
 }
 
 describe('a sweep', () => {
-  it('clears away what has a record and no name', async () => {
+  it('removes a volume that has a record and no name', async () => {
     const { drops, gone, retention } = setUp({});
     await drops.sweep();
     expect(retention().dropped).toBe(true);
     expect(gone).toEqual([VOLUME]);
   });
 
-  it('leaves alone what somebody shows to be at work on, and takes it once they have stopped', async () => {
+  it('skips a volume that a node is still working on, and removes it once the work has stopped', async () => {
     const { drops, registers, time, retention } = setUp({ orphanAgeMs: 100 });
     await drops.sweep();
     for (let sign = 0; sign < 5; sign += 1) {
@@ -108,7 +109,7 @@ describe('a sweep', () => {
     expect(retention().dropped).toBe(true);
   });
 
-  it('takes a name back that was given to a volume that was given up meanwhile', async () => {
+  it('removes a name that was given to a volume that was abandoned meanwhile', async () => {
     const { drops, taken } = setUp({ listed: true, named: true, record: 'given up', dropped: true });
     await drops.sweep();
     expect(taken).toEqual(['main']);
@@ -117,7 +118,7 @@ describe('a sweep', () => {
     expect(made.taken).toEqual([]);
   });
 
-  it('lets go of what a clone pinned that was given up for good before it was made', async () => {
+  it('releases the pin of a clone that was permanently abandoned before it was created', async () => {
     const pins = ['clone:alive', 'clone:never'].map((name) => ({ name, point: POINT }));
     const { drops, gone, retention } = setUp({ dropped: true, pins });
     await drops.sweep();
@@ -138,7 +139,7 @@ describe('a dropped volume', () => {
   const pins = [{ name: 'clone:child', point: POINT }];
   const runs = { runs: [] };
 
-  it('takes another clone of a point that one has, and nothing that would keep it for ever', async () => {
+  it('allows another clone of an already cloned point, but no pin that would keep it forever', async () => {
     const { registers, retention } = setUp({ dropped: true, floor: Number.MAX_SAFE_INTEGER as Lsn, pins });
     const pin = (name: string) => pinPoint(registers, NAMED, runs, { name, point: POINT });
     await expect(pin('snapshot:late')).rejects.toMatchObject({ code: 'VOLUME_DROPPED' });

@@ -10,7 +10,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 
 const HOUR_MS = 3_600_000;
 const STARTED_MICROS = 1_700_000_000_000_000;
-/** One commit per minute, the last of them when the process started. */
+/** The volume has one commit per minute, the last of them when the process started. */
 const VDL = 1_000;
 const stampOf = (lsn: number): number => STARTED_MICROS - (VDL - lsn) * 60_000_000;
 

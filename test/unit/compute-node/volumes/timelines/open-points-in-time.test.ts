@@ -1,6 +1,6 @@
 /**
- * Open moments, as the writer of their volume is to know them: it keeps their history while they are read,
- * and not for ever.
+ * Tests how open points in time are reported to their volume's writer, which keeps their history while they
+ * are read, but not forever.
  */
 import { describe, expect, it } from 'vitest';
 import type { TimelineContext } from '../../../../../compute-node/volumes/timelines/context.ts';
@@ -76,8 +76,8 @@ function opened() {
   };
 }
 
-describe('an open moment', () => {
-  it('is told to the writer before it is read, again to a new term, and once more at its end', async () => {
+describe('an open point in time', () => {
+  it('is reported to the writer before it is read, again to a new epoch, and once more when it closes', async () => {
     const pointsInTime = opened();
     const { release } = await pointsInTime.open();
     expect(await pointsInTime.takeTold()).toEqual(['first term: 5 for 15 min']);
@@ -95,7 +95,7 @@ describe('an open moment', () => {
     expect(await pointsInTime.takeTold()).toEqual([]);
   });
 
-  it('holds the floor from each use anew, and no longer', async () => {
+  it('holds back the GC horizon for a limited time after each use', async () => {
     const pointsInTime = opened();
     await pointsInTime.open();
     pointsInTime.clock.advance(14 * MINUTE_MS);

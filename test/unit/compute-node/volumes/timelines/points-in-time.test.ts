@@ -1,6 +1,6 @@
 /**
- * Moments of volumes, with all drivers but the SQL engine's, against real storage-node cores over a transport
- * in memory, in real time.
+ * Tests points in time with all drivers except the SQL engine's, against real storage-node cores over an
+ * in-memory transport, in real time.
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openDirectory, type VolumeDirectory } from '../../../../../compute-node/cluster/io/directory.ts';
@@ -36,7 +36,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
 
-/** An engine's place is taken by the log itself: what a reader sees is asked of that. */
+/** A stand-in for an engine. The tests read from its log directly. */
 interface LogEngine extends Engine {
   readonly log: VolumeLog;
 }
@@ -77,7 +77,7 @@ class TestCluster {
 class TestNode extends OpenVolumes {
   readonly timelines: TimelinesOnNode;
   readonly #links: StorageLinks;
-  /** As the timelines are to see the volume's log. */
+  /** Lets a test change how the timelines see the volume's log. */
   present = (log: AdministeredLog): AdministeredLog => log;
 
   constructor({ directory, transport }: TestCluster, computeId: string) {
@@ -133,7 +133,7 @@ class TestNode extends OpenVolumes {
     return this.opened().length > 0;
   }
 
-  /** As after a restart: the next use takes the volume over. */
+  /** Imitates a restart: the next use takes the volume over. */
   letGo(): Promise<void> {
     return this.end('main', new TidemarkError('UNAVAILABLE', 'it is closed'));
   }
@@ -149,7 +149,7 @@ class TestNode extends OpenVolumes {
   }
 }
 
-/** First bytes of the pages, null: never written. */
+/** Returns the first byte of each page, or null for a page that was never written. */
 async function seen(log: VolumeLog): Promise<(number | null)[]> {
   const versions = await log.readPages(
     log.vdl,
@@ -161,7 +161,7 @@ async function seen(log: VolumeLog): Promise<(number | null)[]> {
 const seenAt = (pointInTime: OpenedPointInTime): Promise<(number | null)[]> =>
   seen((pointInTime.engine as LogEngine).log);
 
-/** Where the clock stands; later stamps are later. */
+/** Returns the current time. Later commits get later stamps. */
 async function markTime(): Promise<string> {
   await pause(2);
   const at = new Date(nodeClock.now().wallMicros / 1_000).toISOString();
@@ -171,8 +171,8 @@ async function markTime(): Promise<string> {
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe('moments', () => {
-  it('show what was seen then, over protection groups, writers, and returns to older moments', async () => {
+describe('points in time', () => {
+  it('show what was visible then, across protection groups, writers and backtracks', async () => {
     const cluster = await TestCluster.start(2);
     const [writer, reader] = [cluster.node('c1'), cluster.node('c2')];
     const diary: { readonly at: string; readonly lsn: Lsn; readonly pages: (number | null)[] }[] = [];
@@ -188,7 +188,7 @@ describe('moments', () => {
         await note();
       }
       if (round === 2) await writer.backtrack(`lsn:${diary[2]!.lsn}`);
-      // Forward again, onto what was rewound.
+      // This backtrack goes forward again, into the rewound range.
       else if (round === 3) await writer.backtrack(`lsn:${diary[6]!.lsn}`);
       else await writer.letGo();
       await note();
@@ -206,7 +206,7 @@ describe('moments', () => {
     }
   }, 60_000);
 
-  it('that show the same share what is opened for them', async () => {
+  it('that show the same state share their open resources', async () => {
     const cluster = await TestCluster.start(8);
     const node = cluster.node('c1');
     const lsn = await node.commit(1, 1);
@@ -221,7 +221,7 @@ describe('moments', () => {
     expect(byStart.committedAtMicros).toBe(byLsn.committedAtMicros);
   }, 30_000);
 
-  it('in closed runs are named without a writer; what may be newer than anybody knows is taken over first', async () => {
+  it('in closed runs are resolved without a writer, and possibly newer ones need a takeover first', async () => {
     const cluster = await TestCluster.start(8);
     const first = cluster.node('c1');
     const lsn = await first.commit(1, 1);
@@ -254,7 +254,7 @@ describe('moments', () => {
     const before = await markTime();
     const late = await node.commit(2, 1);
     const at = await markTime();
-    // As if the quorum of the second were still on its way, until somebody waits for it.
+    // Imitates a second commit whose quorum stays pending until a caller waits for it.
     let isWaitedFor = false;
     const waitFor = async (lsn: Lsn): Promise<void> => {
       isWaitedFor = lsn === late;
@@ -278,7 +278,7 @@ describe('moments', () => {
     expect(isWaitedFor).toBe(true);
   }, 30_000);
 
-  it('a while of nothing ago takes in what was acknowledged just before', async () => {
+  it('a relative time of zero includes what was acknowledged just before', async () => {
     const cluster = await TestCluster.start(8);
     const node = cluster.node('c1');
     for (let fill = 1; fill <= 5; fill += 1) {
@@ -330,13 +330,13 @@ describe('moments', () => {
     await expect(resolve(`lsn:${floor}`)).resolves.toMatchObject({ point: { lsn: floor } });
     await expect(resolve(`lsn:${lsns[1]}`)).resolves.toMatchObject({ point: pinned });
     await expect(resolve('kept')).resolves.toMatchObject({ point: pinned });
-    // What else was committed by then may be forgotten: that the pinned commit was the newest is not known
-    // any more.
+    // Other commits of that time may have been collected, so it is no longer known that the pinned commit was
+    // the newest.
     await expect(resolve(times[1]!)).rejects.toMatchObject({ code: 'GONE' });
     await expect(resolve('lost')).rejects.toMatchObject({ code: 'SNAPSHOT_NOT_FOUND' });
   }, 30_000);
 
-  it('are gone when they left the window while they were searched: their commits are forgotten one by one', async () => {
+  it('are gone if they left the window during the search, as their commits are collected one by one', async () => {
     const cluster = await TestCluster.start(8);
     const node = cluster.node('c1');
     const early = await node.commit(1, 1);
@@ -356,7 +356,7 @@ describe('moments', () => {
     }
   }, 30_000);
 
-  it('after a return to a point that is collected by now are read all the same', async () => {
+  it('after a backtrack to a point that has since been collected are still readable', async () => {
     const cluster = await TestCluster.start(8);
     const node = cluster.node('c1');
     const early = await node.commit(1, 1);
@@ -364,11 +364,12 @@ describe('moments', () => {
     await node.backtrack(`lsn:${early}`);
     const between = await markTime();
     await node.commit(3, 2);
-    // Opened while it was kept: no engine for who asks for the run's start later.
+    // The target is opened while it is retained. Its engine must not be shared with a later reader of the
+    // run's start.
     const target = await node.timelines.open('main', parsePointInTime(`lsn:${early}`));
     const start = await node.timelines.open('main', parsePointInTime(between));
     expect(start.engine).not.toBe(target.engine);
-    // The window begins after the return: the point returned to lies below it, and is what the run shows at
+    // The window begins after the backtrack. The target lies below the window, and is what the run shows at
     // its start.
     await cluster.changeRetention((value) => ({ ...value, floor: (late + 1) as Lsn }));
     await node.letGo();
@@ -380,7 +381,7 @@ describe('moments', () => {
     });
   }, 30_000);
 
-  it('of a volume that nobody has opened yet have it opened: a clone of one stands on its segments', async () => {
+  it('of a volume that was never opened cause it to be opened, because a clone depends on its segments', async () => {
     const cluster = await TestCluster.start(2);
     const node = cluster.node('c1');
     const { point } = await node.timelines.resolve('main', parsePointInTime('lsn:0'));
@@ -388,7 +389,7 @@ describe('moments', () => {
     expect(node.hasOpen).toBe(true);
   }, 30_000);
 
-  it('are read from other nodes while some lag behind or are away', async () => {
+  it('are read from other nodes while some lag behind or are down', async () => {
     const cluster = await TestCluster.start(2);
     const node = cluster.node('c1');
     await node.commit(1, 1, 4);

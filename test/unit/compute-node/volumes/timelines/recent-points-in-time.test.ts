@@ -6,8 +6,8 @@ import { ManualClock } from '../../../../support/manual-clock.ts';
 
 const resolved = (name: string): ResolvedPoint => ({ name }) as ResolvedPoint;
 
-describe('moments asked for a short while ago', () => {
-  it('are known for two seconds, under every way to write them', () => {
+describe('recently resolved points in time', () => {
+  it('are cached for two seconds, under every spelling', () => {
     const clock = new ManualClock();
     const recent = new RecentPointsInTime(clock);
     const main = resolved('main');
@@ -19,7 +19,7 @@ describe('moments asked for a short while ago', () => {
     expect(recent.get('main', parsePointInTime('2026-11-21T10:00:00Z'))).toBeNull();
   });
 
-  it('are only those that always name the same', () => {
+  it('are only those that always resolve to the same point', () => {
     const recent = new RecentPointsInTime(new ManualClock());
     for (const text of ['-15m', 'before-release']) {
       recent.note(parsePointInTime(text), resolved('main'));
@@ -27,7 +27,7 @@ describe('moments asked for a short while ago', () => {
     }
   });
 
-  it('are few, and forgotten with their volume', () => {
+  it('are limited in number, and dropped with their volume', () => {
     const recent = new RecentPointsInTime(new ManualClock());
     for (let lsn = 0; lsn <= 256; lsn += 1) recent.note(parsePointInTime(`lsn:${lsn}`), resolved('main'));
     expect(recent.get('main', parsePointInTime('lsn:0'))).toBeNull();

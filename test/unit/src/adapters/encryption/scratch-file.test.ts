@@ -18,13 +18,13 @@ const path = join(folder, 'file');
 
 const TEXT = 'nothing of this may be on a disk ';
 
-it('holds what a plain file would, and nothing that can be read', () => {
+it('holds what a plain file would, but no plaintext', () => {
   const step = fc.record({
     offset: fc.oneof(
       fc.nat(4 * SECTOR_BYTES),
       fc.nat(4).map((sector) => sector * SECTOR_BYTES),
     ),
-    // null: it is cut there.
+    // A null length truncates the file there.
     length: fc.oneof(fc.nat(3 * SECTOR_BYTES), fc.constantFrom(null, 4_096, SECTOR_BYTES)),
   });
   fc.assert(
@@ -61,7 +61,7 @@ it('holds what a plain file would, and nothing that can be read', () => {
   );
 });
 
-it('takes in a stream, cut anywhere', async () => {
+it('accepts a stream that is split anywhere', async () => {
   for (const chunks of [[], [1], [SECTOR_BYTES], [SECTOR_BYTES - 96, 200, 2 * SECTOR_BYTES, 3]]) {
     const parts = chunks.map((length) => Buffer.alloc(length, TEXT));
     const key = await receiveScratch(Readable.from(parts), path);

@@ -12,11 +12,11 @@ const keysOf = (...texts: readonly string[]) => parseMasterKeys(texts.join('\n')
 const [OLD, NEW] = [newKeyText(), newKeyText()];
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-/** Life and count: what makes the key and the nonce. */
+/** Returns the incarnation and counter, from which the key and the nonce are derived. */
 const nonceOf = (sealed: Uint8Array): string => Buffer.from(sealed.subarray(1, 19)).toString('hex');
 
 describe('a vault', () => {
-  it('opens what it has sealed, in its place alone, and nothing that was changed', () => {
+  it('decrypts what it encrypted, only in the same context, and nothing that was modified', () => {
     const vault = Vault.create();
     fc.assert(
       fc.property(
@@ -37,11 +37,12 @@ describe('a vault', () => {
     );
   });
 
-  it('uses no nonce twice, also when it begins again from the same wrapped key', () => {
+  it('never reuses a nonce, even when it restarts from the same wrapped key', () => {
     const keys = keysOf(OLD);
     const first = Vault.create();
     const wrapped = first.wrapped(keys.newest);
-    // A disk put back to an old image: all that a process can know of those before it is the wrapped key.
+    // After a disk is restored from an old image, the wrapped key is all that a process knows of its
+    // predecessors.
     const lives = [first, Vault.unwrap(wrapped, keys), Vault.unwrap(wrapped, keys)];
     const sealed = lives.flatMap((vault) => [vault.seal(bytes('same')), vault.seal(bytes('same'))]);
     expect(new Set(sealed.map(nonceOf)).size).toBe(sealed.length);

@@ -1,4 +1,4 @@
-/** What a user is told of a storage node that cannot be reached. */
+/** Tests the message that a user gets for an unreachable storage node. */
 import { status } from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
 import { errorOfStatus } from '../../../../../src/adapters/grpc/statuses.ts';

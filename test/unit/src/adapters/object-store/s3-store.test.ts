@@ -80,7 +80,7 @@ it('sends the checksum that buckets with Object Lock require', async () => {
   expect(seen).toEqual([createHash('md5').update('content').digest('base64')]);
 });
 
-it('takes a missing object for deleted, but not a missing bucket', async () => {
+it('treats a missing object as deleted, but not a missing bucket', async () => {
   const store = await storeOf(({ url }) => {
     const code = /bucket\/(\w+)/.exec(url ?? '')?.[1];
     return [404, code === 'bare' ? '' : `<Error><Code>${code}</Code><Message>${code}</Message></Error>`];

@@ -1,6 +1,6 @@
 /**
- * What the tests take for LevelDB's steps are the system calls that it makes. Needs strace; other tests of
- * power cuts do not.
+ * Checks that the steps which the tests assume for LevelDB match its real system calls. This needs strace;
+ * the other power-cut tests do not.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import type { DiskStep } from '../../../../support/power/volatile-disk.ts';
 
 const hasStrace = spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0;
 
-/** Opens, writes, flushes, opens again, merges; and copies the store after each. */
+/** This script opens, writes, flushes, reopens and compacts the store, and copies it after each step. */
 const WORK = `
   import { cpSync } from 'node:fs';
   import { Level } from 'level';
@@ -33,7 +33,7 @@ const WORK = `
     await db.close();
   }`;
 
-/** As `make CURRENT`. */
+/** Formats the steps as text, such as `make CURRENT`. */
 function reported(steps: readonly DiskStep[]): readonly string[] {
   return inOrder(
     steps.map((step) => {
@@ -49,7 +49,7 @@ function inOrder(steps: readonly string[]): readonly string[] {
   const ordered: string[] = [];
   for (const step of steps) {
     if (step === ordered.at(-1)) continue;
-    // Obsolete files go in the order in which the directory names them.
+    // Obsolete files are deleted in directory order.
     let at = ordered.length;
     while (
       step.startsWith('remove') &&
@@ -63,8 +63,8 @@ function inOrder(steps: readonly string[]): readonly string[] {
 }
 
 /**
- * The calls that change something of the store, by the lines of strace. Where a thread was interrupted in
- * one, its beginning says all.
+ * Returns the calls in strace's output that change the store. If a thread was interrupted in a call, the
+ * first line has all the details.
  */
 function stepsIn(calls: string, store: string): readonly string[] {
   const steps: string[] = [];
@@ -91,22 +91,25 @@ async function filesIn(directory: string): Promise<StoreFiles> {
   );
 }
 
-it.skipIf(!hasStrace)('are told from a store before and after as LevelDB takes them', async () => {
-  const root = await mkdtemp(join(tmpdir(), 'tidemark-steps-'));
-  try {
-    const [store, copies, calls] = [join(root, 'store'), join(root, 'copies'), join(root, 'calls')];
-    const traced = 'trace=openat,write,fsync,fdatasync,rename,unlink';
-    const node = [process.execPath, '--input-type=module', '-e', WORK, store, copies];
-    await promisify(execFile)('strace', ['-f', '-y', '-e', traced, '-o', calls, ...node]);
-    const derived: DiskStep[] = [];
-    let before: StoreFiles = new Map();
-    for (const copy of (await readdir(copies)).sort((a, b) => Number(a) - Number(b))) {
-      const after = await filesIn(join(copies, copy));
-      derived.push(...levelDbSteps('store', before, after));
-      before = after;
+it.skipIf(!hasStrace)(
+  'the steps derived from a store before and after match those that LevelDB takes',
+  async () => {
+    const root = await mkdtemp(join(tmpdir(), 'tidemark-steps-'));
+    try {
+      const [store, copies, calls] = [join(root, 'store'), join(root, 'copies'), join(root, 'calls')];
+      const traced = 'trace=openat,write,fsync,fdatasync,rename,unlink';
+      const node = [process.execPath, '--input-type=module', '-e', WORK, store, copies];
+      await promisify(execFile)('strace', ['-f', '-y', '-e', traced, '-o', calls, ...node]);
+      const derived: DiskStep[] = [];
+      let before: StoreFiles = new Map();
+      for (const copy of (await readdir(copies)).sort((a, b) => Number(a) - Number(b))) {
+        const after = await filesIn(join(copies, copy));
+        derived.push(...levelDbSteps('store', before, after));
+        before = after;
+      }
+      expect(reported(derived)).toEqual(stepsIn(await readFile(calls, 'utf8'), store));
+    } finally {
+      await rm(root, { recursive: true, force: true });
     }
-    expect(reported(derived)).toEqual(stepsIn(await readFile(calls, 'utf8'), store));
-  } finally {
-    await rm(root, { recursive: true, force: true });
-  }
-});
+  },
+);

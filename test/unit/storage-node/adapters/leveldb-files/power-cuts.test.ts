@@ -1,7 +1,7 @@
 /**
- * The power is cut at every step that LevelDB and the mending before it take, from a store's first opening
- * on. Whatever the disk holds then is no damage: the store opens, shows a state that it had, and never less
- * than was durable, or than LevelDB alone would find.
+ * Cuts the power at every step of LevelDB and of the repair before it, starting with a store's first opening.
+ * The disk never counts as damaged: the store opens, shows a state that it once had, and has at least what
+ * was durable and what LevelDB alone would find.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,9 +16,11 @@ import type { DiskImage } from '../../../../support/power/volatile-disk.ts';
 
 const STORE = 'store';
 const ALL = { gte: Buffer.from('a'), lt: Buffer.from('z') };
-/** More than one block of LevelDB's log. */
+/** This value is larger than one block of LevelDB's log. */
 const LARGE = 'x'.repeat(40_000);
-/** The MANIFEST has the first and the last key of every table: a change of it takes several sectors. */
+/**
+ * The MANIFEST has the first and last key of every table, so with this key a change spans several sectors.
+ */
 const LONG_KEY = 'c'.repeat(1_500);
 
 let root = '';
@@ -27,15 +29,15 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-/** What a store may show from a step on. */
+/** The states that a store may show from a given step on. */
 interface Phase {
   readonly from: number;
-  /** Numbers of states. */
+  /** The numbers of the oldest and newest allowed states. */
   readonly oldest: number;
   readonly newest: number;
 }
 
-/** A store's life, and every state it had. */
+/** A store's history, with every state that it had. */
 class StoreScenario {
   readonly states: string[] = [''];
   readonly phases: Phase[] = [{ from: 0, oldest: 0, newest: 0 }];
@@ -88,7 +90,7 @@ class StoreScenario {
     return this.phases.at(-1) as Phase;
   }
 
-  /** `oldest`: the state that is durable now. */
+  /** `oldest` is the state that is durable now. */
   #look(oldest: number): void {
     this.#witness.look();
     this.phases.push({ ...this.#phase, from: this.#witness.steps.length, oldest });
@@ -113,7 +115,7 @@ async function shownBy(store: LevelStore): Promise<string> {
   }
 }
 
-/** null: it does not open. */
+/** Returns null if the store does not open. */
 async function shownByLevelDb(directory: string): Promise<string | null> {
   const db = new Level(directory);
   try {

@@ -1,5 +1,5 @@
 /**
- * The power is cut at every step of a store's mending: the next start mends it all the same, and no doubt is
+ * Cuts the power at every step of a store's repair. The next start still repairs it, and no suspect range is
  * forgotten.
  */
 import { cp, mkdir, readFile, readdir, rename, rm, writeFile } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * A real LevelDB directory, one flipped bit in it, mended: what the store shows then is what it showed
- * before, or an earlier state of its unsynced end, or differs only where the keys are said to be in doubt.
+ * Flips one bit in a real LevelDB directory and repairs it. The store then shows the same state as before, or
+ * an earlier state of its unsynced tail, or differs only in keys that are reported as suspect.
  */
 import { cp, mkdtemp, readFile, readdir, rm, truncate, unlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -47,7 +47,7 @@ beforeAll(async () => {
     for (let i = 0; i < 10; i += 1) await write(8);
     await store.flush();
   }
-  // What flush writes last is in the log as well.
+  // The last write of a flush is in the log as well.
   states.push(new Map(state));
   for (let i = 0; i < 6; i += 1) {
     await write(5);
@@ -136,7 +136,7 @@ describe('one flipped bit', () => {
     }
   }, 60_000);
 
-  it('in a table is never without doubts where keys were lost', async () => {
+  it('in a table always marks lost keys as suspect', async () => {
     const table = (await readdir(original)).find((name) => name.endsWith('.ldb')) as string;
     const directory = await damaged((copy) => flip(join(copy, table), 10, 3));
     const repaired = await repairStore(directory, { isExpected: true });
@@ -159,7 +159,7 @@ describe('files that are gone', () => {
     expect(findings.length).toBeGreaterThan(0);
   });
 
-  it('all of them: every key is in doubt, if there was a store', async () => {
+  it('all of them: every key is suspect, if there was a store', async () => {
     const directory = await damaged(async (copy) => rm(copy, { recursive: true }));
     expect((await repairStore(directory, { isExpected: false })).doubts).toEqual([]);
     expect((await repairStore(directory, { isExpected: true })).doubts).toHaveLength(1);

@@ -1,6 +1,5 @@
 /**
- * Two write-ahead logs, the second of which had come to the disk further than the first when the power was
- * cut.
+ * Tests two write-ahead logs, where more of the second than of the first had reached the disk at a power cut.
  */
 import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +10,7 @@ import { repairStore } from '../../../../../storage-node/adapters/leveldb-files/
 import { LevelStore } from '../../../../../storage-node/adapters/level-store.ts';
 
 let directory = '';
-/** The log's records, one of each batch. */
+/** The log's records, one per batch. */
 let batches: readonly Uint8Array[] = [];
 let log = '';
 

@@ -1,4 +1,4 @@
-/** Which MANIFEST counts after an opening that was cut short: nothing is damaged, and nothing is lost. */
+/** Tests which MANIFEST is used after an interrupted opening. Nothing is damaged, and nothing is lost. */
 import { cp, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -68,7 +68,7 @@ it.each([
   },
 );
 
-it('makes a store anew whose first opening was cut short', async () => {
+it('recreates a store whose first opening was interrupted', async () => {
   for (const name of await readdir(directory)) await writeFile(join(directory, name), '');
   await writeFile(join(directory, 'MANIFEST-000001'), '');
   await writeFile(join(directory, 'CURRENT'), 'MANIFEST-000001\n');

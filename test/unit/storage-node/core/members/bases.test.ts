@@ -1,4 +1,6 @@
-/** What clones on a node see of their parents: copied with them, kept for them, and gone with them. */
+/**
+ * Tests bases, the parent data that clones on a node read. It is copied, kept and deleted with the clones.
+ */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
@@ -39,7 +41,7 @@ function cloned(branch = BRANCH) {
   };
   install(parent);
   write(parent, 60, PAGES);
-  // Other protection groups go on.
+  // Other protection groups continue to be written.
   for (const node of hostsOf(parent)) cluster.call(node, 'append', parent.append([], { vdl: 90 as Lsn }));
   install(clone);
   write(clone, 20, 3);
@@ -84,7 +86,7 @@ describe('a clone', () => {
     write(clone, 6, PAGES);
     for (let lsn: number = BRANCH.lsn; lsn <= clone.lastLsn; lsn += 1)
       expect(read(NEW, clone, lsn)).toBe('right');
-    // The base answers for nothing of its own.
+    // The base serves no reads of its own volume.
     expect(read(NEW, parent, 10)).toBe('NO_SEGMENT');
     expect(cluster.ask(NEW, 'append', parent.append([])).refusal?.code).toBe('NO_SEGMENT');
     cluster.restart(NEW);
@@ -98,7 +100,7 @@ describe('a clone', () => {
     const branch = { run: 0 as RunId, lsn: 80 as Lsn };
     const { parent, clone, move, known, read, write } = cloned(branch);
     move(clone);
-    // It ends at a record: the log goes on there.
+    // The base ends at a record, where the log continues.
     expect(known(NEW, parent)).toMatchObject({ left: { isBase: true }, coalesced: 60, pagesThrough: 80 });
     expect(read(NEW, clone, clone.lastLsn)).toBe('right');
     move(parent);
@@ -142,7 +144,7 @@ describe('a clone', () => {
     expect(read(NEW, clone, clone.lastLsn)).toBe('right');
   });
 
-  test('has nothing of its parent beneath the protection groups that it grew by itself', () => {
+  test('has no base for the protection groups that it added itself', () => {
     const cluster = new StorageCluster({ limits: LIMITS, nodes: NODES });
     const parent = new TestVolume('parent00', { pgPages: PAGES });
     const at = { run: 0 as RunId, lsn: 5 as Lsn };
@@ -169,7 +171,7 @@ describe('a clone', () => {
       const point = { volume: clone.volume, run: 0 as RunId, lsn: clone.lastLsn };
       expect(Buffer.compare(data, clone.replay(point, page) ?? new Uint8Array(0))).toBe(0);
     }
-    // Nor is a base of it looked for.
+    // The node does not look for a base of that PG either.
     expect(cluster.core(OLD)?.segments.known(parent.volume, second)).toBeNull();
   });
 });

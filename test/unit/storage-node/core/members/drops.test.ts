@@ -1,6 +1,6 @@
 /**
- * Volumes that were dropped: nothing is taken for them any more; their data stays while clones need it, and
- * goes with the last pin.
+ * A dropped volume accepts no more writes. Its data stays while clones need it, and is deleted with the last
+ * pin.
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
@@ -67,7 +67,7 @@ function setUp() {
 const ALL_DROPPED = ['VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLUME_DROPPED', 'VOLUME_DROPPED'];
 
 describe('a dropped volume', () => {
-  test('has nothing left on a node that was told, and takes nothing any more, whoever asks, after a restart too', () => {
+  test('is deleted on a node that was notified, and accepts nothing from any sender, even after a restart', () => {
     const { cluster, volume, dropped, tell, codes } = setUp();
     expect(tell(A, dropped())).toEqual({ segments: 0, refusal: null });
     expect(codes(A)).toEqual(ALL_DROPPED);
@@ -77,12 +77,12 @@ describe('a dropped volume', () => {
     cluster.restart(A);
     cluster.advance(20_000);
     expect(codes(A)).toEqual(ALL_DROPPED);
-    // The others, which had not been told, do not bring it back: they hear of it from this one.
+    // The other nodes, which were not notified, do not bring it back. They learn of the drop from this node.
     for (const { nodeId } of TEST_NODES)
       expect(cluster.core(nodeId)?.segments.get(volume.volume, PG)).toBeNull();
   });
 
-  test('stays for its clones: they read on, it takes nothing; with its last pin it goes', () => {
+  test('stays readable for its clones, accepts no writes, and is deleted with its last pin', () => {
     const { cluster, volume, everywhere, dropped, tell, codes } = setUp();
     const at = { run: 0 as RunId, lsn: 21 as Lsn };
     const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
@@ -100,14 +100,14 @@ describe('a dropped volume', () => {
       }
     };
     read();
-    // What neither its clone nor anybody else can name is collected.
+    // History that neither its clone nor any other reader can name is collected.
     const old = cluster.ask(A, 'readPages', volume.readPages([1], { lsn: 5 as Lsn }));
     expect(old.refusal?.code).toBe('GONE');
     cluster.restart(A);
     cluster.advance(1_000);
     expect(codes(A)).toEqual(ALL_DROPPED);
     read();
-    // A value of before it was dropped comes late.
+    // A value from before the drop arrives late.
     expect(tell(A, volume.retention(MAX_LSN)).segments).toBe(1);
     expect(codes(A)).toEqual(ALL_DROPPED);
     expect(tell(A, dropped()).segments).toBe(0);
@@ -116,7 +116,7 @@ describe('a dropped volume', () => {
     expect(kept).toEqual([]);
   });
 
-  test('keeps only the pages that its clones need, and a scrub takes the rest for no damage', () => {
+  test('keeps only the pages that its clones need, and a scrub does not report the rest as damage', () => {
     const { cluster, volume, everywhere, dropped, tell } = setUp();
     const at = { run: 0 as RunId, lsn: 21 as Lsn };
     const clone = new TestVolume('clone000', { pgPages: 8, cloneOf: { of: volume, ...at } });
@@ -142,7 +142,7 @@ describe('a dropped volume', () => {
     );
   });
 
-  test('keeps its pages on a node that has not heard yet of the run that a clone stands on', () => {
+  test('keeps its pages on a node that does not yet know the run that a clone depends on', () => {
     const { cluster, volume, dropped, tell } = setUp();
     const others = cluster.nodeIds.filter((node) => node !== A);
     for (const node of others) cluster.cut(A, node);
@@ -163,7 +163,7 @@ describe('a dropped volume', () => {
     );
   });
 
-  test('is learnt from the others by a node that was away when they were told, or is put back to a disk of before', () => {
+  test('is learned from peers by a node that missed the notification or was restored from an older disk image', () => {
     const { cluster, volume, dropped, tell } = setUp();
     const before = cluster.disk(A).copy();
     cluster.crash(A);
@@ -181,7 +181,7 @@ describe('a dropped volume', () => {
     comesBack();
   });
 
-  test('is learnt by a node that has remains of it and nothing else: its guard was damaged', () => {
+  test('is learned by a node that has only remnants of it because its hard state was damaged', () => {
     const { cluster, volume, dropped, tell } = setUp();
     const other = new TestVolume('gone0000', { pgPages: 8 });
     cluster.ask(A, 'fence', other.fence(0));
@@ -202,7 +202,7 @@ describe('a dropped volume', () => {
     expect(cluster.core(A)?.isIntact).toBe(true);
   });
 
-  test('is not believed of a stranger’s value', () => {
+  test('is not dropped by a value that belongs to another volume', () => {
     const { cluster, volume, dropped, tell } = setUp();
     expect(tell(A, { ...dropped(), volume: 'other000' as typeof volume.volume }).refusal?.code).toBe(
       'BAD_REQUEST',
@@ -211,8 +211,8 @@ describe('a dropped volume', () => {
   });
 });
 
-/** What a clone of such a moment needs to be told of a PG that has no record near it. */
-describe('how far a quiet part of a volume is durable', () => {
+/** A clone of such a point in time needs this for a PG that has no record near it. */
+describe('the durable LSN of an idle part of a volume', () => {
   const BEYOND = 90 as Lsn;
 
   function afterPowerCut(reported: (setup: ReturnType<typeof setUp>) => void): Lsn[] {
@@ -229,14 +229,14 @@ describe('how far a quiet part of a volume is durable', () => {
     );
   }
 
-  test('is known after a power cut of all nodes when a heartbeat asked for that', () => {
+  test('survives a power cut of all nodes if a heartbeat requested that', () => {
     const vdls = afterPowerCut(({ heartbeat }) => {
       for (const { nodeId } of TEST_NODES) heartbeat(nodeId, { keep: true });
     });
     expect(new Set(vdls)).toEqual(new Set([BEYOND]));
   });
 
-  test('is known when the volume was dropped: nobody would tell again', () => {
+  test('is persisted when the volume is dropped, because no writer would report it again', () => {
     const vdls = afterPowerCut(({ volume, tell, dropped }) => {
       const point = { volume: volume.volume, run: 0 as RunId, lsn: BEYOND };
       for (const { nodeId } of TEST_NODES) tell(nodeId, dropped([{ name: 'clone:clone000', point }]));

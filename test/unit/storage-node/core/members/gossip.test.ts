@@ -1,4 +1,4 @@
-/** How often segments ask each other: a node may have thousands that nobody uses. */
+/** Tests how often segments gossip. A node may have thousands of idle segments. */
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../../../src/log/lsn.ts';
 import { StorageCluster, TEST_CLUSTER } from '../../../../support/storage-cluster.ts';
@@ -6,7 +6,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 
 const QUIET_MS = 100;
 
-test('a segment asks its peers more and more rarely while nothing happens, and soon again when something does', () => {
+test('a segment polls its peers less and less often while idle, and soon again after activity', () => {
   const cluster = new StorageCluster({ limits: { gossipQuietIntervalMs: QUIET_MS, gossipIntervalMs: 50 } });
   const volume = new TestVolume();
   const write = (nodes = cluster.nodeIds) => {
@@ -27,7 +27,7 @@ test('a segment asks its peers more and more rarely while nothing happens, and s
   const later = exchangesIn(1_000);
   expect(atFirst).toBeGreaterThanOrEqual(30);
   expect(later).toBeLessThanOrEqual(12);
-  // One does not hear of it but from its peers.
+  // One node learns of the write only from its peers.
   const [missed, ...others] = cluster.nodeIds;
   write(others);
   expect(exchangesIn(1_000)).toBeGreaterThanOrEqual(30);

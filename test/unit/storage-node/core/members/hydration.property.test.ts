@@ -1,4 +1,4 @@
-/** Random lives of a PG whose members change: see test/support/member-scenario.ts. */
+/** Runs random histories of a PG whose members change. See test/support/member-scenario.ts. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { MemberScenario } from '../../../../support/member-scenario.ts';
@@ -26,7 +26,7 @@ describe('members that change', () => {
         endOnFailure: true,
       },
     );
-    // The test must not pass by being refused, nor without anybody coming.
+    // The test must not pass because reads were refused, or because no newcomer joined.
     expect(answered).toBeGreaterThan(8 * 60);
     expect(changes).toBeGreaterThan(8);
     expect(hydrated).toBeGreaterThan(5);

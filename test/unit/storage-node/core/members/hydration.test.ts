@@ -1,6 +1,6 @@
 /**
- * Newcomers, segments that lost everything, and nodes that leave: who is believed when, and that the copy is
- * whole.
+ * Tests newcomers, segments that lost everything, and nodes that leave: when each is trusted, and that its
+ * copy is complete.
  */
 import { describe, expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
@@ -68,7 +68,7 @@ function grown({ records = 120, limits = {} as Partial<CoreLimits> } = {}) {
     raise,
     segment: (node: NodeId): Segment | null => cluster.core(node)?.segments.get(volume.volume, PG) ?? null,
     logged: (message: string) => cluster.logs.filter((line) => line.message === message).length,
-    /** 'right', or the code of the refusal. */
+    /** Returns 'right', or the code of the refusal. */
     read: (node: NodeId, lsn: number, run = 0) => {
       const at = { run: run as RunId, lsn: lsn as Lsn };
       const pages = Array.from({ length: PAGES }, (_, page) => page + 1);
@@ -108,7 +108,7 @@ describe('a newcomer', () => {
     expect(read(NEW, 59)).toBe('GONE');
   });
 
-  test('whose first word is a fence has no manifest yet, and vouches for nothing', () => {
+  test('whose first request is a fence has no manifest yet, and vouches for nothing', () => {
     const { cluster, volume } = grown({ records: 12 });
     volume.propose(OLD, NEW);
     expect(cluster.ask(NEW, 'fence', volume.fence())).toMatchObject({ promised: true, intact: false });
@@ -117,7 +117,7 @@ describe('a newcomer', () => {
     expect(cluster.ask(NEW, 'fence', volume.fence())).toMatchObject({ promised: true, intact: false });
   });
 
-  test('of the first configuration is born empty: what it does not hold it never held', () => {
+  test('of the first configuration starts empty, and never had a record that it lacks', () => {
     const cluster = new StorageCluster({ limits: LIMITS });
     const volume = new TestVolume('vol00001');
     expect(cluster.ask(OLD, 'fence', volume.fence())).toMatchObject({ promised: true, intact: true });
@@ -153,7 +153,7 @@ describe('a newcomer', () => {
     expect(segment(NEW)).toMatchObject({ isHydrated: true, promised: newer });
   });
 
-  test('needs three members that are whole', () => {
+  test('needs three intact members', () => {
     const made = grown();
     const { cluster, volume, segment } = made;
     propose(made);
@@ -165,7 +165,7 @@ describe('a newcomer', () => {
     expect(segment(NEW)).toMatchObject({ isHydrated: true });
   });
 
-  test('is found out by asking around when nobody installs it', () => {
+  test('is discovered through gossip when no writer installs it', () => {
     const made = grown();
     const { cluster, volume, segment } = made;
     // It knows its cluster by another volume.
@@ -174,7 +174,7 @@ describe('a newcomer', () => {
     made.raise(60, [], volume.members);
     cluster.advance(12_000);
     expect(segment(NEW)).toMatchObject({ isHydrated: true, scl: volume.lastLsn });
-    // It learnt with the pages what its sources collect by.
+    // With the pages, it received the GC horizon of its sources.
     expect(segment(NEW)?.floor).toBe(60);
     expect(made.read(NEW, 59)).toBe('GONE');
   });
@@ -187,7 +187,7 @@ describe('a newcomer', () => {
     made.install();
     made.write(12);
     cluster.advance(1_000);
-    // Between the runs: valid by its checksum, and cut.
+    // This record lies between the runs. Its checksum is valid, but its LSN is cut.
     const values = new ValueCodec(nodeCrc32);
     const ghost = new SegmentKeys(volume.volume, PG).image(3 as PageNumber, 150 as Lsn);
     const image = { isRecord: true, isKept: true, prevLsn: 1 as Lsn, sinceKeptBytes: 0 };
@@ -221,8 +221,8 @@ describe('a newcomer', () => {
   });
 });
 
-describe('a segment that cannot go on from what it has', () => {
-  /** OLD comes back with much that it has not put in page form, and is hydrated slowly. */
+describe('a segment that cannot continue from its own data', () => {
+  /** OLD returns with many records that are not in page form, and is hydrated slowly. */
   function damaged() {
     const made = grown({ limits: { copyBytesPerSecond: 60_000 } });
     const { cluster, volume } = made;
@@ -273,7 +273,7 @@ describe('a segment that was left behind', () => {
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(read(OLD, lsn)).toBe('right');
   });
 
-  test('is not when the log suffices', () => {
+  test('is not hydrated when the log suffices', () => {
     const made = grown();
     const { cluster, volume, segment } = made;
     cluster.crash(OLD);
@@ -310,7 +310,7 @@ describe('a node that leaves', () => {
     }
   });
 
-  test('does so when a change is taken back, and can come again', () => {
+  test('does so when a change is reverted, and can join again', () => {
     const made = grown();
     const { cluster, volume, segment, read } = made;
     propose(made);
@@ -328,7 +328,7 @@ describe('a node that leaves', () => {
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(read(NEW, lsn)).toBe('right');
   });
 
-  test('and is asked back before it has heard that it left, is as new as any other', () => {
+  test('and is added back before it learns that it left, starts like any other newcomer', () => {
     const made = grown();
     const { cluster, volume, segment, read } = made;
     propose(made);
@@ -345,7 +345,7 @@ describe('a node that leaves', () => {
     cluster.advance(5_000);
     expect(segment(OLD)).toMatchObject({ isHydrated: true, scl: volume.lastLsn });
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(read(OLD, lsn)).toBe('right');
-    // The same manifest again, or another of this change, is no reason to begin anew.
+    // Neither the same manifest nor another one of this change restarts the hydration.
     made.install();
     volume.takeOver('w2');
     for (const node of [...volume.members, OLD]) cluster.call(node, 'fence', volume.fence());
@@ -353,7 +353,7 @@ describe('a node that leaves', () => {
     expect(segment(OLD)).toMatchObject({ isHydrated: true });
   });
 
-  test('stays so over a restart that finds records of before in its log', () => {
+  test('stays removed after a restart that finds old records in its log', () => {
     const made = grown({ limits: { copyBytesPerSecond: 1 } });
     const { cluster, volume, segment } = made;
     made.write(5);
@@ -369,7 +369,7 @@ describe('a node that leaves', () => {
     expect(segment(OLD)).toMatchObject({ isHydrated: false, quarantine: { kind: 'hydrating' } });
   });
 
-  test('hears of it from the others when it was not there', () => {
+  test('learns of its removal from its peers if it was down', () => {
     const made = grown();
     const { cluster, volume, segment } = made;
     propose(made);

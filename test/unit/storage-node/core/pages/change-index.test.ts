@@ -1,7 +1,7 @@
 /**
- * Which pages changed between two LSNs: against a plain search of the log. What a reader could see must be
- * named wherever the records are now: in memory, in page form, with the index, without it, above the floor or
- * collected in part.
+ * Compares the pages that changed between two LSNs with a plain search of the log. Every change that a reader
+ * could see must be listed, wherever the records are now: in memory, in page form, with or without the index,
+ * above the GC horizon or partly collected.
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
@@ -52,7 +52,7 @@ function written() {
     const made = volume.log.filter(({ record: { lsn } }) => lsn > afterLsn && lsn <= throughLsn);
     return [...new Set(made.map(({ record }) => record.page as number))].sort((a, b) => a - b);
   };
-  /** Pages that differ between two points of a run, by replay. */
+  /** Returns the pages that differ between two points of a run, found by replay. */
   const differing = (run: number, afterLsn: number, throughLsn: number): number[] => {
     const at = (lsn: number, page: number) =>
       volume.replay({ volume: volume.volume, run: run as RunId, lsn: lsn as Lsn }, page) ?? new Uint8Array(0);
@@ -91,7 +91,7 @@ describe('changedPages', () => {
     }
   });
 
-  test('costs what differs: reads no page entries while the index is whole', () => {
+  test('reads no page entries while the index is complete', () => {
     const { cluster, volume, append, changed, inLog } = written();
     append(40);
     cluster.advance(500);
@@ -118,7 +118,7 @@ describe('changedPages', () => {
       expect(changed(from, volume.lastLsn)).toEqual(inLog(from, volume.lastLsn));
   });
 
-  test('after a take-over and a restart', () => {
+  test('after a takeover and a restart', () => {
     const { cluster, volume, append, changed, inLog } = written();
     append(20);
     volume.takeOver('w2', volume.lastLsn, { run: 0 as RunId, lsn: 6 as Lsn });
@@ -131,7 +131,7 @@ describe('changedPages', () => {
       expect(changed(from, volume.lastLsn)).toEqual(expect.arrayContaining(inLog(from, volume.lastLsn)));
   });
 
-  test('below the floor goes what no pin needs, and every visible change is named still', () => {
+  test('drops what no pin needs below the GC horizon, and still lists every visible change', () => {
     const { cluster, volume, append, changed, differing, entries } = written();
     for (let i = 0; i < 12; i += 1) {
       append(8);
@@ -160,7 +160,7 @@ describe('changedPages', () => {
       expect(changed(0, to)).toEqual(expect.arrayContaining(differing(0, 0, to)));
   });
 
-  test('goes on behind a page, and answers for nothing that it does not hold', () => {
+  test('continues after a given page, and refuses ranges that it does not hold', () => {
     const { volume, append, ask, inLog } = written();
     append(24);
     const all = inLog(0, volume.lastLsn);

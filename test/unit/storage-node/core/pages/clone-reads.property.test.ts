@@ -1,7 +1,7 @@
 /**
- * Random lives of a volume with clones and clones of those: backtracks, take-overs, collection, crashes, and
- * reads that run into rounds and writes. Every answer must equal plain replay, byte for byte, also where
- * tables of a node's store were damaged.
+ * Runs random histories of a volume with clones and clones of clones: backtracks, takeovers, collection,
+ * crashes, and reads that race with rounds and writes. Every response must equal a plain replay, byte for
+ * byte, even if tables of a node's store were damaged.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -32,7 +32,7 @@ describe('page reads of clones', () => {
       }),
       { numRuns: RUNS, seed: SEED, endOnFailure: true },
     );
-    // The test must not pass by being refused, nor by reading of one volume alone.
+    // The test must not pass because reads were refused, or because it read only one volume.
     expect(answered).toBeGreaterThan(RUNS * STEPS * 5);
     expect(clones).toBeGreaterThanOrEqual(RUNS);
     expect(damages > 0).toBe(damagesTables);

@@ -9,7 +9,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 const NODE = TEST_NODES[0]?.nodeId as NodeId;
 const PAGES = [1, 2, 3, 4, 5, 6] as PageNumber[];
 
-/** Pages that the batch holds as a whole. */
+/** Returns the pages that the write batch holds as images. */
 function imagesIn(effect: Extract<CoreEffect, { kind: 'persist' | 'write' }>): PageNumber[] {
   if (effect.kind === 'persist') return [];
   const keys = effect.ops.filter((op) => op.type === 'put').map(({ key }) => key);
@@ -45,7 +45,7 @@ describe('coalescing', () => {
     rounds.length = 0;
     for (let i = 0; i < 3; i += 1) write(false);
     expect(rounds.map((made) => made.length)).toEqual([2]);
-    // They need no change of their own for that.
+    // The remaining pages are coalesced without being changed again.
     for (let i = 0; i < 2; i += 1) {
       append([volume.write(7, i)]);
       cluster.advance(300);
@@ -66,7 +66,7 @@ describe('coalescing', () => {
     });
     append([volume.write(1 as PageNumber, 1, { image: true })]);
     for (let i = 0; i < 4; i += 1) append([volume.write(1 as PageNumber, 1)]);
-    // In page form now, and short enough to stay without an image.
+    // The chain is in page form now, and short enough to need no image.
     cluster.advance(300);
     append([volume.write(1 as PageNumber, 1), volume.write(1 as PageNumber, 1)]);
     cluster.advance(100);
@@ -99,7 +99,7 @@ describe('coalescing', () => {
           cluster.advance(200);
         }
       };
-      /** How many records the page is made of when it is read. */
+      /** Returns how many records a read of the page applies. */
       const chainOf = (page: PageNumber): number => {
         const chains = () =>
           cluster.ask(NODE, 'status', { clusterId: TEST_CLUSTER, onlyVolume: '' }).readChains;
@@ -123,7 +123,7 @@ describe('coalescing', () => {
       expect(chainOf(A)).toBeLessThanOrEqual(4);
     });
 
-    test('also when it is forgotten again and again how long their chains are', () => {
+    test('the store gets versions even when chain lengths are repeatedly forgotten', () => {
       const { made, change } = busy(2 * 4096, { pageHeads: 1, storedChainRecords: 12 });
       for (let i = 0; i < 20; i += 1) {
         change(A, 1);
@@ -132,7 +132,7 @@ describe('coalescing', () => {
       expect(made.filter((page) => page === A).length).toBeGreaterThan(2);
     });
 
-    test('and its newest when memory has room for it no longer', () => {
+    test('the store gets the newest version when a page is evicted from memory', () => {
       const { made, change, chainOf } = busy(4096);
       change(A, 10);
       made.length = 0;
@@ -141,8 +141,8 @@ describe('coalescing', () => {
       expect(chainOf(A)).toBe(0);
     });
 
-    test('and so it does after a start, when nothing but the read that brought it into memory tells how long its chain is', () => {
-      // (A node that starts asks others what they remember of it.)
+    test('the store also gets it after a restart, when the chain length is known only from the read that cached the page', () => {
+      // A starting node requests its peer memory from the other nodes.
       const { made, change, chainOf, restart } = busy(4096, {}, TEST_NODES);
       change(A, 10);
       restart();
@@ -152,7 +152,7 @@ describe('coalescing', () => {
       expect(made).toContain(A);
     });
 
-    test('the one that was read or renewed longest ago leaves memory, whatever was written to it since', () => {
+    test('the least recently read or renewed is evicted, whatever was written to it since', () => {
       const { change, chainOf } = busy(2 * 4096, { roundAgeMs: 60_000, cacheFromRecords: 4 });
       change(A, 2);
       change(B, 2);
@@ -162,7 +162,7 @@ describe('coalescing', () => {
       expect(chainOf(A)).toBeGreaterThan(4);
     });
 
-    test('one that comes into memory has the one made whose room it takes, not all the others in turn', () => {
+    test('one that enters memory causes only the evicted page to be stored, not all the others', () => {
       const { made, change } = busy(3 * 4096);
       for (const page of [A, B, C]) change(page, 10);
       made.length = 0;

@@ -53,8 +53,8 @@ function storedBytes(cluster: StorageCluster): number {
   return chunks.reduce((sum, [, value]) => sum + value.length, 0);
 }
 
-describe('collection', () => {
-  test('takes the log that is in page form, wherever the floor is, but for what a lost round would need', () => {
+describe('garbage collection', () => {
+  test('deletes the log that is in page form regardless of the GC horizon, except what a lost round would need', () => {
     const { cluster, volume, append, chunkLsns, isRight } = grown();
     for (let i = 0; i < 10; i += 1) append(12);
     cluster.advance(8_000);
@@ -62,18 +62,18 @@ describe('collection', () => {
     expect(segment?.log.neededFrom).toBe(84);
     expect(chunkLsns()).toEqual([96, 108, 120]);
     const stored = storedBytes(cluster);
-    // Records of a few bytes: what is counted for them in memory is rather more.
+    // The records have only a few bytes, so their accounted size in memory is considerably larger.
     expect(segment?.log.bytes).toBeGreaterThan(0.5 * stored);
     expect(segment?.log.bytes).toBeLessThan(2 * stored);
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
   });
 
-  test('leaves the log alone that rounds would need which are not in tables yet', () => {
+  test('keeps the log that rounds need until they are flushed to tables', () => {
     const { cluster, volume, append, chunkLsns, isRight } = grown({ flushAfterLogBytes: 1 * MIB });
     for (let i = 0; i < 10; i += 1) append(12);
     cluster.advance(8_000);
     expect(chunkLsns()).toHaveLength(10);
-    // The store loses a round in the midst of others: they are done again.
+    // The store loses a round between others, and the rounds are redone.
     cluster.restart(NODE, { loseWrite: 1 });
     cluster.advance(8_000);
     expect(cluster.logs.some((line) => line.message.includes('lost a coalescing round'))).toBe(true);
@@ -81,7 +81,7 @@ describe('collection', () => {
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
   });
 
-  test('takes page history below the floor, and nothing that a point at or above it needs', () => {
+  test('deletes page history below the GC horizon, but nothing that a point at or above it needs', () => {
     const { cluster, volume, append, raise, pageLsns, isRight } = grown();
     for (let i = 0; i < 10; i += 1) append(12);
     const before = pageLsns().length;
@@ -89,8 +89,7 @@ describe('collection', () => {
     expect(pageLsns().length).toBeLessThan(before / 2);
     for (let lsn = 100; lsn <= volume.lastLsn; lsn += 1) expect(isRight(lsn)).toBe(true);
     expect(isRight(99)).toBe('GONE');
-    // The log begins in the middle now, and so does the remembered chain of rounds: a start takes that for
-    // what it is.
+    // The log and the remembered chain of rounds now begin in the middle. A restart accepts that as normal.
     cluster.restart(NODE);
     cluster.pump();
     expect(cluster.core(NODE)?.segments.get(volume.volume, 0 as never)).toMatchObject({
@@ -142,7 +141,7 @@ describe('collection', () => {
     expect(Buffer.compare(reply.pages[0]?.data as Uint8Array, expected)).toBe(0);
   });
 
-  test('goes on after a take-over: the end of the earlier run holds nothing once the floor has passed it', () => {
+  test('continues after a takeover: the end of the earlier run retains nothing once the GC horizon has passed it', () => {
     const { cluster, volume, append, raise, pageLsns, isRight } = grown();
     append(12);
     volume.takeOver('w2');
@@ -156,7 +155,7 @@ describe('collection', () => {
   });
 
   test.each([false, true])(
-    'takes what a pin kept once it is gone (restart: %s), and refuses it from then on',
+    'deletes what a pin kept once the pin is gone (restart: %s), and refuses to read it from then on',
     (restarts) => {
       const { cluster, volume, append, raise, pageLsns, isRight } = grown();
       for (let i = 0; i < 10; i += 1) append(12);
@@ -176,7 +175,7 @@ describe('collection', () => {
     },
   );
 
-  test('takes the pages of an abandoned branch when it leaves the window, and has their space reclaimed', () => {
+  test('deletes the pages of an abandoned branch when it leaves the window, and has their space reclaimed', () => {
     const cluster = new StorageCluster({ limits: LIMITS, nodes: TEST_NODES.slice(0, 1) });
     const volume = new TestVolume('vol00000', { pgPages: 512 });
     const pages = () => [...cluster.disk(NODE).entries()].filter(([key]) => key[0] === KIND.page).length;
@@ -224,7 +223,7 @@ describe('collection', () => {
     expect(Buffer.from(page?.data ?? [])).toEqual(Buffer.from(volume.replay(at, 1) ?? [1]));
   });
 
-  test('has all pages compacted, once, when the disk is nearly full: what a restart forgot, too', () => {
+  test('compacts all pages once when the disk is nearly full, including those that a restart forgot', () => {
     const { cluster, append, raise } = grown();
     for (let i = 0; i < 4; i += 1) append(12);
     raise(40);
@@ -236,7 +235,7 @@ describe('collection', () => {
     expect(cluster.reclaimed.map(({ gte }) => gte[0])).toEqual([KIND.page]);
   });
 
-  test('deletes nothing before the floor is in the journal', () => {
+  test('deletes nothing before the GC horizon is in the journal', () => {
     const { cluster, append, raise, pageLsns } = grown();
     for (let i = 0; i < 10; i += 1) append(12);
     const before = pageLsns().length;
@@ -263,7 +262,7 @@ describe('collection', () => {
     expect(chunkLsns()).not.toContain(24);
   });
 
-  test('a read that began before the floor rose is told GONE when it comes to its end after', () => {
+  test('a read fails with GONE if the GC horizon passes it while it runs', () => {
     const cluster = new StorageCluster({
       limits: LIMITS,
       nodes: TEST_NODES.slice(0, 1),
@@ -281,7 +280,7 @@ describe('collection', () => {
     cluster.runOne();
     cluster.send(NODE, 'install', volume.install(0, volume.retention(10)), () => {});
     expect(response).toBeNull();
-    // The newest task first: the floor rises before the store answers.
+    // The newest task runs first, so the GC horizon rises before the store responds.
     cluster.pump();
     expect(response).toBe('GONE');
   });

@@ -1,6 +1,6 @@
 /**
- * Which commit a time or an LSN stands for: against a plain search of the log, in memory, in page form, over
- * runs, restarts and collection.
+ * Compares the commit found for a time or an LSN with a plain search of the log: in memory, in page form, and
+ * across runs, restarts and collection.
  */
 import { describe, expect, test } from 'vitest';
 import { type Lsn, NO_LSN, type NodeId, type RunId } from '../../../../../src/log/lsn.ts';
@@ -25,7 +25,7 @@ function written() {
   const installAll = () => {
     for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
   };
-  /** MTRs of 1, 2, 3, 1, … records. */
+  /** Appends MTRs of 1, 2, 3, 1, … records. */
   const append = (mtrs: number) => {
     for (let i = 0; i < mtrs; i += 1) {
       const size = 1 + (i % 3);
@@ -97,7 +97,7 @@ describe('findCommit', () => {
     expectAll();
   });
 
-  test('keeps, of what lies below the floor, only what tells the time of the floor', () => {
+  test("keeps below the GC horizon only what gives the horizon's time", () => {
     const { cluster, volume, append, find, expected } = written();
     for (let i = 0; i < 12; i += 1) {
       append(6);

@@ -1,6 +1,6 @@
 /**
- * From when on a segment says that it needs the log of a closed run no more, and what becomes of one that
- * slept through the sealing.
+ * Tests when a segment reports that it no longer needs a closed run's log, and what happens to a segment that
+ * missed the sealing.
  */
 import { describe, expect, test } from 'vitest';
 import { withOldRunsSealed } from '../../../../../compute-node/log/take-over/seal.ts';
@@ -11,7 +11,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 
 const PG = 0 as PgIndex;
 
-/** One closed run of ten records, in page form everywhere. */
+/** Sets up one closed run of ten records, in page form on every node. */
 function closed(flushAfterRuns: number) {
   const cluster = new StorageCluster({ limits: { roundAgeMs: 50, flushAfterRuns } });
   const volume = new TestVolume();
@@ -43,20 +43,20 @@ const seal = (volume: TestVolume, sealableLsn: (node: NodeId) => Lsn) =>
   );
 
 describe('the log of a closed run', () => {
-  test('is needed until the store was flushed: a power cut of all nodes may take what rounds wrote', () => {
+  test('is needed until the store was flushed: a power cut of all nodes may lose what rounds wrote', () => {
     const { cluster, sealable, segment } = closed(2);
     cluster.advance(12_000);
     for (const node of cluster.nodeIds) expect(segment(node)?.coalesced).toBe(10);
     expect(sealable()).toEqual(cluster.nodeIds.map(() => NO_LSN));
   });
 
-  test('is needed no more once it lasts with every peer', () => {
+  test('is no longer needed once every peer has flushed it', () => {
     const { cluster, sealable } = closed(1);
     cluster.advance(12_000);
     expect(sealable()).toEqual(cluster.nodeIds.map(() => 10));
   });
 
-  test('waits for a peer that is away', () => {
+  test('waits for a peer that is down', () => {
     const { cluster, sealable, segment } = closed(1);
     const [away, ...others] = cluster.nodeIds as [NodeId, ...NodeId[]];
     cluster.crash(away);
@@ -70,7 +70,7 @@ describe('the log of a closed run', () => {
 });
 
 describe('a run', () => {
-  test('is sealed by what four of six say, not three', () => {
+  test('is sealed on the reports of four of six segments, not three', () => {
     const { cluster, volume } = closed(1);
     const saidBy = (count: number) => (node: NodeId) =>
       (cluster.nodeIds.indexOf(node) < count ? 10 : NO_LSN) as Lsn;
@@ -80,7 +80,7 @@ describe('a run', () => {
     expect(volume.manifest().runs.map(isSealed)).toEqual([true, false]);
   });
 
-  test('that was sealed is copied by who lacks some of it, and takes no record from anybody', () => {
+  test('that was sealed is copied by a segment that lacks part of it, and accepts no more records', () => {
     const { cluster, volume, install, write, segment } = closed(1);
     const [away, ...others] = cluster.nodeIds as [NodeId, ...NodeId[]];
     cluster.crash(away);
@@ -91,7 +91,7 @@ describe('a run', () => {
     write(others);
     volume.takeOver('w4');
     seal(volume, () => volume.lastLsn);
-    // The ghost lies in the midst of what is one run now.
+    // The ghost lies in the middle of what is now one run.
     expect(volume.manifest().runs.map(isSealed)).toEqual([true, false]);
     install(others);
     cluster.restart(away);

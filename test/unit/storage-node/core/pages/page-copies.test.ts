@@ -1,6 +1,4 @@
-/**
- * The source's side of copying pages: whatever the cursor, what comes is what was missing, and nothing else.
- */
+/** Tests the source's side of a page copy. From any cursor, it sends exactly what is missing. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { PageCursor, PageEntry } from '../../../../../src/messages/pages.ts';
@@ -9,7 +7,7 @@ import { chanceFrom } from '../../../../support/chance.ts';
 import { copiedSegment, NODE, OTHER, PG } from '../../../../support/copied-segment.ts';
 
 describe('a copy of pages', () => {
-  test('has every record up to the LSN asked for, none above, and every commit', () => {
+  test('has every record up to the requested LSN, none above, and every commit', () => {
     const { pull, recordsIn, expected, volume } = copiedSegment();
     for (let lsn = 1; lsn <= volume.lastLsn; lsn += 1) {
       const { entries, cursor, throughLsn } = pull(NODE, null, lsn);
@@ -48,7 +46,7 @@ describe('a copy of pages', () => {
     expect(recordsIn(entries)).toEqual(expected(through));
   });
 
-  test('is refused by a node that has not come so far, is not whole, or meets damage', () => {
+  test('is refused by a node that is behind, is not intact, or finds damage', () => {
     const { cluster, volume, append, pull } = copiedSegment();
     append(1);
     expect(pull(NODE, null, volume.lastLsn).refusal?.code).toBe('BEHIND');

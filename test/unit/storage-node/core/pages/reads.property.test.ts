@@ -1,7 +1,7 @@
 /**
- * Random lives of a small cluster: writes (some nodes miss some), coalescing, thinning, collection, pins,
- * take-overs, backtracks, crashes of single nodes that lose what a crash may lose. After every step random
- * reads must equal plain replay, byte for byte, or be refused with a reason that holds.
+ * Runs random histories of a small cluster: writes (some nodes miss some), coalescing, thinning, collection,
+ * pins, takeovers, backtracks, and crashes of single nodes that lose what a crash may lose. After every step,
+ * random reads must equal a plain replay, byte for byte, or be refused for a valid reason.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ describe('page reads', () => {
         endOnFailure: true,
       },
     );
-    // The test must not pass by being refused.
+    // The test must not pass because reads were refused.
     expect(answered).toBeGreaterThan(25 * 60 * 2);
     expect(gone).toBeGreaterThan(10);
   });

@@ -20,13 +20,13 @@ function opened(limits: ConstructorParameters<typeof StorageCluster>[0] = {}) {
   return { cluster, volume, append };
 }
 
-/** As if the pages found damaged had been repaired: the tests put back themselves what they damaged. */
+/** Clears the suspect pages as if they had been repaired. The tests undo their damage themselves. */
 function forgetDoubts(cluster: StorageCluster): void {
   for (const segment of cluster.core(NODE)?.segments.all() ?? []) segment.doubts.clear();
 }
 
 describe('page reads', () => {
-  test('say why not: BEHIND, CUT, GONE, unless pinned, BAD_REQUEST, TOO_LARGE', () => {
+  test('are refused with a reason: BEHIND, CUT, GONE unless pinned, BAD_REQUEST, TOO_LARGE', () => {
     const { cluster, volume, append } = opened();
     append(10, 4);
     const code = (request: ReturnType<TestVolume['readPages']>) =>
@@ -51,13 +51,13 @@ describe('page reads', () => {
     expect(code(volume.readPages([1], at(5)))).toBe('GONE');
     expect(code(volume.readPages([1], at(4)))).toBe('served');
     expect(code(volume.readPages([1], at(6)))).toBe('served');
-    // The end of a closed run is read as long as the run that goes on from it.
+    // The end of a closed run stays readable as long as the run that continues from it.
     cluster.ask(NODE, 'install', volume.install(0, volume.retention(100, pins)));
     expect(code(volume.readPages([1], at(10)))).toBe('served');
     expect(code(volume.readPages([1], at(9)))).toBe('GONE');
   });
 
-  test('the tail that the segment knows is required even if the asker does not know it', () => {
+  test('the tail that the segment knows is required even if the requester does not know it', () => {
     const { cluster, volume, append } = opened();
     append(4, 4);
     volume.writeMany(2, 4);
@@ -83,7 +83,7 @@ describe('page reads', () => {
     ).toEqual([2, 0, 1, 0]);
   });
 
-  test('a page that was never written is told as such', () => {
+  test('a page that was never written is reported as such', () => {
     const { cluster, volume, append } = opened();
     append(4, 4);
     const reply = cluster.ask(NODE, 'readPages', volume.readPages([60, 2], { lsn: 4 as Lsn }));
@@ -144,7 +144,7 @@ describe('page reads', () => {
       cluster.advance(300);
       check();
     }
-    // Its chains are cut short like any others, although they begin in the parent.
+    // The clone's chains are shortened like any others, although they begin in the parent.
     const images = [...cluster.disk(NODE).entries()].filter(
       ([key]) =>
         key[0] === KIND.page && parsePageKey(key).kind === IMAGE && parseKey(key)?.volume === clone.volume,
@@ -152,7 +152,7 @@ describe('page reads', () => {
     expect(images.length).toBeGreaterThan(0);
   });
 
-  test('a clone puts a long chain of its parent together once, written to or not, wherever the parent is by now', () => {
+  test('a clone materializes a long chain of its parent once, written to or not, however far the parent has advanced', () => {
     const { cluster, volume } = opened({ limits: { roundAgeMs: 50 }, nodes: TEST_NODES.slice(0, 1) });
     const write = (to: TestVolume, count: number) => {
       for (let i = 0; i < count; i += 1) {
@@ -167,7 +167,7 @@ describe('page reads', () => {
     write(volume, 2);
     cluster.ask(NODE, 'install', clone.install());
     const chains = () => cluster.ask(NODE, 'status', { clusterId: TEST_CLUSTER, onlyVolume: '' }).readChains;
-    /** How many records the page is made of. */
+    /** Returns how many records the read applies. */
     const read = (): number => {
       const before = chains();
       const lsn = clone.lastLsn;
@@ -182,7 +182,7 @@ describe('page reads', () => {
     expect(read()).toBeLessThanOrEqual(6);
   });
 
-  test('a clone of a clone has an image of each page that it changes, so that nobody reads all levels below', () => {
+  test('a clone of a clone has an image of each page that it changes, so that no read goes through all levels below', () => {
     const { cluster, volume, append } = opened({
       limits: { roundAgeMs: 50 },
       nodes: TEST_NODES.slice(0, 1),
@@ -208,7 +208,7 @@ describe('page reads', () => {
     };
     const first = cloneOf(volume, 'clone001');
     const second = cloneOf(first, 'clone002');
-    // One level below costs less to read than an image to keep.
+    // Reading one level below costs less than keeping an image.
     expect(imagesOf(first)).toEqual([]);
     expect(imagesOf(second)).toEqual([2, 3]);
     const at = { run: 0 as RunId, lsn: second.lastLsn };
@@ -274,7 +274,7 @@ describe('damage', () => {
     return made;
   }
 
-  test('a flipped byte in any page entry, or an entry that is gone, is never an older or other page', () => {
+  test('a flipped byte in any page entry, or a missing entry, never yields an older or wrong page', () => {
     const { cluster, volume } = coalesced();
     const disk = cluster.disk(NODE);
     const lsn = volume.lastLsn;
@@ -344,7 +344,7 @@ describe('damage', () => {
     forgetDoubts(cluster);
     disk.put(one[0], one[1]);
     expect(code(1)).toBe('served');
-    // Without memory of the page's head the backlinks still tell of a hole in the middle.
+    // Even without the page's head in memory, the backlinks reveal a gap in the middle.
     cluster.restart(NODE);
     cluster.pump();
     forgetDoubts(cluster);
@@ -353,7 +353,7 @@ describe('damage', () => {
     expect(code(1)).toBe('CORRUPT');
   });
 
-  test('after a lost round its records are coalesced anew, and what rounds behind it left is replaced', () => {
+  test('after a lost round its records are coalesced again, and the output of later rounds is replaced', () => {
     const limits = { roundAgeMs: 50, chainRecords: 3, pageCacheBytes: 1 };
     const { cluster, volume } = opened({ limits, nodes: TEST_NODES.slice(0, 1) });
     const round = (count: number) => {
@@ -414,7 +414,7 @@ describe('damage', () => {
     expect(cluster.logs.filter(({ message }) => message === 'found suspect pages')).toEqual([]);
   });
 
-  test('damaged chunks are not passed on, and after a restart they count as maybe acknowledged', () => {
+  test('damaged chunks are not sent to peers, and after a restart they count as possibly acknowledged', () => {
     const { cluster, volume, append } = opened();
     append(6, 4);
     const records = volume.writeMany(2, 4);
@@ -433,10 +433,10 @@ describe('damage', () => {
     expect(cluster.ask(NODE, 'fence', volume.fence())).toMatchObject({ intact: true, scl: 8 });
   });
 
-  test('what neither store nor journal has, though it was acknowledged, means quarantine until the peers have given it', () => {
+  test('acknowledged records that neither store nor journal has cause quarantine until peers supply them', () => {
     const { cluster, volume, append } = opened({ ringEntries: 1 });
     append(6, 4);
-    // An entry after it: the journal's ring has forgotten the append.
+    // After one more entry, the journal's ring no longer has the append.
     cluster.ask(NODE, 'append', volume.append([]));
     const disk = cluster.disk(NODE);
     for (const [key] of [...disk.entries()]) if (key[0] === KIND.chunk) disk.delete(key);

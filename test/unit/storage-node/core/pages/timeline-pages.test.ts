@@ -1,5 +1,6 @@
 /**
- * Pages of clones, and pages after backtracks and lost rounds: what they cost, and what may be kept of them.
+ * Tests the cost of pages of clones, and of pages after backtracks and lost rounds, and what may be cached of
+ * them.
  */
 import { expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, RunId } from '../../../../../src/log/lsn.ts';
@@ -11,7 +12,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 const NODE = 'az1-a' as NodeId;
 const RUN = 0 as RunId;
 
-/** One storage node, and volumes on it. */
+/** Sets up one storage node with volumes on it. */
 function world(limits: Partial<CoreLimits> = {}) {
   const cluster = new StorageCluster({
     limits: { roundAgeMs: 50, ...limits },
@@ -36,7 +37,7 @@ function world(limits: Partial<CoreLimits> = {}) {
   };
   const read = (of: TestVolume, page: number) =>
     cluster.ask(NODE, 'readPages', of.readPages([page], { lsn: of.lastLsn }));
-  /** Entries that the store gives out meanwhile. */
+  /** Counts the entries that the store returns during `work`. */
   const entriesOf = (work: () => void) => {
     const disk = cluster.disk(NODE);
     const query = disk.query.bind(disk);
@@ -64,12 +65,12 @@ test('a clone rewound to its start does not read through what was rewound', () =
   expect(entriesOf(() => read(clone, 1))).toBeLessThan(5);
 });
 
-test('rounds do not make again and again what they cannot store', () => {
+test('rounds do not repeatedly materialize what they cannot store', () => {
   const { cluster, open, write, rewind, read, entriesOf } = world({ pageCacheBytes: 6 * 4096 });
   const volume = open('vol00000');
   for (let i = 0; i < 40; i += 1) write(volume, 1, 2, 3, 4, 5, 6);
   rewind(volume, volume.lastLsn - 7);
-  // As when other volumes take the room.
+  // This imitates other volumes filling the cache.
   Object.assign(cluster.core(NODE)!.cache, { maxPages: 2 });
   const counts = [0, 1, 2, 3, 4].map(() => {
     const count = entriesOf(() => write(volume, 20));
@@ -79,7 +80,7 @@ test('rounds do not make again and again what they cannot store', () => {
   expect(counts.slice(3)).toEqual([0, 0]);
 });
 
-test('after a backtrack a long chain is put together once', () => {
+test('after a backtrack a long chain is materialized once', () => {
   const { open, write, rewind, read, entriesOf } = world();
   const volume = open('vol00000');
   for (let i = 0; i < 60; i += 1) write(volume, 1);
@@ -88,7 +89,7 @@ test('after a backtrack a long chain is put together once', () => {
   expect(entriesOf(() => read(volume, 1))).toBe(0);
 });
 
-test("a clone keeps nothing of a parent's page that came in doubt while it was read", () => {
+test("a clone keeps nothing of a parent's page that became suspect while it was read", () => {
   const { cluster, open, write, read } = world({ cacheFromRecords: 1 });
   const root = open('vol00000');
   write(root, 2);
@@ -107,7 +108,7 @@ test("a clone keeps nothing of a parent's page that came in doubt while it was r
   cluster.restart(NODE);
   cluster.advance(1_000);
   cluster.send(NODE, 'readPages', top.readPages([1, 2], { lsn: top.lastLsn }), () => {});
-  // The request, then the first answer of the store: page 2 needs another, of `root`.
+  // This runs the request, then the store's first response. Page 2 needs another one, from `root`.
   cluster.runOne();
   cluster.runOne();
   const core = cluster.core(NODE)!;

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { ForgetfulScenario } from '../../../../support/forgetful-scenario.ts';
 import { fullRuns } from '../../../../support/property-runs.ts';
 
-test('nodes stand by what they told, whatever old images their disks are put back to', () => {
+test('nodes keep their promises, whatever old images their disks are restored from', () => {
   let lapses = 0;
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 30 }), (seed) => {

@@ -16,7 +16,7 @@ const [A, B, C, D, E, F] = TEST_NODES.map(({ nodeId }) => nodeId) as [
   NodeId,
   NodeId,
 ];
-/** Longer than the memory's lag. */
+/** This is longer than the lag of peer memory. */
 const REPORTED_MS = 1_200;
 const epoch = (number: number) => ({ number, writerId: 'z' });
 const ballot = (number: number) => ({ number, writerId: 'p' });
@@ -31,10 +31,7 @@ function clusterValue(nodes: readonly ClusterNode[]): Uint8Array {
   });
 }
 
-/**
- * Six nodes of a cluster with one volume, in which four records are on all of them and everybody has heard of
- * it.
- */
+/** Sets up six nodes with one volume. All nodes have its four records, and know that their peers do. */
 function opened(options: ConstructorParameters<typeof StorageCluster>[0] = {}) {
   const cluster = new StorageCluster(options);
   const volume = new TestVolume();
@@ -72,7 +69,7 @@ function isolate(cluster: StorageCluster, node: NodeId, from: readonly NodeId[] 
   for (const other of from) if (other !== node) cluster.cut(node, other);
 }
 
-describe('a node put back to an old image of its disk', () => {
+describe('a node restored from an old disk image', () => {
   test('keeps the promise that the image does not know', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
@@ -82,12 +79,12 @@ describe('a node put back to an old image of its disk', () => {
     cluster.pump();
     expect(segment(A).promised).toEqual(epoch(7));
     expect(cluster.ask(A, 'fence', volume.fence(0, epoch(5))).refusal?.code).toBe('STALE_EPOCH');
-    // What it holds may be less than it acknowledged.
+    // The node may have less than it acknowledged.
     expect(cluster.ask(A, 'fence', volume.fence(0, epoch(8)))).toMatchObject({
       promised: true,
       intact: false,
     });
-    // And it keeps it, as if it had never been away.
+    // The node keeps the promise across a restart, as if it had never lost it.
     cluster.restart(A);
     cluster.pump();
     expect(segment(A).promised).toEqual(epoch(8));
@@ -123,14 +120,14 @@ describe('a node put back to an old image of its disk', () => {
     cluster.putBack(A, image);
     cluster.pump();
     expect(peek(A, 'name/main').refusal?.code).toBe('QUARANTINED');
-    // One it has no state for is no exception.
+    // This includes a register for which it has no state.
     expect(peek(A, 'name/other').refusal?.code).toBe('QUARANTINED');
     cluster.advance(3_000);
     expect(peek(A, 'name/main')).toMatchObject({ promisedBallot: ballot(9), acceptedBallot: ballot(5) });
     expect(peek(A, 'name/other')).toMatchObject({ acceptedBallot: ballot(2) });
   });
 
-  test('goes by a newer incarnation than any it had, and asks for no second repair', () => {
+  test('uses a newer incarnation than any it had, and requests no second repair', () => {
     const { cluster } = opened();
     const image = cluster.disk(A).copy();
     for (let start = 0; start < 3; start += 1) {
@@ -141,7 +138,7 @@ describe('a node put back to an old image of its disk', () => {
     cluster.advance(REPORTED_MS);
     cluster.putBack(A, image);
     cluster.pump();
-    // Nothing else had changed: the starts alone tell.
+    // Nothing else had changed, so only the incarnations reveal the rollback.
     expect(cluster.core(A)?.isIntact).toBe(false);
     expect(incarnationCounter(cluster.core(A)?.incarnation ?? '')).toBeGreaterThan(before);
     cluster.advance(6_000);
@@ -151,14 +148,14 @@ describe('a node put back to an old image of its disk', () => {
     expect(cluster.core(A)?.isIntact).toBe(true);
   });
 
-  test('is found out once: that its peers say so until it is whole is no new reason', () => {
+  test('is detected once, although its peers keep reporting it until it is repaired', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     volume.takeOver('w2');
     for (const node of cluster.nodeIds) cluster.call(node, 'fence', volume.fence());
     for (const node of cluster.nodeIds) cluster.call(node, 'install', volume.install());
     cluster.advance(REPORTED_MS);
-    // A take-over that went no further keeps it from the new manifest: everybody hears that it knows the old
+    // An unfinished takeover keeps it from getting the new manifest, so every peer hears that it has the old
     // one.
     for (const node of cluster.nodeIds) cluster.ask(node, 'fence', volume.fence(0, epoch(9)));
     cluster.advance(REPORTED_MS);
@@ -171,7 +168,7 @@ describe('a node put back to an old image of its disk', () => {
     expect(found).toHaveLength(1);
   });
 
-  test('is found out with another one at the same time', () => {
+  test('is detected together with another one', () => {
     const { cluster, volume, append, segment, accept, peek } = opened();
     const images = [A, B].map((node) => cluster.disk(node).copy());
     append(6);
@@ -198,7 +195,7 @@ describe('a node put back to an old image of its disk', () => {
     }
   });
 
-  test('is found out late when those who knew answer late, and the writer is not misled by its name', () => {
+  test('is detected late when the peers that know respond late, and its incarnation does not mislead the writer', () => {
     const { cluster, append, segment } = opened();
     const image = cluster.disk(A).copy();
     // B, C and D hear nothing more of A.
@@ -228,7 +225,7 @@ describe('a node put back to an old image of its disk', () => {
 });
 
 describe('a node that lost its disk', () => {
-  test('does not pass for a new one, and has everything again', () => {
+  test('is not mistaken for a new node, and recovers everything', () => {
     const { cluster, volume, accept, peek, segment } = opened();
     accept('name/main', 5, Uint8Array.of(5));
     cluster.advance(REPORTED_MS);
@@ -252,7 +249,7 @@ describe('a node that lost its disk', () => {
   });
 });
 
-describe('beyond the six that everybody knows', () => {
+describe('beyond the bootstrap six', () => {
   test('a node that lost its disk learns from the others of a protection group that none of the six has', () => {
     const more = ['az1-c', 'az1-d', 'az2-c', 'az2-d', 'az3-c', 'az3-d'].map((nodeId) => ({
       nodeId: nodeId as NodeId,
@@ -286,8 +283,8 @@ describe('beyond the six that everybody knows', () => {
   });
 });
 
-describe('while a node asks its peers', () => {
-  test('it neither promises nor acknowledges, and still reads out what it holds', () => {
+describe('while a node queries its peers', () => {
+  test('it neither promises nor acknowledges, but still serves reads', () => {
     const { cluster, volume } = opened();
     for (const node of cluster.nodeIds) cluster.ask(node, 'append', volume.append([], { vdl: 4 as Lsn }));
     cluster.crash(A);
@@ -318,7 +315,7 @@ describe('while a node asks its peers', () => {
     expect(cluster.ask(A, 'readPages', volume.readPages([1, 2], { lsn: 4 as Lsn })).refusal).toBeNull();
   });
 
-  test('all five are waited for at most two seconds, three at least for ever', () => {
+  test('it waits at most two seconds for all five, and indefinitely for three', () => {
     const { cluster, volume, segment } = opened();
     cluster.crash(A);
     isolate(cluster, A, [D, E, F]);
@@ -341,14 +338,14 @@ describe('while a node asks its peers', () => {
     expect(cluster.core(A)?.isIntact).toBe(true);
   });
 
-  test('five that answer are enough at once', () => {
+  test('it continues immediately once five have responded', () => {
     const { cluster, volume, segment } = opened();
     cluster.restart(A);
     cluster.pump();
     expect(cluster.ask(A, 'fence', volume.fence(0, segment(B).promised)).promised).toBe(true);
   });
 
-  test('six that start together answer each other, whoever can reach whom first', () => {
+  test('six that start together respond to each other, in whatever order they connect', () => {
     const { cluster, segment } = opened();
     for (const node of cluster.nodeIds) cluster.crash(node);
     for (const node of cluster.nodeIds) {
@@ -362,8 +359,8 @@ describe('while a node asks its peers', () => {
   });
 });
 
-describe('what is remembered', () => {
-  test('is no reproach when a committed manifest has cut it', () => {
+describe('peer memory', () => {
+  test('does not count against a node when a committed manifest has cut the records', () => {
     const { cluster, volume, segment } = opened();
     const ghosts = volume.writeMany(3, 4);
     cluster.ask(A, 'append', volume.append(ghosts));
@@ -382,12 +379,12 @@ describe('what is remembered', () => {
     expect(cluster.core(A)?.isIntact).toBe(true);
   });
 
-  test('is told only when it is durable', () => {
+  test('contains only what is durable', () => {
     const { cluster, volume } = opened();
     cluster.stalledDisks.add(A);
     cluster.call(A, 'fence', volume.fence(0, epoch(9)));
     cluster.advance(REPORTED_MS);
-    // The promise was never durable, nor answered: forgetting it is nobody's business.
+    // The promise was never durable or acknowledged, so the node may forget it.
     cluster.crash(A);
     cluster.stalledDisks.clear();
     cluster.restart(A);
@@ -395,7 +392,7 @@ describe('what is remembered', () => {
     expect(cluster.core(A)?.isIntact).toBe(true);
   });
 
-  test('outlives the one who remembers', () => {
+  test('survives a restart of the node that keeps it', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     cluster.ask(A, 'fence', volume.fence(0, epoch(9)));
@@ -408,12 +405,12 @@ describe('what is remembered', () => {
     expect(segment(A).promised).toEqual(epoch(9));
   });
 
-  test('is not overwritten by what an old image tells', () => {
+  test('is not overwritten by reports from an old image', () => {
     const { cluster, volume, segment } = opened();
     const image = cluster.disk(A).copy();
     cluster.ask(A, 'fence', volume.fence(0, epoch(9)));
     cluster.advance(REPORTED_MS);
-    // It reaches two only and goes down again before it has heard enough.
+    // The node reaches only two peers, and goes down again before it has enough responses.
     cluster.crash(A);
     isolate(cluster, A, [D, E, F]);
     cluster.putBack(A, image);
@@ -425,7 +422,7 @@ describe('what is remembered', () => {
     expect(segment(A).promised).toEqual(epoch(9));
   });
 
-  test('costs nothing while nothing changes, and two calls a second and pair while it does', () => {
+  test('costs nothing while nothing changes, and otherwise two calls per second for each pair of nodes', () => {
     const { cluster, append } = opened();
     cluster.advance(2_000);
     cluster.callCounts.clear();
@@ -441,7 +438,7 @@ describe('what is remembered', () => {
 });
 
 describe('damage to the journal', () => {
-  test('is not forgotten over further starts before it is made good', () => {
+  test('is remembered across restarts until it is repaired', () => {
     const { cluster, append, segment } = opened();
     append(2);
     cluster.restart(A, { loseDurableEntries: 1 });

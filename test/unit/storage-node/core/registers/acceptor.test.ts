@@ -23,12 +23,12 @@ function acceptOf(key: string, number: number, value: Uint8Array, clusterId = TE
 }
 
 describe('registers on a node', () => {
-  test('a cluster is joined on the word of who names it, not for a value that was accepted while it was being made', () => {
+  test('a node joins the cluster that a request names, not one whose value it accepted during creation', () => {
     const cluster = new StorageCluster();
     const first = cluster.ask(NODE, 'registerAccept', acceptOf('cluster', 1, clusterValue('aaaa'), ''));
     expect(first.accepted).toBe(true);
     expect(cluster.ask(NODE, 'status', { clusterId: '' }).clusterId).toBe('');
-    // The first one came to nothing elsewhere.
+    // The first value was not committed on the other nodes.
     expect(
       cluster.ask(NODE, 'registerAccept', acceptOf('cluster', 2, clusterValue('bbbb'), '')).accepted,
     ).toBe(true);
@@ -43,7 +43,7 @@ describe('registers on a node', () => {
     expect(cluster.ask(NODE, 'status', { clusterId: '' }).clusterId).toBe('bbbb');
   });
 
-  test('other clusters are refused, also in what only reads; without a cluster one may only look at the cluster register', () => {
+  test('other clusters are refused even for reads, and a request without a cluster may only read the cluster register', () => {
     const cluster = new StorageCluster();
     cluster.ask(NODE, 'registerAccept', acceptOf('cluster', 1, clusterValue(TEST_CLUSTER)));
     const list = (clusterId: string) => cluster.ask(NODE, 'registerList', { clusterId, prefix: '' });
@@ -57,7 +57,7 @@ describe('registers on a node', () => {
     expect(cluster.ask(NODE, 'status', { clusterId: 'other' }).refusal?.code).toBe('WRONG_CLUSTER');
   });
 
-  test('a promise is told only when it is durable, also one that was made before and is still on its way', () => {
+  test('a promise is reported only once it is durable, even an earlier one that is still being written', () => {
     const cluster = new StorageCluster();
     cluster.stalledDisks.add(NODE);
     const promises: boolean[] = [];
@@ -71,7 +71,7 @@ describe('registers on a node', () => {
     expect(promises).toEqual([true, true]);
   });
 
-  test('a scan tells what is accepted, by key, in portions, and nothing that was only promised', () => {
+  test('a scan returns accepted values by key, in pages, and nothing that was only promised', () => {
     const cluster = new StorageCluster();
     for (const name of ['b', 'a', 'c'])
       cluster.ask(NODE, 'registerAccept', acceptOf(`name/${name}`, 1, new Uint8Array(400)));
@@ -87,7 +87,7 @@ describe('registers on a node', () => {
     expect(scan('', 1).entries.length).toBe(1);
   });
 
-  test('keys that are none, and values that are too large, are refused', () => {
+  test('invalid keys and oversized values are refused', () => {
     const cluster = new StorageCluster();
     const key = 'name/../x';
     expect(
@@ -112,9 +112,9 @@ describe('after damage to the journal', () => {
   const peek = (cluster: StorageCluster) =>
     cluster.ask(NODE, 'registerPrepare', { clusterId: TEST_CLUSTER, key: 'name/main', ballot: NO_EPOCH });
 
-  test('an acceptor does not vote until three others have told it what it may have forgotten', () => {
+  test('an acceptor does not vote until three others have sent it what it may have forgotten', () => {
     const cluster = damaged();
-    // The accepted name is what the journal forgets.
+    // The journal loses the accepted name.
     cluster.restart(NODE, { loseDurableEntries: 1 });
     cluster.pump();
     for (const other of TEST_NODES.slice(3)) cluster.cut(NODE, other.nodeId);
@@ -132,7 +132,7 @@ describe('after damage to the journal', () => {
     expect(cluster.core(NODE)?.isIntact).toBe(true);
   });
 
-  test('those who are in doubt themselves do not vouch for each other', () => {
+  test('suspect nodes do not vouch for each other', () => {
     const cluster = damaged();
     for (const { nodeId } of TEST_NODES.slice(0, 4)) cluster.crash(nodeId);
     for (const { nodeId } of TEST_NODES.slice(0, 4)) cluster.restart(nodeId, { loseDurableEntries: 1 });
@@ -141,7 +141,7 @@ describe('after damage to the journal', () => {
     expect(peek(cluster).refusal?.code).toBe('QUARANTINED');
   });
 
-  test('a segment that the journal forgot altogether is not vouched for as empty; the others tell of it', () => {
+  test('a segment that the journal lost entirely is not vouched for as empty, and peers report it', () => {
     const cluster = damaged();
     const volume = new TestVolume();
     for (const node of cluster.nodeIds) cluster.ask(node, 'install', volume.install());
@@ -162,7 +162,7 @@ describe('after damage to the journal', () => {
 });
 
 describe('a status', () => {
-  test('tells of all volumes, or of one', () => {
+  test('covers all volumes, or one', () => {
     const cluster = new StorageCluster();
     const volumes = ['v1', 'v2'].map((id) => new TestVolume(id));
     for (const volume of volumes) cluster.ask(NODE, 'install', volume.install());

@@ -1,4 +1,4 @@
-/** What the scrub makes of a page's stored history, entry by entry, while rounds go on. */
+/** Tests how the scrub checks a page's stored history, entry by entry, while rounds continue. */
 import { expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
@@ -17,7 +17,7 @@ function imageRecord(lsn: number, prevLsn: number) {
   return { key, value: values.encodeImage(key, image) };
 }
 
-test('what a round writes between two queries is not missed', () => {
+test('does not report as missing what a round writes between two queries', () => {
   const segment = { name: 'vol00000/0', floor: 0 as Lsn, coalesced: 5 as Lsn };
   const walk = new HistoryWalk({ values }, segment);
   expect(walk.faultOf(imageRecord(5, 0))).toBeNull();
@@ -26,7 +26,7 @@ test('what a round writes between two queries is not missed', () => {
   expect(walk.faultOf(imageRecord(20, 12))).toBeNull();
 });
 
-test('what is missing below what is in page form is', () => {
+test('reports a missing entry below the coalesced LSN', () => {
   const segment = { name: 'vol00000/0', floor: 0 as Lsn, coalesced: 20 as Lsn };
   const walk = new HistoryWalk({ values }, segment);
   expect(walk.faultOf(imageRecord(5, 0))).toBeNull();

@@ -1,7 +1,4 @@
-/**
- * Pages that were lost or damaged on one node's disk: never a wrong answer from there, and whole again by
- * themselves.
- */
+/** A node whose disk lost or damaged pages never returns a wrong page, and repairs the pages by itself. */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber } from '../../../../../src/log/lsn.ts';
 import type { CoreLimits } from '../../../../../storage-node/core/api/limits.ts';
@@ -43,7 +40,9 @@ function segmentOf({ cluster, volume }: World, node = NODE) {
   return segment;
 }
 
-/** Reads every page at many read points: right, or refused. Returns how many were refused. */
+/**
+ * Reads every page at many read points; each read must be correct or refused. Returns the number of refusals.
+ */
 function readAll({ cluster, volume }: World, from = 0): number {
   let refused = 0;
   for (let lsn = from; lsn <= volume.lastLsn; lsn += 7) {
@@ -68,7 +67,7 @@ function pageEntries({ cluster }: World, page: number): Uint8Array[] {
 }
 
 describe('found suspect pages', () => {
-  test('of a damaged table are not read, copied from a peer, and then whole', () => {
+  test('of a damaged table are not read, are copied from a peer, and are then intact', () => {
     const world = opened();
     const { cluster, volume } = world;
     const keys = new SegmentKeys(volume.volume, 0 as never);
@@ -95,7 +94,7 @@ describe('found suspect pages', () => {
     ]);
     expect(cluster.core(NODE)?.isIntact).toBe(false);
 
-    // Remembered over a restart that finds nothing itself.
+    // The pages stay suspect across a restart that finds no damage itself.
     cluster.restart(NODE);
     cluster.advance(500);
     expect([2, 3, 6].map(code)).toEqual(['served', 'QUARANTINED', 'served']);
@@ -117,7 +116,7 @@ describe('found suspect pages', () => {
   ])('marks of %s that are gone leave nothing behind that is read', (_, count, isProgressGone) => {
     const world = opened({ chainRecords: 3 });
     const { cluster, volume, append } = world;
-    // Small rounds, many of which make one when they are done again.
+    // These rounds are small, and many of them become one when they are redone.
     for (let i = 0; i < 9; i += 1) append(7, 2);
     const keys = new SegmentKeys(volume.volume, 0 as never);
     const disk = cluster.disk(NODE);
@@ -139,8 +138,8 @@ describe('found suspect pages', () => {
     expect(readAll(world)).toBe(0);
   });
 
-  test('without word of the damage a lost newest entry would be served as an older page after a restart', () => {
-    // What the doubts are for: nothing else can know.
+  test('without a damage report, a lost newest entry would be served as an older page after a restart', () => {
+    // This is why suspect ranges exist: nothing else can detect the loss.
     const world = opened();
     for (const key of pageEntries(world, 3).slice(-3)) world.cluster.disk(NODE).delete(key);
     world.cluster.restart(NODE);
@@ -160,7 +159,7 @@ describe('found suspect pages', () => {
     expect(readAll(world)).toBe(0);
   });
 
-  test('are given to nobody', () => {
+  test('are not sent to any peer', () => {
     const world = opened();
     const { cluster, volume } = world;
     cluster.core(NODE)?.markPagesSuspect(segmentOf(world), 3 as PageNumber, 3 as PageNumber, 'test');
@@ -180,7 +179,7 @@ describe('found suspect pages', () => {
   });
 });
 
-describe('damage met', () => {
+describe('damage found', () => {
   test.each(['read', 'round', 'peer'] as const)('by a %s is repaired by itself', (who) => {
     const world = opened();
     const { cluster, volume } = world;
@@ -225,7 +224,7 @@ describe('damage met', () => {
   test('a head read that ends below the newest record known of the page is damage, not an answer', () => {
     const world = opened();
     const { cluster, volume } = world;
-    // Entries vanish under a running node: LevelDB skips a damaged block without a word.
+    // Entries vanish under a running node, because LevelDB silently skips a damaged block.
     for (const key of pageEntries(world, 3).slice(-3)) cluster.disk(NODE).delete(key);
     cluster.core(NODE)?.cache.dropSegment(segmentOf(world).name);
     expect(segmentOf(world).chains.heads.get(3 as PageNumber)?.newestLsn).toBeGreaterThan(0);
@@ -287,7 +286,7 @@ describe('scrub', () => {
     expect(isRight()).toBe(true);
   });
 
-  test('finds a damaged value, and one missing between others, in history that nobody reads', () => {
+  test('finds a damaged value, and one missing between others, in history that is never read', () => {
     for (const how of ['damaged', 'missing'] as const) {
       const world = opened();
       const bundles = pageEntries(world, 3).filter((entry) => parsePageKey(entry).kind !== IMAGE);
@@ -336,7 +335,7 @@ describe('scrub', () => {
     expect(status(cluster)).toMatchObject({ running: false, findings: [] });
   });
 
-  test('does not take for a loss what is collected while it walks over the log', () => {
+  test('does not report as lost what is collected while it walks the log', () => {
     const world = opened({
       collectIntervalMs: 50,
       gossipQuietIntervalMs: 5,
@@ -346,7 +345,7 @@ describe('scrub', () => {
     });
     const { cluster, volume } = world;
     for (const walkedMs of [50, 100, 150, 200, 250, 300]) {
-      // The log is kept for a peer that is not heard of, until the walk has begun.
+      // The log is kept for an unreachable peer until the walk has begun.
       cluster.cut(NODE, 'az3-b' as NodeId);
       for (let chunk = 0; chunk < 50; chunk += 1) {
         const records = volume.writeMany(4, PAGES);
@@ -371,7 +370,7 @@ describe('scrub', () => {
   });
 });
 
-test('a commit index in doubt names no moments before it was copied anew', () => {
+test('a suspect commit index resolves no points in time until it has been copied again', () => {
   const world = opened();
   const { cluster, volume } = world;
   const keys = new SegmentKeys(volume.volume, 0 as never);
@@ -402,17 +401,17 @@ test('a commit index in doubt names no moments before it was copied anew', () =>
   expect(cluster.core(NODE)?.isIntact).toBe(true);
 });
 
-test('store keys of a segment in doubt beyond its pages', () => {
+test('suspect store keys of a segment other than its pages', () => {
   const world = opened();
   const keys = new SegmentKeys(world.volume.volume, 0 as never);
   const at = (key: Uint8Array) => ({ gte: key, lt: after(key) });
-  // Without the newest retention value nobody knows which history is whole.
+  // Without the newest retention value, the node cannot know which history is complete.
   world.cluster.restart(NODE, { suspectRanges: [at(keys.retention)] });
   world.cluster.pump();
   expect(segmentOf(world).doubts.covers(1 as PageNumber)).toBe(true);
   world.cluster.advance(1_000);
   expect(segmentOf(world).doubts.isEmpty).toBe(true);
-  // Without the newest manifest it may not vouch for what it lacks before its peers have spoken.
+  // Without the newest manifest, the node may not vouch for what it lacks until its peers have responded.
   world.cluster.restart(NODE, { suspectRanges: [at(keys.manifest)] });
   world.cluster.pump();
   expect(segmentOf(world).isQuarantined).toBe(true);

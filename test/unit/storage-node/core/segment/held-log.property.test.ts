@@ -1,4 +1,4 @@
-/** The chain in memory against a dumb twin: a set of records and a walk along the backlinks. */
+/** Compares the chain in memory with a reference model: a set of records and a walk along the backlinks. */
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
@@ -20,7 +20,7 @@ function piece(from: number, to: number): Piece {
   };
 }
 
-/** Largest LSN reachable from 0 along the backlinks of what is held. */
+/** Returns the highest LSN that is reachable from 0 along the backlinks of the held records. */
 function walk(held: ReadonlySet<number>): number {
   let scl = 0;
   for (const { record } of records) if (held.has(record.lsn) && record.prevLsn === scl) scl = record.lsn;
@@ -33,7 +33,7 @@ const arrivals = fc.array(fc.tuple(fc.nat(59), fc.integer({ min: 1, max: 9 })), 
 });
 
 describe('the log in memory', () => {
-  test('tells its bytes without a look at every record: a full one is asked with each append', () => {
+  test('reports its size without scanning every record, because a full log is checked on each append', () => {
     const log = new HeldLog(0 as Lsn);
     for (const from of [0, 20, 40]) log.add(piece(from, from + 20));
     const looks = vi.spyOn(PackedRecords.prototype, 'bodyBytesAt');

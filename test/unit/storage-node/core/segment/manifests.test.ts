@@ -17,7 +17,7 @@ const at = (vdl: number, coalesced = vdl) => ({
   coalesced: coalesced as Lsn,
 });
 
-/** Ten records, the first run closed at 8, five more in the second (from 109). */
+/** Sets up ten records, closes the first run at 8, and adds five more in the second run (from 109). */
 function twoRuns() {
   const volume = new TestVolume();
   volume.writeMany(10, 4);
@@ -32,7 +32,7 @@ describe('a manifest extends another', () => {
     const { first, second } = twoRuns();
     expect(whyNotExtends(first, second, at(8))).toBeNull();
     expect(whyNotExtends(first, second, at(0))).toBeNull();
-    // A VDL right before the new run is what every take-over ends with.
+    // Every takeover ends with a VDL just before the new run.
     expect(whyNotExtends(first, second, at(108, 8))).toBeNull();
     expect(whyNotExtends(first, second, at(9, 8))).toMatch(/durable LSN 9/);
     expect(whyNotExtends(first, second, at(108, 10))).toMatch(/coalesced record 10/);
@@ -78,9 +78,10 @@ describe('what a manifest says of LSNs', () => {
     expect(newestSameLsn(second.runs, 1 as RunId, 110 as Lsn)).toBe(110);
     volume.takeOver('w3', 113 as Lsn);
     volume.takeOver('w4', volume.lastLsn);
-    // Two closings in a row, the second of an empty run.
+    // Two runs are closed in a row, and the second is empty.
     expect(newestSameLsn(volume.runs, 1 as RunId, 113 as Lsn)).toBe(volume.lastLsn);
-    // Back to the very end of the first run: what came first goes on from there, and so does the head.
+    // The backtrack goes to the very end of the first run, from which both the second run and the head
+    // continue.
     volume.write(1, 1);
     volume.takeOver('w5', volume.lastLsn, { run: 0 as RunId, lsn: 8 as Lsn });
     expect(newestSameLsn(volume.runs, 0 as RunId, 8 as Lsn)).toBe(volume.lastLsn);

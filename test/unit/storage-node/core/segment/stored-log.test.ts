@@ -19,7 +19,7 @@ test('the log is needed from where the oldest remembered round began', () => {
   expect([log.neededFrom, log.rounds]).toEqual([70, []]);
 });
 
-test('what was deleted is given back once, when it is worth it', () => {
+test('deleted space is reclaimed once, when that is worthwhile', () => {
   const log = new StoredLog();
   for (let end = 10; end <= 50; end += 10) {
     log.grow(100);
@@ -36,7 +36,7 @@ test('what was deleted is given back once, when it is worth it', () => {
   expect(log.bytes).toBe(100);
 });
 
-test('a start goes on with the size that was noted last', () => {
+test('a restart continues with the last recorded size', () => {
   const log = new StoredLog();
   log.load([round(30), round(40)], 20 as Lsn, NO_LSN, 1_000);
   expect([log.bytes, log.neededFrom, log.lostThrough]).toEqual([1_000, 20, NO_LSN]);

@@ -1,6 +1,6 @@
 /**
- * Which pages a segment has entries of: known from the first write, unknown after a start, learnt when
- * somebody reads.
+ * Tests which pages a segment has entries for. The set is known from the first write, unknown after a
+ * restart, and learned again on a read.
  */
 import { describe, expect, test } from 'vitest';
 import type { Lsn, NodeId, PageNumber, PgIndex, RunId } from '../../../../../src/log/lsn.ts';
@@ -59,7 +59,7 @@ describe('the pages of a clone', () => {
     read();
   });
 
-  test('may be all after a start, until a read has the store looked through', () => {
+  test('may be any page after a restart, until a read triggers a scan of the store', () => {
     const { cluster, stored, read } = cloneWithFewPages();
     cluster.restart(NODE);
     cluster.pump();
@@ -74,7 +74,7 @@ describe('the pages of a clone', () => {
 });
 
 describe('stored pages', () => {
-  test('are counted between two', () => {
+  test('are counted between two page numbers', () => {
     const stored = new StoredPages();
     const pages = [1, 7, 8, 4_095, 4_096, 9_000] as PageNumber[];
     for (const page of pages) stored.add(page);

@@ -8,8 +8,8 @@ import { SeededRandom } from '../../../../support/seeded-random.ts';
 const page = (number: number): PageNumber => number as PageNumber;
 const HARD_STATES = new SegmentHardStates('vol00000' as VolumeId, 2 as PgIndex);
 
-describe('pages in doubt', () => {
-  test('are a set of pages, whatever is added and settled, and the guard has them all', () => {
+describe('suspect pages', () => {
+  test('behave as a set, whatever is added and resolved, and the hard state has them all', () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 50; round += 1) {
       const doubts = new SuspectPages(HARD_STATES);
@@ -37,7 +37,7 @@ describe('pages in doubt', () => {
     }
   });
 
-  test('stay few: rather too many pages than too many intervals', () => {
+  test('are kept in few intervals, even if that includes extra pages', () => {
     const doubts = new SuspectPages(HARD_STATES);
     for (let at = 0; at < 5_000; at += 1) doubts.add(page(at * 3), page(at * 3));
     expect(doubts.intervals.length).toBeLessThanOrEqual(512);
@@ -45,7 +45,7 @@ describe('pages in doubt', () => {
   });
 });
 
-describe('keys of the store in doubt', () => {
+describe('suspect keys of the store', () => {
   const keys = new SegmentKeys('vol00000' as VolumeId, 2 as PgIndex);
   const other = new SegmentKeys('vol00000' as VolumeId, 3 as PgIndex);
 

@@ -11,7 +11,7 @@ const holding = (scl: number, watermark = scl) => ({
 const SOUND = { distrust: null, isDamaged: false, isInForce: true };
 const hear = (trust: Trust, peer: string, scl: number) => trust.receive(peer as NodeId, scl as Lsn, null);
 
-test('who acknowledged more than it holds is in quarantine until it holds that, or it was cut', () => {
+test('a segment that acknowledged more than it holds is in quarantine until it holds that, or it was cut', () => {
   const [filled, cut] = [new Trust(), new Trust()];
   for (const trust of [filled, cut]) trust.judge(SOUND, holding(10, 20));
   expect(filled.quarantine).toEqual({ kind: 'missing', throughLsn: 20 });
@@ -24,7 +24,7 @@ test('who acknowledged more than it holds is in quarantine until it holds that, 
   expect(cut.quarantine).toBeNull();
 });
 
-test('who does not know what it acknowledged catches up with three members as they were when first asked', () => {
+test('a segment that does not know what it acknowledged catches up with three members as of their first response', () => {
   const trust = new Trust();
   trust.markSuspect();
   hear(trust, 'b', 30);
@@ -40,7 +40,7 @@ test('who does not know what it acknowledged catches up with three members as th
   expect(trust.quarantine).toBeNull();
 });
 
-test('a hydration is over when pages, log, and what belongs to them are here', () => {
+test('a hydration ends when the pages, the log and their metadata have arrived', () => {
   const trust = new Trust();
   trust.hydrate('1');
   trust.markSuspect();
@@ -56,7 +56,7 @@ test('a hydration is over when pages, log, and what belongs to them are here', (
   expect([trust.quarantine, trust.hydration]).toEqual([null, null]);
 });
 
-test('a conflict is never over by itself', () => {
+test('a conflict never resolves by itself', () => {
   const trust = new Trust();
   trust.distrust('two records');
   trust.markSuspect();

@@ -65,7 +65,7 @@ describe('append', () => {
     expect(cluster.ask(NODE, 'append', volume.append(mine)).refusal?.code).toBe('CORRUPT');
   });
 
-  test('two records with one LSN and other bytes: refused, and the segment trusts itself no more, also after a restart', () => {
+  test('two different records with one LSN are refused, and the segment distrusts itself, even after a restart', () => {
     const { cluster, volume } = opened();
     const twin = new TestVolume();
     const records = volume.writeMany(3, 4);
@@ -100,9 +100,9 @@ describe('append', () => {
     expect(cluster.ask(NODE, 'append', volume.append([volume.write(3, 4)])).refusal?.code).toBe('OVERLOADED');
   });
 
-  // A transaction is brought into page form when its last record has come: refusing that one for the others'
-  // sake would be for ever.
-  test('refuses what comes on a durable log not yet in page form, but never the rest of a large transaction', () => {
+  // A transaction is coalesced only once its last record has arrived. If that record were refused because of
+  // the earlier ones, it would be refused forever.
+  test('refuses appends on top of a durable log that is not yet coalesced, but never the rest of a large transaction', () => {
     const limits = { maxUncoalescedBytes: 9_000, roundRecords: 1_000, roundAgeMs: 10_000 };
     const { cluster, volume } = opened({ limits });
     const append = (vdl: number) =>

@@ -1,4 +1,6 @@
-/** Segments that begin with pages: who is whole by that, and who copies from the others. */
+/**
+ * Tests segments that start with a bulk load: which are complete after it, and which copy from their peers.
+ */
 import { describe, expect, test } from 'vitest';
 import { nodeCrc32 } from '../../../../../src/adapters/crc32.ts';
 import { PAGE_SIZE_BYTES } from '../../../../../src/base/limits.ts';
@@ -79,11 +81,11 @@ function setUp() {
   return { cluster, send, check, fill, install, fence, read };
 }
 
-describe('a segment that is filled', () => {
-  test('is whole with the install of its volume, also after a restart; who missed that copies it', () => {
+describe('a bulk-loaded segment', () => {
+  test('is complete once its volume is installed, even after a restart, and a node that missed the load copies it', () => {
     const { cluster, fill, install, fence, read } = setUp();
     const four = SIX.slice(0, 4);
-    // It is of the cluster, and was away.
+    // The node belongs to the cluster, and was down.
     cluster.ask(AWAY, 'fence', { ...of, volume: 'another00000001' as VolumeId, configVersion: 1 });
     fill(four);
     for (const node of four) {
@@ -100,7 +102,7 @@ describe('a segment that is filled', () => {
       vdl: BULK_LOADED_LSN,
     });
     expect(fence(LATE)).toMatchObject({ promised: true, intact: false, scl: 0 });
-    // One has been asked by a writer, the other hears of it from its peers.
+    // One node got a request from a writer, and the other learns of the volume from its peers.
     cluster.advance(20_000);
     expect(read(AWAY)).toBe('right');
   });
@@ -119,7 +121,7 @@ describe('a segment that is filled', () => {
     expect(found).toEqual({ lsn: BULK_LOADED_LSN, commitTimeMicros: 77, refusal: null });
   });
 
-  test('takes pages until it is checked, and nothing else', () => {
+  test('accepts only pages, and only until it is checked', () => {
     const { cluster, send, check } = setUp();
     const [node] = SIX as [NodeId];
     expect(send(node, 1, 5)?.code).toBe('NO_SEGMENT');
@@ -132,7 +134,7 @@ describe('a segment that is filled', () => {
     expect(send(node, 6, 5)?.code).toBe('BAD_REQUEST');
   });
 
-  test('is not whole when its node was restarted in the middle, or before the install', () => {
+  test('is not complete when its node was restarted in the middle, or before the install', () => {
     const { cluster, fill, send, install, fence } = setUp();
     const [middle, end] = SIX as [NodeId, NodeId];
     cluster.ask(middle, 'beginFilling', of);
@@ -149,7 +151,7 @@ describe('a segment that is filled', () => {
     }
   });
 
-  test('is not whole without the check', () => {
+  test('is not complete without the check', () => {
     const { cluster, send, install } = setUp();
     const [node] = SIX as [NodeId];
     cluster.ask(node, 'beginFilling', of);
@@ -157,7 +159,7 @@ describe('a segment that is filled', () => {
     expect(install(node)).toMatchObject({ refusal: null, hydrated: false });
   });
 
-  test('is not whole by the word of whoever takes the volume over before', () => {
+  test('is not made complete by an earlier takeover of the volume', () => {
     const { cluster, fill, install, fence } = setUp();
     const [fenced, taken] = SIX as [NodeId, NodeId];
     fill([fenced, taken]);

@@ -9,7 +9,7 @@ import { TestVolume } from '../../../../support/storage-volume.ts';
 const NODE = 'az1-a' as NodeId;
 const PEER = 'az1-b' as NodeId;
 
-/** One node by itself: no gossip comes between. */
+/** Sets up a single node, so that no gossip interferes. */
 function opened(nodes = TEST_NODES.slice(0, 1)) {
   const cluster = new StorageCluster({ nodes });
   const volume = new TestVolume();
@@ -37,7 +37,7 @@ describe('fence', () => {
     expect(fence(epoch(4)).promised).toBe(false);
   });
 
-  test('creates what is not there, empty and intact; its inventory answers that take-over alone', () => {
+  test('creates a missing segment, empty and intact, and serves its inventory only to that takeover', () => {
     const { cluster } = opened();
     const other = new TestVolume('vol00001');
     const reply = cluster.ask(NODE, 'fence', other.fence());
@@ -82,7 +82,7 @@ describe('fence', () => {
     expect(lsns).toEqual([3, 4, 5, 8, 9, 10, 11, 12]);
   });
 
-  test('a recovery append teaches no VDL: that take-over’s is not committed', () => {
+  test('a recovery append does not advance the VDL, because that takeover is not committed', () => {
     const { cluster, volume, segment } = opened();
     const records = volume.writeMany(4, 4);
     cluster.ask(NODE, 'append', volume.append(records.slice(0, 2)));
@@ -129,7 +129,7 @@ describe('install', () => {
     expect(segment().installedEpoch).toEqual({ number: 1, writerId: 'w1' });
   });
 
-  test('cuts the end of the chain inside a chunk and beyond gaps, for good', () => {
+  test('cuts the end of the chain inside a chunk and beyond gaps, permanently', () => {
     const { cluster, volume, segment } = opened();
     const [a, , c] = [volume.writeMany(6, 4), volume.writeMany(2, 4), volume.writeMany(3, 4)];
     cluster.ask(NODE, 'append', volume.append(a ?? []));
@@ -158,7 +158,7 @@ describe('install', () => {
     volume.branch(4 as Lsn, { run: 0 as RunId, lsn: 2 as Lsn });
     expect(cluster.ask(NODE, 'install', volume.install()).installed).toBe(true);
     const second = volume.writeMany(4, 4);
-    // One boxcar over the border of two runs of one epoch, which the chain runs through.
+    // One boxcar spans the boundary between two runs of one epoch, and the chain continues across it.
     expect(cluster.ask(NODE, 'append', volume.append([...first, ...second])).scl).toBe(108);
     const pieces = [...segment().held.piecesAbove(0 as Lsn)].map(({ records }) =>
       [...records].map(({ lsn }) => lsn),
@@ -211,14 +211,14 @@ describe('install', () => {
     });
     cluster.pump();
     expect(response).toBeNull();
-    // Installed, but the lease that was promised to another has not run out: this one's is not granted in its
-    // place.
+    // The manifest is installed, but the lease promised to another writer has not expired, so this writer
+    // gets none.
     expect(beat(volume.epoch)?.granted).toBe(false);
     cluster.ask(NODE, 'fence', volume.fence(0, { number: 3, writerId: 'w3' }));
     expect(response).toBe('STALE_EPOCH');
   });
 
-  test('a lower floor does not come back', () => {
+  test('an older, lower GC horizon is ignored', () => {
     const { cluster, volume, segment } = opened();
     cluster.ask(NODE, 'append', volume.append(volume.writeMany(8, 4)));
     cluster.ask(NODE, 'append', volume.append([], { vdl: 8 as Lsn }));
@@ -254,7 +254,7 @@ describe('gossip', () => {
     expect(segment()).toMatchObject({ scl: 0, vdl: 0 });
   });
 
-  test('a VDL in a peer’s question is not believed: it may be of a run that is not known here', () => {
+  test('a VDL in a peer’s request is not trusted, because it may belong to an unknown run', () => {
     const { cluster, volume, segment } = opened();
     const ghosts = volume.writeMany(4, 4);
     cluster.ask(NODE, 'append', volume.append(ghosts));
@@ -275,7 +275,7 @@ describe('gossip', () => {
     expect(cluster.ask(NODE, 'install', volume.install())).toMatchObject({ installed: true, scl: 2 });
   });
 
-  test('nor a remembered one, when the manifest it came under is lost', () => {
+  test('a remembered VDL is not trusted when its manifest is lost', () => {
     const cluster = new StorageCluster({ nodes: TEST_NODES.slice(0, 1), ringEntries: 1 });
     const volume = new TestVolume();
     cluster.ask(NODE, 'install', volume.install());
@@ -293,8 +293,8 @@ describe('gossip', () => {
     cluster.pump();
     const segment = cluster.core(NODE)?.segments.get(volume.volume, 0 as never);
     expect(segment).toMatchObject({ vdl: 0, promised: volume.epoch, quarantine: { kind: 'damaged' } });
-    // Somebody who has the manifest brings it; what was appended under it is still on the disk, or comes from
-    // the peers.
+    // A writer installs the manifest again. The records appended under it are still on disk, or come from the
+    // peers.
     cluster.call(NODE, 'install', volume.install());
     cluster.advance(600);
     expect(segment).toMatchObject({ vdl: 104, installedEpoch: volume.epoch });
@@ -362,7 +362,7 @@ describe('gossip', () => {
     expect(segment(e).quarantine).toBeNull();
   });
 
-  test('a page reply tells no SCL that a crash could take back', () => {
+  test('a page reply reports no SCL that a crash could undo', () => {
     const { cluster, volume } = opened();
     cluster.ask(NODE, 'append', volume.append(volume.writeMany(2, 4)));
     cluster.ask(NODE, 'append', volume.append([], { vdl: 2 as Lsn }));

@@ -1,6 +1,4 @@
-/**
- * What is made of database files before they come into a volume: read by another SQLite, before and after.
- */
+/** Tests how database files are converted before an import. Another SQLite reads them before and after. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -40,7 +38,7 @@ async function check(path: string, isPartial = false, isThorough = false): Promi
   });
 }
 
-/** As it would come into a volume. */
+/** Returns the file as it would be imported. */
 async function taken(
   path: string,
   isPartial = false,
@@ -60,7 +58,7 @@ async function taken(
   return { file: at('taken'), notes: result.notes };
 }
 
-/** Rewrites the schema's text, as no program may but one that has what it then asks for. */
+/** Rewrites the schema's text, to imitate an application that has extensions which this SQLite lacks. */
 const withSchema = (from: string, to: string): string =>
   `PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = replace(sql, '${from}', '${to}')`;
 
@@ -107,13 +105,13 @@ const QUESTIONS = [
   'SELECT type, name, tbl_name, sql FROM sqlite_schema ORDER BY type, name',
 ];
 
-describe('a database of another form', () => {
+describe('a database in another format', () => {
   it.each([
     'PRAGMA page_size = 512',
     'PRAGMA page_size = 65536; PRAGMA auto_vacuum = FULL',
     "PRAGMA encoding = 'UTF-16le'",
     "PRAGMA encoding = 'UTF-16be'; PRAGMA page_size = 1024; PRAGMA auto_vacuum = INCREMENTAL",
-  ])('says the same in ours: %s', async (form) => {
+  ])('has the same content after conversion: %s', async (form) => {
     const path = writeDatabase(at('library'), `${form}; ${LIBRARY}`);
     const { file, notes } = await taken(path);
     expect(notes).toEqual([]);
@@ -121,7 +119,7 @@ describe('a database of another form', () => {
     for (const sql of QUESTIONS) expect(readDatabase(file, sql), sql).toEqual(readDatabase(path, sql));
   });
 
-  it('may have strings in double quotes wherever SQLite took them', async () => {
+  it('may have strings in double quotes wherever SQLite accepted them', async () => {
     const path = writeDatabase(
       at('door'),
       `PRAGMA page_size = 1024; CREATE TABLE door (state CHECK (state IN ('open', 'shut')), label AS (state || '!'));
@@ -133,11 +131,11 @@ describe('a database of another form', () => {
   });
 });
 
-describe('what lies beside a database file', () => {
+describe('the files beside a database file', () => {
   const fill = 'WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM g WHERE i < 3000)';
 
   it.each([1024, 4096])(
-    'comes with it: commits in a write-ahead log, pages of %i bytes',
+    'are imported with it: commits in a write-ahead log, pages of %i bytes',
     async (pageSize) => {
       const path = writeDatabase(at('a'), `PRAGMA page_size = ${pageSize}; CREATE TABLE t (x)`);
       const copy = copyInUse(
@@ -150,7 +148,7 @@ describe('what lies beside a database file', () => {
     },
   );
 
-  it('is taken back: half of a transaction, by its journal', async () => {
+  it('roll back half a transaction from a journal', async () => {
     const path = writeDatabase(
       at('a'),
       `CREATE TABLE t (x, y); INSERT INTO t ${fill} SELECT i, hex(zeroblob(40)) FROM g`,
@@ -166,42 +164,45 @@ describe('what lies beside a database file', () => {
   });
 });
 
-describe('a database that needs what is not here', () => {
-  it.each([1024, 4096])('comes in and tells what will not work, pages of %i bytes', async (pageSize) => {
-    const path = writeDatabase(
-      at('app'),
-      `PRAGMA page_size = ${pageSize};
+describe('a database that needs unavailable features', () => {
+  it.each([1024, 4096])(
+    'is imported with warnings about what will not work, pages of %i bytes',
+    async (pageSize) => {
+      const path = writeDatabase(
+        at('app'),
+        `PRAGMA page_size = ${pageSize};
        CREATE TABLE checked (a CHECK (abs(a))); INSERT INTO checked VALUES (1);
        CREATE TABLE indexed (a); CREATE INDEX slow ON indexed(a COLLATE NOCASE); CREATE INDEX fine ON indexed(a); INSERT INTO indexed VALUES (1), (2);
        CREATE TABLE ordered (a COLLATE RTRIM UNIQUE); INSERT INTO ordered VALUES ('b'), ('a'), ('c');
        CREATE TABLE watched (a); CREATE TRIGGER watch AFTER INSERT ON watched BEGIN SELECT abs(1); END;`,
-      withSchema('abs', 'geo'),
-      withSchema('NOCASE', 'LOCALIZED'),
-      withSchema('RTRIM', 'REVERSE'),
-    );
-    const before = readFileSync(path);
-    const result = await check(path);
-    if (result.kind !== 'fits') throw new Error(result.why);
-    expect(result.notes).toEqual([
-      'index slow of table indexed was skipped: no such collation sequence: LOCALIZED',
-      'table checked can be read, but some writes to it will fail: unknown function: geo',
-      'table ordered can be read, but some writes to it will fail: no such collation sequence: REVERSE',
-      'table watched can be read, but some writes to it will fail: no such function: geo (trigger watch)',
-    ]);
-    expect(readFileSync(path).equals(before)).toBe(true);
-    // For a program that has it all, the database is as whole as before.
-    const bytes = new Uint8Array(result.pages * 4096);
-    bytes.set((pageSize === 4096 ? readFileSync(path) : converted()).subarray(0, bytes.length));
-    applyPatches(result.patches, bytes, 0);
-    const again = at('again');
-    writeFileSync(again, bytes);
-    writeDatabase(again, withSchema('geo', 'abs'), withSchema('REVERSE', 'RTRIM'));
-    expect(readDatabase(again, 'PRAGMA integrity_check')).toEqual([['ok']]);
-    expect(readDatabase(again, 'SELECT a FROM ordered ORDER BY a')).toEqual([['a'], ['b'], ['c']]);
-    expect(readDatabase(again, 'SELECT a FROM indexed INDEXED BY fine ORDER BY a')).toEqual([[1], [2]]);
-  });
+        withSchema('abs', 'geo'),
+        withSchema('NOCASE', 'LOCALIZED'),
+        withSchema('RTRIM', 'REVERSE'),
+      );
+      const before = readFileSync(path);
+      const result = await check(path);
+      if (result.kind !== 'fits') throw new Error(result.why);
+      expect(result.notes).toEqual([
+        'index slow of table indexed was skipped: no such collation sequence: LOCALIZED',
+        'table checked can be read, but some writes to it will fail: unknown function: geo',
+        'table ordered can be read, but some writes to it will fail: no such collation sequence: REVERSE',
+        'table watched can be read, but some writes to it will fail: no such function: geo (trigger watch)',
+      ]);
+      expect(readFileSync(path).equals(before)).toBe(true);
+      // For an application that has those features, the database is still intact.
+      const bytes = new Uint8Array(result.pages * 4096);
+      bytes.set((pageSize === 4096 ? readFileSync(path) : converted()).subarray(0, bytes.length));
+      applyPatches(result.patches, bytes, 0);
+      const again = at('again');
+      writeFileSync(again, bytes);
+      writeDatabase(again, withSchema('geo', 'abs'), withSchema('REVERSE', 'RTRIM'));
+      expect(readDatabase(again, 'PRAGMA integrity_check')).toEqual([['ok']]);
+      expect(readDatabase(again, 'SELECT a FROM ordered ORDER BY a')).toEqual([['a'], ['b'], ['c']]);
+      expect(readDatabase(again, 'SELECT a FROM indexed INDEXED BY fine ORDER BY a')).toEqual([[1], [2]]);
+    },
+  );
 
-  it('is refused for a virtual table that nobody could use or drop; without it, its text stays', async () => {
+  it('is refused for a virtual table that cannot be used or dropped, and keeps its text without that table', async () => {
     const path = writeDatabase(
       at('phone'),
       `CREATE TABLE doc (id INTEGER PRIMARY KEY, name TEXT);
@@ -227,7 +228,7 @@ describe('a database that needs what is not here', () => {
     expect(readDatabase(file, 'SELECT c0body FROM own_content')).toEqual([['low tide']]);
   });
 
-  it('may split text into words by itself', async () => {
+  it('may use its own tokenizer', async () => {
     const path = writeDatabase(
       at('words'),
       "CREATE VIRTUAL TABLE f USING fts5(body, tokenize='porter'); INSERT INTO f VALUES ('tides')",
@@ -239,7 +240,7 @@ describe('a database that needs what is not here', () => {
     });
   });
 
-  it('may have rows whose foreign keys lead nowhere, which are named', async () => {
+  it('may have rows with dangling foreign keys, which are named', async () => {
     const path = writeDatabase(
       at('boats'),
       `PRAGMA foreign_keys = OFF; CREATE TABLE owner (id INTEGER PRIMARY KEY); INSERT INTO owner VALUES (1);

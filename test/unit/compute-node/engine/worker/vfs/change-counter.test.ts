@@ -1,11 +1,11 @@
-/** The change counter is no data, and yet every connection knows by it when its cache is stale. */
+/** The change counter is not stored as data, but every connection still detects a stale cache by it. */
 import { describe, expect, it } from 'vitest';
 import { CoreHarness } from '../../../../../support/core-harness.ts';
 
 const FILL =
   "WITH RECURSIVE g(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM g WHERE i<3000) INSERT INTO t(v) SELECT printf('%0400d', i) FROM g";
 
-/** Two connections, both with the table's pages in their caches. */
+/** Returns two connections that both have the table's pages in their caches. */
 async function rig() {
   const h = await CoreHarness.create({ limits: {} });
   const [a, b] = [h.connect(), h.connect()];
@@ -72,7 +72,7 @@ describe('the change counter', () => {
 
   it('rises when a connection goes back before its own commit, and when it comes to it again', async () => {
     const h = await CoreHarness.create();
-    // Of one handle: each client gives it back to the next.
+    // All clients use one handle; each returns it before the next connects.
     const once = (sql: string) => {
       const client = h.connect();
       const [result] = h.run(client, sql);
@@ -107,7 +107,7 @@ describe('the change counter', () => {
     expect(read(a)).toBe('last');
   });
 
-  it('tells by data_version of the others’ commits alone', async () => {
+  it('changes data_version only for commits of other connections', async () => {
     const { h, a, b } = await rig();
     const version = () => h.rows(a, 'PRAGMA data_version')[0]?.[0];
     const before = version();

@@ -1,6 +1,6 @@
 /**
- * The page cache of the writer's thread, and what other threads see of it, against a dumb twin: every answer
- * is right or a miss, whatever was evicted and in whatever order things come.
+ * Compares the writer thread's page cache, and other threads' view of it, with a reference model. Every
+ * lookup is correct or a miss, whatever was evicted and in whatever order events arrive.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -23,7 +23,7 @@ function stamp(data: Uint8Array | null): number | null {
   return data === null ? null : new DataView(data.buffer, data.byteOffset).getUint32(0);
 }
 
-/** By who reads at one of these. */
+/** Returns a check for whether a reader at one of `points` sees a version. */
 function seenAt(...points: readonly number[]): IsSeen {
   return (lsn, through) => points.some((point) => lsn <= point && point <= through);
 }
@@ -78,9 +78,9 @@ describe('PageCache', () => {
     expect([10, 6_010].map((at) => stamp(cache.peek(1, at)))).toEqual([1, 6_010]);
   });
 
-  it('does not take a late answer for the newest version', () => {
+  it('does not mistake a late response for the newest version', () => {
     const cache = new PageCache(1 * PAGE);
-    // Asked for at 10; meanwhile version 12 was written, became durable, and was evicted.
+    // The page was requested at 10. Meanwhile version 12 was written, became durable, and was evicted.
     cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, nobody);
     cache.putFetched(3, 1, 13, fetched(1), false);
@@ -89,7 +89,7 @@ describe('PageCache', () => {
     expect([10, 12, 13].map((at) => stamp(cache.peek(1, at)))).toEqual([5, null, null]);
   });
 
-  it('refuses an answer older than what it knows for that read point', () => {
+  it('refuses a response older than what it knows for that read point', () => {
     const cache = new PageCache(100 * PAGE);
     cache.putSubmitted(1, 12, frame(cache, 12));
     cache.advance(12, nobody);
@@ -115,7 +115,7 @@ describe('PageCache', () => {
     expect([11, 12].map((at) => stamp(cache.get(1, at)))).toEqual([0, 12]);
   });
 
-  it('a scan does not throw out what is read again and again', () => {
+  it('a scan does not evict frequently read pages', () => {
     const cache = new PageCache(20 * PAGE);
     for (let page = 1; page <= 5; page += 1) cache.putFetched(page, 1, 10, fetched(1), false);
     for (let scanned = 100; scanned < 400; scanned += 1) {
@@ -135,7 +135,7 @@ describe('PageCache', () => {
     expect(cache.bytes).toBeLessThanOrEqual(64 * PAGE);
   });
 
-  it('forgets what an import has written past it, answers under way included', () => {
+  it('forgets pages after an import has bypassed the cache, including fetches in flight', () => {
     const cache = new PageCache(64 * PAGE);
     cache.putFetched(1, 5, 10, fetched(5), false);
     cache.clear(20);
@@ -184,7 +184,8 @@ describe('PageCache', () => {
                 expect(found).toBe(right);
                 break;
               }
-              // Nothing above VDL may be missing; the rest is to be had from storage, for this read point too.
+              // Nothing above VDL may be missing. Everything else can be fetched from storage, also for this
+              // read point.
               expect(right).toBeLessThanOrEqual(vdl);
               const requestedAt = Math.min(at, vdl);
               cache.putFetched(step.page, right, requestedAt, right === 0 ? null : fetched(right), false);

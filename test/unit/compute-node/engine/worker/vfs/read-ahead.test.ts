@@ -23,7 +23,7 @@ describe('childrenOf', () => {
     expect(childrenOf(9, interior([40, 12, 99, 7]))).toEqual([40, 12, 99, 7]);
   });
 
-  it('makes nothing of other pages, or of nonsense', () => {
+  it('returns nothing for other pages or for garbage', () => {
     expect(childrenOf(9, new Uint8Array(4096).fill(0x0d))).toEqual([]);
     const cut = interior([1, 2, 3]);
     new DataView(cut.buffer).setUint16(12, 4095);
@@ -59,7 +59,7 @@ describe('ReadAhead', () => {
     ahead.noteRead(40, false);
     const plan = ahead.planMiss(12, 1000, lookUp);
     expect(plan.now).toEqual([12, 99, 7, 500]);
-    // The scan goes on under the next interior page without starting small.
+    // The scan continues under the next interior page without shrinking its window.
     if (plan.stream === null) throw new Error('no stream');
     while (ahead.nextWindow(plan.stream).length > 0);
     const next = Array.from({ length: 100 }, (_, i) => 1000 + i * 3);
@@ -68,7 +68,7 @@ describe('ReadAhead', () => {
     expect(further.now.length).toBeGreaterThanOrEqual(8);
   });
 
-  it('does not take random look-ups under one interior page for a scan', () => {
+  it('does not mistake random look-ups under one interior page for a scan', () => {
     const children = [40, 12, 99, 7, 500, 3];
     const lookUp = (page: number): Uint8Array | null => (page === 9 ? interior(children) : null);
     const ahead = new ReadAhead();

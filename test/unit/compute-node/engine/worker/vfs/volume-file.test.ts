@@ -1,4 +1,4 @@
-/** The file's own guards, below everything that keeps SQLite from running into them. */
+/** Tests the file's own safety checks, below the layers that keep SQLite from triggering them. */
 import { describe, expect, it } from 'vitest';
 import type { Host } from '../../../../../../compute-node/engine/worker/vfs/host.ts';
 import { PageCache } from '../../../../../../compute-node/engine/worker/vfs/page-cache.ts';
@@ -10,7 +10,9 @@ import type { PageChange } from '../../../../../../src/log/record.ts';
 
 const PAGE = 4096;
 
-/** A volume of `sizePages` pages whose first bytes are their numbers, at LSN 10; `hole` was never written. */
+/**
+ * Returns a volume at LSN 10 with `sizePages` pages, each starting with its number. `hole` was never written.
+ */
 function bench(
   options: { readonly sizePages?: number; readonly hole?: number; readonly maxOverlayPages?: number } = {},
 ) {
@@ -81,7 +83,7 @@ function page(fill: number, sizePages?: number): Uint8Array {
 }
 
 describe('VolumeFile', () => {
-  it('gives RESERVED to the holder of the writer lock alone', () => {
+  it('grants RESERVED only to the owner of the writer lock', () => {
     const { file, state } = bench();
     state.holdsLock = false;
     expect(file.lockTo(LOCK.shared)).toBe('ok');
@@ -91,7 +93,7 @@ describe('VolumeFile', () => {
     expect(file.lockTo(LOCK.reserved)).toBe('ok');
   });
 
-  it('gives RESERVED at the newest MTR alone', () => {
+  it('grants RESERVED only at the newest MTR', () => {
     const { file, state } = bench();
     file.lockTo(LOCK.shared);
     state.head = toLsn(11);
@@ -140,11 +142,11 @@ describe('VolumeFile', () => {
     expect(file.read(into, 3 * PAGE)).toBe(false);
   });
 
-  it('hands over what differs, within the size that page 1 gives', () => {
+  it('submits only the differences, within the size that page 1 gives', () => {
     const { file, state } = bench();
     file.lockTo(LOCK.exclusive);
     file.write(page(1, 4), 0);
-    file.write(page(2), PAGE); // as it was
+    file.write(page(2), PAGE); // unchanged
     file.write(page(7), 3 * PAGE);
     file.write(page(8), 4 * PAGE); // beyond the new end
     file.commit();
@@ -154,19 +156,19 @@ describe('VolumeFile', () => {
       [4, 'image'],
     ]);
     expect([file.readPoint, state.commits]).toEqual([12, [12]]);
-    // Still locked, it sees what it made; a second commit has nothing to hand over.
+    // While still locked, the file sees its own writes. A second commit has nothing to submit.
     expect(file.sizePages()).toBe(4);
     file.commit();
     expect(state.handedOver).toHaveLength(1);
   });
 
-  it('makes images where the base is not at hand, rather than fetch it at the commit', () => {
+  it('writes images when the base is not cached, instead of fetching it at commit', () => {
     const { file, state, cache } = bench();
     file.lockTo(LOCK.exclusive);
     file.sizePages();
     file.write(page(1, 3), 0);
     file.write(page(7), PAGE);
-    // All but page 1 is gone by now.
+    // Every page but page 1 has been evicted by now.
     const first = Uint8Array.from(cache.peek(1, 10) ?? []);
     cache.clear(10);
     cache.putFetched(1, 5, 10, first, false);
@@ -198,7 +200,7 @@ describe('VolumeFile', () => {
     expect(file.sizePages()).toBe(2);
   });
 
-  it('refuses the page past the limit, takes what a rollback writes, and never commits after it', () => {
+  it("refuses the page past the limit, accepts a rollback's writes, and never commits after it", () => {
     const { file, state } = bench({ maxOverlayPages: 2 });
     file.lockTo(LOCK.exclusive);
     file.write(page(7), 0);
@@ -233,7 +235,7 @@ describe('VolumeFile', () => {
     expect(state.handedOver[0]?.map(({ page: changed }) => changed)).toEqual([number + 1]);
   });
 
-  it('takes no write without the lock', () => {
+  it('accepts no write without the lock', () => {
     const { file } = bench();
     file.lockTo(LOCK.shared);
     expect(() => file.write(page(1), 0)).toThrow('requires the writer lock');

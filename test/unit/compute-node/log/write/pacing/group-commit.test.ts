@@ -5,14 +5,14 @@ import { HEAD_FIRST, NODES, recordsOf, WriterNet } from '../../../../../support/
 const [a, b, c, d] = NODES as [NodeId, NodeId, NodeId, NodeId];
 const QUORUM = [a, b, c, d];
 
-/** One commit, on a quorum `ms` later. */
+/** Makes one commit, which reaches a quorum `ms` later. */
 function commitIn(net: WriterNet, ms: number): void {
   net.commit(1);
   net.nowMs += ms;
   net.deliverAll(QUORUM);
 }
 
-/** Boxcars have been in each other's way: most took 8 ms longer than the quickest. */
+/** Returns a network in which boxcars have been contending: most took 8 ms longer than the fastest. */
 function crowdedNet(pgCount = 1): WriterNet {
   const net = new WriterNet({ pgCount, limits: { maxBoxcarsInFlight: 1 } });
   net.upAll();
@@ -27,7 +27,7 @@ const lsnsSentTo = (net: WriterNet, node: NodeId) =>
     .filter((sent) => sent.node === node)
     .map(({ request }) => recordsOf(request).map(({ lsn }) => lsn - HEAD_FIRST - 51));
 
-/** Two commits that met: one on the way, one pending; then the first is answered. */
+/** Makes two overlapping commits, one in flight and one pending, and then acknowledges the first. */
 function twoClients(net: WriterNet): void {
   net.commit(1);
   net.commit(2);
@@ -35,8 +35,8 @@ function twoClients(net: WriterNet): void {
   net.deliverAll(QUORUM);
 }
 
-describe('gathering', () => {
-  it('brings two clients that took turns into one boxcar', () => {
+describe('group commit', () => {
+  it('puts two alternating clients into one boxcar', () => {
     const net = crowdedNet();
     twoClients(net);
     expect(lsnsSentTo(net, a)).toEqual([[0]]);
@@ -45,7 +45,7 @@ describe('gathering', () => {
     expect(lsnsSentTo(net, a)).toEqual([[0], [1, 2]]);
   });
 
-  it('asks to be woken, and goes without those who do not come', () => {
+  it('sets a timer, and sends without clients that do not arrive', () => {
     const net = crowdedNet();
     net.effects.length = 0;
     twoClients(net);
@@ -57,7 +57,7 @@ describe('gathering', () => {
     expect(lsnsSentTo(net, a)).toEqual([[0], [1]]);
   });
 
-  it('never holds a client that is alone', () => {
+  it('never delays a single client', () => {
     const net = crowdedNet();
     for (let i = 0; i < 3; i += 1) {
       net.commit(1);
@@ -67,7 +67,7 @@ describe('gathering', () => {
     }
   });
 
-  it('never holds a client that is alone, whatever protection groups it writes to', () => {
+  it('never delays a single client, whatever protection groups it writes to', () => {
     const net = crowdedNet(2);
     for (const pages of [[1], [9], [1, 9], [9, 1], [1], [1, 9]]) {
       net.sent.length = 0;
@@ -78,7 +78,7 @@ describe('gathering', () => {
     }
   });
 
-  it('has learned nothing from an outage', () => {
+  it('ignores latencies from an outage', () => {
     const net = crowdedNet();
     net.commit(1);
     for (let i = 0; i < 5; i += 1) net.commit(2);
@@ -89,7 +89,7 @@ describe('gathering', () => {
     expect(lsnsSentTo(net, a)).toEqual([[0], [1, 2, 3, 4, 5]]);
   });
 
-  it('does not wait where boxcars are not in each other’s way', () => {
+  it('does not wait when boxcars do not contend', () => {
     const net = new WriterNet({ limits: { maxBoxcarsInFlight: 1 } });
     net.upAll();
     for (let i = 0; i < 51; i += 1) commitIn(net, 10);
@@ -99,10 +99,10 @@ describe('gathering', () => {
   });
 });
 
-describe('writers that take turns', () => {
+describe('writers that queue for the lock', () => {
   const TURN_MS = 5;
 
-  /** Known to take turns of TURN_MS; boxcars lose 8 ms by each other. */
+  /** Sets up writers that are known to hold the lock for TURN_MS each. Contention costs a boxcar 8 ms. */
   function turnTakers(inLine: number, net = crowdedNet()): WriterNet {
     net.inLine = 20;
     for (let i = 0; i < 30; i += 1) {
@@ -123,7 +123,7 @@ describe('writers that take turns', () => {
 
   const sizesSentTo = (net: WriterNet, node: NodeId) => lsnsSentTo(net, node).map(({ length }) => length);
 
-  it('share a boxcar, until waiting costs more than it spares', () => {
+  it('share a boxcar, until waiting costs more than it saves', () => {
     const net = turnTakers(3);
     for (let i = 1; i <= 5; i += 1) {
       net.commit(i);
@@ -132,7 +132,7 @@ describe('writers that take turns', () => {
     }
   });
 
-  it('do not wait for one who takes his time', () => {
+  it('do not wait for a slow writer', () => {
     const net = turnTakers(20);
     net.effects.length = 0;
     net.commit(1);
@@ -143,13 +143,13 @@ describe('writers that take turns', () => {
     expect(sizesSentTo(net, a)).toEqual([1]);
   });
 
-  it('are not held by commits that one of them needs, nor by those that come before these may leave', () => {
+  it('are not delayed by commits that one of them needs, nor by those that must be sent first', () => {
     const net = turnTakers(20);
     net.commit(1);
     expect(sizesSentTo(net, a)).toEqual([]);
     net.step({ kind: 'hurry' });
     expect(sizesSentTo(net, a)).toEqual([1]);
-    // One boxcar at a time is on its way.
+    // Only one boxcar is in flight at a time.
     net.commit(2);
     net.step({ kind: 'hurry' });
     net.deliverAll(QUORUM);
@@ -159,9 +159,9 @@ describe('writers that take turns', () => {
     expect(sizesSentTo(net, a)).toEqual([1, 1]);
   });
 
-  it('leave at once where nobody stands in line, turns are long, or boxcars cost nothing', () => {
+  it('are sent immediately if the queue is empty, lock times are long, or boxcars do not contend', () => {
     const alone = turnTakers(0);
-    // Nobody is waited for who was answered and has not come back.
+    // The writer does not wait for a client that got its response and has not returned.
     pass(alone, 10);
     alone.commit(1);
     expect(sizesSentTo(alone, a)).toEqual([1]);

@@ -21,7 +21,7 @@ describe('the window of boxcars', () => {
     expect(noted(window, 1.5, 100)).toBe(4);
   });
 
-  it('takes another network as it is, after a while', () => {
+  it('adapts to a different network after a while', () => {
     const window = new SendWindow(4);
     window.note(1);
     expect(noted(window, 30, 4_000)).toBe(1);

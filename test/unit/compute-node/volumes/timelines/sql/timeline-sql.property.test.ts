@@ -1,6 +1,6 @@
 /**
- * Whatever text comes in: a statement or an error with a place; scripts cut without loss; programs in pieces
- * decided as in one.
+ * For any input: parsing gives a statement or an error with a position, scripts are split without loss, and a
+ * batch that runs in pieces has the same outcome as in one piece.
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -59,7 +59,7 @@ const text = fc
   )
   .map(([head, words]) => head + words.map(([word, gap]) => word + gap).join(''));
 
-it('parses or tells a place in the text', () => {
+it('parses, or reports a position in the text', () => {
   fc.assert(
     fc.property(text, (sql) => {
       if (timelineStatementKind(sql) === null) return;
@@ -83,7 +83,7 @@ it('parses or tells a place in the text', () => {
   );
 });
 
-it('cuts scripts without losing or moving anything', () => {
+it('splits scripts without losing or moving anything', () => {
   fc.assert(
     fc.property(text, (script) => {
       const parts = splitScript(script) ?? [];
@@ -101,7 +101,7 @@ it('cuts scripts without losing or moving anything', () => {
   );
 });
 
-/** Ours and SQLite's, each in a kind that succeeds and one that fails. */
+/** The list has timeline statements and SQLite statements, one of each that succeeds and one that fails. */
 const statement = fc.constantFrom('show volumes', 'drop volume missing', 'select 1', 'select nothing');
 const condition = (step: number): fc.Arbitrary<Condition | null> => {
   const leaf: fc.Arbitrary<Condition> = fc.oneof(
@@ -127,7 +127,7 @@ const batch = fc
     fc.tuple(...sqls.map((sql, i) => fc.record({ sql: fc.constant(sql), condition: condition(i) }))),
   );
 
-it('decides the steps of a program in pieces as an engine decides them in one', async () => {
+it('decides the steps of a split batch as an engine decides those of a whole one', async () => {
   const engine = new MemoryEngine();
   const connection = await TimelineConnection.open(() => engine.connect({ readonly: false }), {
     timelines: new MemoryTimelines(),

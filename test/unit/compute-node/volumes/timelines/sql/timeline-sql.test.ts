@@ -21,7 +21,7 @@ const parse = (sql: string, args: SqlValue[] = [], namedArgs: { name: string; va
   parseTimelineStatement({ sql, args, namedArgs });
 
 describe('statements about timelines', () => {
-  it('are told from SQL by their first words', () => {
+  it('are distinguished from SQL by their first words', () => {
     for (const sql of [
       'create clone dev',
       ' -- a branch\n CREATE /* now */ CLONE dev',
@@ -115,7 +115,7 @@ describe('statements about timelines', () => {
     ['/* ü */ show snapshots for x', 24, 'near "for"'],
     [`create clone dev; select 1`, 18, 'near "select"'],
     [`create clone 'dev`, 13, `near "'"`],
-  ])('tell what is wrong in %s, and where', (sql, offset, message) => {
+  ])('report what is wrong in %s, and where', (sql, offset, message) => {
     let failure: unknown;
     try {
       parse(sql);
@@ -127,7 +127,7 @@ describe('statements about timelines', () => {
     expect((failure as SqlFailure).error.message).toContain(message);
   });
 
-  it('take only texts for parameters', () => {
+  it('accept only text parameters', () => {
     expect(() => parse('create clone ?', [7n])).toThrow('a value that is not text');
     expect(() => parse('create clone :n')).toThrow('parameter :n has no value');
   });
@@ -151,7 +151,7 @@ describe('statements about timelines', () => {
     expect(splitScript('select volume from t')).toBeNull();
   });
 
-  it('cost no more than their length to look for', () => {
+  it('are found in linear time', () => {
     const script = `${'['.repeat(2_000_000)} show volumes ${"'".repeat(1_000_001)}`;
     expect(splitScript(script)).toBeNull();
     expect(splitScript('SHOW VOLUMES;'.repeat(150_000))).toHaveLength(150_000);
@@ -271,7 +271,7 @@ describe('a connection with timelines', () => {
     ]);
   });
 
-  it('keeps rows back from who wants none', async () => {
+  it('omits rows if the client wants none', async () => {
     const statement = { sql: 'show volumes', args: [], namedArgs: [], wantRows: false };
     expect(brief(await run({ statement }))).toEqual(['0 step-end']);
   });
@@ -321,7 +321,7 @@ describe('a connection with timelines', () => {
     ]);
   });
 
-  it('hands on what the cluster says, with its code and next step', async () => {
+  it("forwards the cluster's errors, with their code and next step", async () => {
     const error = async (sql: string) => {
       const last = (await run(sql)).at(-1);
       return last?.kind === 'step-error' ? last.error : null;
@@ -336,7 +336,7 @@ describe('a connection with timelines', () => {
     expect(await error(`backtrack main to '${'x'.repeat(5_000)}'`)).toMatchObject({ code: 'TOO_LARGE' });
   });
 
-  it('goes on with another connection after its own volume went back, and only then', async () => {
+  it('switches to another connection only after its own volume was backtracked', async () => {
     expect(engine.connects).toBe(1);
     await run(`backtrack other to '-5s'`, `backtrack to 'lsn:3'`, 'select 1');
     expect(engine.connects).toBe(1);
@@ -345,7 +345,7 @@ describe('a connection with timelines', () => {
     expect(engine.openConnections).toBe(1);
   });
 
-  it('tells that a program may have committed when one of its later pieces fails as a whole', async () => {
+  it('reports that a batch may have committed when one of its later pieces fails as a whole', async () => {
     const steps = ['create table t(a)', 'show volumes', 'select 1'].map((sql) => stepOf(sql));
     const onEvent = (event: BatchEvent) => {
       if (event.kind === 'step-end' && event.step === 1) engine.depose();
@@ -366,7 +366,7 @@ describe('a connection with timelines', () => {
     ).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });
 
-  it('runs scripts, and tells errors at their place in the whole', async () => {
+  it('runs scripts, and reports errors at their position in the whole script', async () => {
     await connection.runScript(`create table t(a); create clone dev; insert into t values (1)`, {
       consistency: 'strong',
     });
@@ -389,7 +389,7 @@ describe('a connection with timelines', () => {
     expect(described.isReadonly).toBe(false);
   });
 
-  it('to a moment means that moment where nothing else is named', async () => {
+  it('to a point in time uses that point unless another is named', async () => {
     await connection.close();
     connection = await open('lsn:70');
     const events = await run('create clone dev', 'create snapshot s of main', `backtrack to '-1s'`);
